@@ -61,10 +61,10 @@ planted raft::tests::order::publication_waits_for_the_log_on_this_disk 1
 caught NoFsyncOnAppend powercut::
 caught FsyncErrorIgnored disk::a_failed_sync_ends_the_process
 caught DamagedMiddleCut damage::damage_in_the_middle
-caught_by_unit FormerLeaderExpires what_a_former_leader_proposes_ends_and_shortens_nothing
-caught_by_unit TermBeginsUnasked a_term_does_not_begin_before_a_quorum_has_told_the_time
-caught_by_unit ClaimNotConfirmed a_waiter_on_a_member_left_behind_is_not_told_that_it_holds
-caught_by_unit AppliesToNeighbour each_namespace_is_what_it_would_be_alone
+caught_by_unit FormerLeaderExpires former_leader_cannot_expire_or_shorten_leases
+caught_by_unit TermBeginsUnasked first_entry_of_a_term_waits_for_a_quorum_of_clocks
+caught_by_unit ClaimNotConfirmed waiter_on_a_stale_member_is_not_reported_as_holder
+caught_by_unit AppliesToNeighbour each_namespace_behaves_like_a_standalone_store
 export TENURE_SIM_SEEDS=1..120
 # A stale read can show in `default`, in a claim that it confirms, or in the counter of another namespace.
 stale='freshness|locks|namespaces: the counter'

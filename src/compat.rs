@@ -3,15 +3,20 @@
 //! Each item only forwards to its replacement. New code must not use them.
 #![expect(deprecated, reason = "this file defines and connects the deprecated items")]
 
-use crate::machine::{Applied, AppliedEntry, Away, Changes, LeasePolicy, Machine, Machines, Readers};
+#[macro_use]
+mod renamed_methods;
+pub(crate) mod renamed;
+
+use crate::machine::{Applied, AppliedEntry, Changes, DetachedEntry, LeasePolicy, Machine, Machines, Readers};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
-    Batch, Caller, ChangesOp, ChangesPage, ClaimName, DiffOp, DiffPage, Failure, Fault, Idempotency, KeyId, KeyRange,
-    KeyValue, LeaseId, LogPosition, NamespaceId, Need, Op, Permission, RangeOp, RangeReply, Rate, Reply, Revision, Txn,
+    Batch, Caller, ChangesOp, ChangesPage, ClaimName, DiffOp, DiffPage, Failure, Fault, Idempotency, KeyRange,
+    KeyValue, LeaseId, LogPosition, NamedTokenId, NamespaceId, Need, Op, Permission, RangeOp, RangeReply, Rate, Reply,
+    Revision, Txn,
 };
 use crate::raft::{
-    About, Change, Consensus, Lane, LeaderHandler, Member, MemberHandler, MemberId, MemberState, Progress, Publisher,
-    Staged, Standing, TransportError,
+    About, Change, Consensus, DivergenceStatus, Lane, LeaderHandler, Member, MemberHandler, MemberId, MemberState,
+    Progress, Publisher, Staged, TransportError,
 };
 use crate::service::auth::jwt::{Bearer, Provider};
 use crate::service::claims::{Acquired, Claim, ClaimList, ClaimPage, ClaimQueue, ClaimRequest, Hold, Observer};
@@ -75,13 +80,13 @@ impl Machines {
     }
 
     #[deprecated(note = "use `detach`")]
-    pub fn send_away(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<Away>, Fault> {
-        if crate::machine::concerns(batch, DEFAULT_ID) { Ok(None) } else { self.detach(at, batch) }
+    pub fn send_away(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<DetachedEntry>, Fault> {
+        if crate::machine::affects_namespace(batch, DEFAULT_ID) { Ok(None) } else { self.detach(at, batch) }
     }
 
     fn split_off_default(&self, AppliedEntry { outcomes, mut changes, retired, .. }: AppliedEntry) -> AppliedAll {
         let default = changes.extract_if(.., |changes| changes.namespace == DEFAULT_ID).next();
-        let Changes { events, leases, .. } = default.unwrap_or_else(|| Changes::none(DEFAULT_ID));
+        let Changes { events, leases, .. } = default.unwrap_or_else(|| Changes::empty(DEFAULT_ID));
         let applied = Applied { outcomes, events, leases, revision: self.reader().view().revision() };
         AppliedAll { applied, elsewhere: changes, ended: retired }
     }
@@ -91,9 +96,9 @@ impl Hubs {
     #[deprecated(note = "use `Watchers`, which hears of replaced stores and deleted namespaces")]
     pub fn follow(&self, readers: &Readers) {
         for namespace in self.revisions().into_keys().filter(|id| *id != DEFAULT_ID) {
-            match readers.of(namespace).map(|reader| reader.view().revision()) {
+            match readers.get(namespace).map(|reader| reader.view().revision()) {
                 None => self.remove_namespace(namespace),
-                replaced_at => self.publish(&Changes { replaced_at, ..Changes::none(namespace) }),
+                replaced_at => self.publish(&Changes { replaced_at, ..Changes::empty(namespace) }),
             }
         }
     }
@@ -119,13 +124,13 @@ macro_rules! released_publisher_methods {
 macro_rules! released_watchers_methods {
     () => {
         fn publish(&self, revisions: &[crate::model::RevisionEvents]) {
-            self.hubs.root().publish(revisions);
+            self.hubs.default_hub().publish(revisions);
         }
         fn leases(&self, changes: &[crate::machine::LeaseChange]) {
-            self.lessor.note(crate::model::namespace::DEFAULT_ID, changes);
+            self.lessor.apply_changes(crate::model::namespace::DEFAULT_ID, changes);
         }
         fn reset(&self, revision: crate::model::Revision) {
-            self.hubs.root().reset(revision);
+            self.hubs.default_hub().reset(revision);
         }
         fn elsewhere(&self, changes: &Changes) {
             self.notify(changes);
@@ -322,14 +327,14 @@ moved! { Service => rbac():
 }
 
 moved! { Service => tokens():
-    async fn keys(context: &Context) -> Result<Answer<Vec<KeyInfo>>, Failure> = list_named;
-    async fn key_create(context: &Context, name: String, holder: KeyHolder, ttl: Option<Duration>) -> Result<Answer<(KeyInfo, Token)>, Failure> = create_named;
-    async fn key_delete(context: &Context, id: KeyId) -> Result<Answer<i64>, Failure> = delete_named;
+    async fn keys(context: &Context) -> Result<Answer<Vec<NamedTokenInfo>>, Failure> = list_named;
+    async fn key_create(context: &Context, name: String, holder: KeyHolder, ttl: Option<Duration>) -> Result<Answer<(NamedTokenInfo, Token)>, Failure> = create_named;
+    async fn key_delete(context: &Context, id: NamedTokenId) -> Result<Answer<i64>, Failure> = delete_named;
     async fn end_token(context: &Context, token: &str) -> Result<Answer<i64>, Failure> = revoke;
 }
 
 moved! { Service => login():
-    async fn enter(named: Option<&str>, shown: Shown<'_>, from: Option<IpAddr>) -> Result<(Bearer, Service), Failure> = enter;
+    async fn enter(named: Option<&str>, shown: PresentedCredentials<'_>, from: Option<IpAddr>) -> Result<(Bearer, Service), Failure> = enter;
     async fn open(name: &str) -> Result<Service, Failure> = enter_public;
 }
 
@@ -399,7 +404,7 @@ moved! { Consensus => questions():
 }
 
 moved! { Consensus => integrity():
-    fn standing() -> Standing = standing;
+    fn standing() -> DivergenceStatus = divergence_status;
 }
 
 moved! { Consensus => restores():
@@ -524,6 +529,6 @@ impl Consensus {
 
     #[deprecated(note = "restore through `Service::backup`")]
     pub async fn activate(&self, digest: [u8; 32], namespace: NamespaceId, wall_ms: u64) -> Result<Revision, Failure> {
-        self.restores().activate(LeasePolicy::Drop, digest, namespace, wall_ms).await
+        self.restores().activate_backup(LeasePolicy::Drop, digest, namespace, wall_ms).await
     }
 }

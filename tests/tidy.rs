@@ -51,10 +51,10 @@ const PARTS: &[(&str, &[&str])] = &[
 ];
 
 /// Files that are exempt from the import rules: the crate roots, the build script, and the deprecated aliases.
-const NO_MODULES: &[&str] = &["lib", "program", "build", "compat"];
+const UNRANKED_FILES: &[&str] = &["lib", "program", "build", "compat"];
 
 /// The path prefixes under which each third-party library may be used.
-const HOMES: &[(&str, &[&str])] = &[
+const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("openraft", &["src/raft/"]),
     ("sled", &["src/storage/sled.rs", "src/storage/sled/"]),
     ("axum", &["src/api/"]),
@@ -122,7 +122,7 @@ const NOT_DETERMINISTIC: &[&str] = &[
     "f32",
     "f64",
 ];
-const DETERMINISTIC: &[&str] = &["src/model/", "src/storage/", "src/machine/"];
+const DETERMINISTIC_DIRS: &[&str] = &["src/model/", "src/storage/", "src/machine/"];
 
 const TOP_LEVEL: &[&str] = &[
     "Cargo.toml",
@@ -143,8 +143,9 @@ const TOP_LEVEL: &[&str] = &[
 const BANNED_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "misc", "stuff"];
 
 /// These strings and the paths below are split, so that this file does not trigger its own rules.
-const UNFINISHED: &[&str] = &[concat!("TO", "DO"), concat!("FIX", "ME"), concat!("X", "XX"), concat!("HA", "CK")];
-const MACHINE_PATHS: &[&str] = &[
+const UNFINISHED_MARKERS: &[&str] =
+    &[concat!("TO", "DO"), concat!("FIX", "ME"), concat!("X", "XX"), concat!("HA", "CK")];
+const LOCAL_PATHS: &[&str] = &[
     concat!("/wo", "rk/"),
     concat!("/ro", "ot/"),
     concat!("/ho", "me/"),
@@ -159,7 +160,7 @@ struct Source {
     path: String,
     text: String,
     code: String,
-    product: String,
+    non_test_code: String,
 }
 
 impl Source {
@@ -168,7 +169,7 @@ impl Source {
         let code = if rust { blank_comments_and_literals(text) } else { String::new() };
         let is_test = path.starts_with("tests/") || path.ends_with("/tests.rs") || path.contains("/tests/");
         let product = if is_test { String::new() } else { blank_test_items(&code) };
-        Self { path: path.into(), text: text.into(), code, product }
+        Self { path: path.into(), text: text.into(), code, non_test_code: product }
     }
 
     fn is_rust(&self) -> bool {
@@ -176,34 +177,34 @@ impl Source {
     }
 
     /// Returns the top-level module: `machine` for both `src/machine/kv.rs` and `src/machine.rs`.
-    fn module(&self) -> Option<&str> {
+    fn top_level_module(&self) -> Option<&str> {
         let rest = self.path.strip_prefix("src/")?;
         let module = rest.split('/').next().unwrap_or(rest).trim_end_matches(".rs");
-        (!NO_MODULES.contains(&module)).then_some(module)
+        (!UNRANKED_FILES.contains(&module)).then_some(module)
     }
 
     /// Returns how many `super::` segments it takes to reach the crate root from this file's module.
-    fn depth(&self) -> usize {
+    fn module_depth(&self) -> usize {
         let parts = self.path.trim_start_matches("src/").trim_end_matches(".rs").split('/');
         parts.filter(|part| *part != "mod").count()
     }
 }
 
-fn word(byte: u8) -> bool {
+fn is_word_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_'
 }
 
 /// Returns the offsets at which `needle` occurs in `code` as a whole word.
-fn words(code: &str, needle: &str) -> Vec<usize> {
+fn find_whole_words(code: &str, needle: &str) -> Vec<usize> {
     let bytes = code.as_bytes();
     let whole = |at: usize| {
-        let before = at == 0 || !word(bytes[at - 1]);
-        before && bytes.get(at + needle.len()).is_none_or(|byte| !word(*byte))
+        let before = at == 0 || !is_word_byte(bytes[at - 1]);
+        before && bytes.get(at + needle.len()).is_none_or(|byte| !is_word_byte(*byte))
     };
     code.match_indices(needle).map(|(at, _)| at).filter(|at| whole(*at)).collect()
 }
 
-fn line_of(text: &str, at: usize) -> usize {
+fn line_number_at(text: &str, at: usize) -> usize {
     text[..at].bytes().filter(|byte| *byte == b'\n').count() + 1
 }
 
@@ -216,15 +217,15 @@ fn blank_comments_and_literals(text: &str) -> String {
         let (keep, end) = match bytes[at] {
             b'/' if bytes.get(at + 1) == Some(&b'/') => (0, line_end(bytes, at)),
             b'/' if bytes.get(at + 1) == Some(&b'*') => (0, block_comment_end(bytes, at)),
-            b'r' | b'b' | b'c' if at == 0 || !word(bytes[at - 1]) => match raw_string(bytes, at) {
+            b'r' | b'b' | b'c' if at == 0 || !is_word_byte(bytes[at - 1]) => match parse_raw_string(bytes, at) {
                 Some((keep, end)) => (keep, end),
                 None => {
                     at += 1;
                     continue;
                 }
             },
-            b'"' => (1, quoted_end(bytes, at, b'"')),
-            b'\'' if is_char_literal(bytes, at) => (1, quoted_end(bytes, at, b'\'')),
+            b'"' => (1, quoted_literal_end(bytes, at, b'"')),
+            b'\'' if is_char_literal(bytes, at) => (1, quoted_literal_end(bytes, at, b'\'')),
             _ => {
                 at += 1;
                 continue;
@@ -264,7 +265,7 @@ fn block_comment_end(bytes: &[u8], start: usize) -> usize {
 }
 
 /// Parses a raw string such as `r"…"` or `br#"…"#`. Returns the length of its opening delimiter and its end offset.
-fn raw_string(bytes: &[u8], start: usize) -> Option<(usize, usize)> {
+fn parse_raw_string(bytes: &[u8], start: usize) -> Option<(usize, usize)> {
     let mut at = start;
     while matches!(bytes.get(at), Some(b'b' | b'c')) && at < start + 1 {
         at += 1;
@@ -283,7 +284,7 @@ fn raw_string(bytes: &[u8], start: usize) -> Option<(usize, usize)> {
     Some((inside - start, end))
 }
 
-fn quoted_end(bytes: &[u8], start: usize, quote: u8) -> usize {
+fn quoted_literal_end(bytes: &[u8], start: usize, quote: u8) -> usize {
     let mut at = start + 1;
     while at < bytes.len() && bytes[at] != quote {
         at += if bytes[at] == b'\\' { 2 } else { 1 };
@@ -334,15 +335,15 @@ fn item_end(bytes: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// Finds the modules that directly follow `root` in paths: `a` in `root::a::b`, or `a` and `c` in `root::{a::b, c}`.
-fn roots_named(code: &str, root: &str) -> Vec<(usize, String)> {
+/// Finds the modules that directly follow `project_root` in paths: `a` in `root::a::b`, or `a` and `c` in `root::{a::b, c}`.
+fn find_modules_after_prefix(code: &str, root: &str) -> Vec<(usize, String)> {
     let mut found = Vec::new();
-    for at in words(code, root) {
+    for at in find_whole_words(code, root) {
         let rest = &code[at + root.len()..];
         let Some(rest) = rest.trim_start().strip_prefix("::") else { continue };
         let rest = rest.trim_start();
         if let Some(group) = rest.strip_prefix('{') {
-            found.extend(group_heads(group).into_iter().map(|head| (at, head)));
+            found.extend(first_segments_in_group(group).into_iter().map(|head| (at, head)));
         } else {
             found.push((at, rest.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()));
         }
@@ -351,7 +352,7 @@ fn roots_named(code: &str, root: &str) -> Vec<(usize, String)> {
 }
 
 /// Returns the first identifier of each path in a `{…}` import group. `group` starts after the opening brace.
-fn group_heads(group: &str) -> Vec<String> {
+fn first_segments_in_group(group: &str) -> Vec<String> {
     let (mut heads, mut level, mut head, mut in_head) = (Vec::new(), 0, String::new(), true);
     for c in group.chars() {
         match c {
@@ -372,19 +373,20 @@ fn group_heads(group: &str) -> Vec<String> {
     heads
 }
 
-fn imports_point_down(sources: &[Source]) -> Vec<String> {
+fn check_import_direction(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in sources.iter().filter(|source| source.is_rust()) {
-        let Some(module) = source.module() else { continue };
+        let Some(module) = source.top_level_module() else { continue };
         let allowed = MAY_IMPORT.iter().find(|(name, _)| *name == module).map_or(&[][..], |(_, allowed)| *allowed);
-        let climb = vec!["super"; source.depth()].join("::");
-        let named = ["crate", "tenure", "tenure_cli", climb.as_str()].map(|root| roots_named(&source.code, root));
+        let climb = vec!["super"; source.module_depth()].join("::");
+        let named =
+            ["crate", "tenure", "tenure_cli", climb.as_str()].map(|root| find_modules_after_prefix(&source.code, root));
         for (at, target) in named.into_iter().flatten() {
             let known = MAY_IMPORT.iter().any(|(name, _)| *name == target);
             // Tests may use clocks and random numbers even where the product code may not.
-            let tested = target == "env" && source.product.as_bytes().get(at) != source.code.as_bytes().get(at);
+            let tested = target == "env" && source.non_test_code.as_bytes().get(at) != source.code.as_bytes().get(at);
             if known && target != module && !allowed.contains(&target.as_str()) && !tested {
-                let line = line_of(&source.code, at);
+                let line = line_number_at(&source.code, at);
                 complaints.push(format!("{}:{line}: `{module}` must not import `{target}`", source.path));
             }
         }
@@ -392,10 +394,12 @@ fn imports_point_down(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
-fn parts_depend_one_way(sources: &[Source]) -> Vec<String> {
+fn check_submodule_order(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in sources.iter().filter(|source| source.is_rust()) {
-        let Some((module, parts)) = PARTS.iter().find(|(module, _)| source.module() == Some(*module)) else { continue };
+        let Some((module, parts)) = PARTS.iter().find(|(module, _)| source.top_level_module() == Some(*module)) else {
+            continue;
+        };
         let rest = source.path.trim_start_matches("src/").trim_start_matches(*module).trim_start_matches('/');
         let part = rest.split(['/', '.']).next().unwrap_or(rest);
         if matches!(part, "mod" | "tests") {
@@ -405,11 +409,12 @@ fn parts_depend_one_way(sources: &[Source]) -> Vec<String> {
             complaints.push(format!("{}: `{part}` has no place in PARTS", source.path));
             continue;
         };
-        let climb = vec!["super"; source.depth() - 1].join("::");
-        let named = [format!("crate::{module}"), climb].map(|root| roots_named(&source.product, &root));
+        let climb = vec!["super"; source.module_depth() - 1].join("::");
+        let named =
+            [format!("crate::{module}"), climb].map(|root| find_modules_after_prefix(&source.non_test_code, &root));
         for (at, target) in named.into_iter().flatten().filter(|(_, target)| target != "super") {
             if !parts[..=rank].contains(&target.as_str()) {
-                let line = line_of(&source.product, at);
+                let line = line_number_at(&source.non_test_code, at);
                 complaints.push(format!("{}:{line}: `{part}` must not import `{target}`", source.path));
             }
         }
@@ -417,9 +422,11 @@ fn parts_depend_one_way(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
-fn every_module_has_a_rank(sources: &[Source]) -> Vec<String> {
-    let modules =
-        sources.iter().filter(|source| source.is_rust()).filter_map(|source| Some((source, source.module()?)));
+fn check_modules_are_ranked(sources: &[Source]) -> Vec<String> {
+    let modules = sources
+        .iter()
+        .filter(|source| source.is_rust())
+        .filter_map(|source| Some((source, source.top_level_module()?)));
     modules
         .filter(|(_, module)| !MAY_IMPORT.iter().any(|(name, _)| name == module))
         .map(|(source, module)| format!("{}: `{module}` has no row in MAY_IMPORT", source.path))
@@ -427,14 +434,14 @@ fn every_module_has_a_rank(sources: &[Source]) -> Vec<String> {
 }
 
 /// Returns the offset where `code` first uses the library. Ignores our own modules with the same name.
-fn names_library(code: &str, library: &str) -> Option<usize> {
+fn find_library_use(code: &str, library: &str) -> Option<usize> {
     let bytes = code.as_bytes();
-    words(code, library).into_iter().find(|at| {
+    find_whole_words(code, library).into_iter().find(|at| {
         let behind = code[at + library.len()..].trim_start();
         let before = code[..*at].trim_end();
         let path_start = !before.ends_with("::") || {
             let head = &before[..before.len() - 2];
-            head.as_bytes().last().is_none_or(|byte| !word(*byte) && *byte != b'>')
+            head.as_bytes().last().is_none_or(|byte| !is_word_byte(*byte) && *byte != b'>')
         };
         let imported = before.ends_with("use") || before.ends_with("extern crate");
         let field_or_method = *at > 0 && bytes[at - 1] == b'.';
@@ -442,15 +449,15 @@ fn names_library(code: &str, library: &str) -> Option<usize> {
     })
 }
 
-fn libraries_have_one_home(sources: &[Source]) -> Vec<String> {
+fn check_library_locations(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in sources.iter().filter(|source| source.path.starts_with("src/")) {
-        for (library, homes) in HOMES {
+        for (library, homes) in LIBRARY_LOCATIONS {
             if homes.iter().any(|home| source.path.starts_with(home)) {
                 continue;
             }
-            if let Some(at) = names_library(&source.product, library) {
-                let line = line_of(&source.product, at);
+            if let Some(at) = find_library_use(&source.non_test_code, library) {
+                let line = line_number_at(&source.non_test_code, at);
                 complaints.push(format!("{}:{line}: `{library}` lives in {}", source.path, homes.join(", ")));
             }
         }
@@ -458,12 +465,14 @@ fn libraries_have_one_home(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
-fn clocks_and_spawning_live_in_env(sources: &[Source]) -> Vec<String> {
+fn check_clocks_and_spawns_are_in_env(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
-    for source in sources.iter().filter(|source| source.path.starts_with("src/") && source.module() != Some("env")) {
+    for source in
+        sources.iter().filter(|source| source.path.starts_with("src/") && source.top_level_module() != Some("env"))
+    {
         for call in ENV_ONLY {
-            for at in words(&source.product, call) {
-                let line = line_of(&source.product, at);
+            for at in find_whole_words(&source.non_test_code, call) {
+                let line = line_number_at(&source.non_test_code, at);
                 complaints.push(format!("{}:{line}: `{call}` belongs to src/env", source.path));
             }
         }
@@ -471,26 +480,28 @@ fn clocks_and_spawning_live_in_env(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
-fn the_core_is_deterministic(sources: &[Source]) -> Vec<String> {
+fn check_core_is_deterministic(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
-    for source in sources.iter().filter(|source| DETERMINISTIC.iter().any(|folder| source.path.starts_with(folder))) {
+    for source in
+        sources.iter().filter(|source| DETERMINISTIC_DIRS.iter().any(|folder| source.path.starts_with(folder)))
+    {
         for banned in NOT_DETERMINISTIC {
-            for at in words(&source.product, banned) {
-                complaints.push(format!("{}:{}: `{banned}`", source.path, line_of(&source.product, at)));
+            for at in find_whole_words(&source.non_test_code, banned) {
+                complaints.push(format!("{}:{}: `{banned}`", source.path, line_number_at(&source.non_test_code, at)));
             }
         }
     }
     complaints
 }
 
-fn every_file_says_what_it_is(sources: &[Source]) -> Vec<String> {
+fn check_module_docs(sources: &[Source]) -> Vec<String> {
     let rust = sources.iter().filter(|source| source.is_rust());
     rust.filter(|source| !source.text.starts_with("//! "))
         .map(|source| format!("{}: does not open with `//!`", source.path))
         .collect()
 }
 
-fn names_have_meaning(sources: &[Source]) -> Vec<String> {
+fn check_banned_file_names(sources: &[Source]) -> Vec<String> {
     let stems = |path: &str| path.split('/').map(|part| part.split('.').next().unwrap_or(part).to_owned()).collect();
     let named: Vec<(&str, Vec<String>)> =
         sources.iter().map(|source| (source.path.as_str(), stems(&source.path))).collect();
@@ -502,24 +513,24 @@ fn names_have_meaning(sources: &[Source]) -> Vec<String> {
         .collect()
 }
 
-fn nothing_is_left_unfinished(sources: &[Source]) -> Vec<String> {
+fn check_unfinished_markers(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in sources {
-        for marker in UNFINISHED {
-            for at in words(&source.text, marker) {
-                complaints.push(format!("{}:{}: {marker}", source.path, line_of(&source.text, at)));
+        for marker in UNFINISHED_MARKERS {
+            for at in find_whole_words(&source.text, marker) {
+                complaints.push(format!("{}:{}: {marker}", source.path, line_number_at(&source.text, at)));
             }
         }
     }
     complaints
 }
 
-fn no_paths_of_one_machine(sources: &[Source]) -> Vec<String> {
+fn check_local_paths(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for source in sources {
-        for path in MACHINE_PATHS {
+        for path in LOCAL_PATHS {
             for (at, _) in source.text.match_indices(path) {
-                complaints.push(format!("{}:{}: {path}", source.path, line_of(&source.text, at)));
+                complaints.push(format!("{}:{}: {path}", source.path, line_number_at(&source.text, at)));
             }
         }
     }
@@ -527,7 +538,7 @@ fn no_paths_of_one_machine(sources: &[Source]) -> Vec<String> {
 }
 
 /// Returns the lines of a Markdown page that are outside code blocks, with their line numbers.
-fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
+fn lines_outside_code_blocks(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut code = false;
     (1..).zip(text.lines()).filter(move |(_, line)| {
         let fence = line.trim_start().starts_with("```");
@@ -542,12 +553,12 @@ fn has_heading(text: &str, anchor: &str) -> bool {
         let kept = heading.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
         kept.flat_map(char::to_lowercase).map(|c| if c == ' ' { '-' } else { c }).collect()
     };
-    let headings = prose(text).filter(|(_, line)| line.starts_with('#'));
+    let headings = lines_outside_code_blocks(text).filter(|(_, line)| line.starts_with('#'));
     headings.map(|(_, line)| line.trim_start_matches('#').trim()).any(|heading| anchor_of(heading) == anchor)
 }
 
 /// Resolves `link` in the file `from` to a path relative to the project root. Returns `None` if it leaves the project.
-fn linked(from: &str, link: &str) -> Option<String> {
+fn resolve_link(from: &str, link: &str) -> Option<String> {
     let mut parts: Vec<&str> = from.split('/').collect();
     if !link.is_empty() {
         parts.pop();
@@ -562,10 +573,10 @@ fn linked(from: &str, link: &str) -> Option<String> {
     Some(parts.join("/"))
 }
 
-fn links_lead_somewhere(sources: &[Source]) -> Vec<String> {
+fn check_markdown_links(sources: &[Source]) -> Vec<String> {
     let there = |page: &Source, link: &str| {
         let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
-        let Some(path) = linked(&page.path, path) else { return false };
+        let Some(path) = resolve_link(&page.path, path) else { return false };
         let below = format!("{path}/");
         sources.iter().any(|source| {
             let file = source.path == path && (anchor.is_empty() || has_heading(&source.text, anchor));
@@ -574,7 +585,7 @@ fn links_lead_somewhere(sources: &[Source]) -> Vec<String> {
     };
     let mut complaints = Vec::new();
     for page in sources.iter().filter(|source| source.path.ends_with(".md")) {
-        for (number, line) in prose(&page.text) {
+        for (number, line) in lines_outside_code_blocks(&page.text) {
             let links = line.split("](").skip(1).filter_map(|rest| rest.split(')').next());
             for link in links.filter(|link| !link.contains(':') && !there(page, link)) {
                 complaints.push(format!("{}:{number}: nothing is at {link}", page.path));
@@ -584,27 +595,27 @@ fn links_lead_somewhere(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
-fn the_top_level_is_closed(names: &[String]) -> Vec<String> {
+fn check_top_level_entries(names: &[String]) -> Vec<String> {
     let allowed = |name: &&String| name.starts_with('.') || TOP_LEVEL.contains(&name.as_str());
     names.iter().filter(|name| !allowed(name)).map(|name| format!("{name}: not at the top level")).collect()
 }
 
 /// Finds the calls of `function` whose first argument is a string literal. Returns each call's offset and that string.
-fn first_literals<'a>(source: &'a Source, function: &str) -> Vec<(usize, &'a str)> {
+fn find_first_string_arguments<'a>(source: &'a Source, function: &str) -> Vec<(usize, &'a str)> {
     let literal = |at: usize| {
         let open = source.text[at + function.len()..].strip_prefix('(')?.trim_start().strip_prefix('"')?;
         Some((at, open.split('"').next()?))
     };
-    words(&source.product, function).into_iter().filter_map(literal).collect()
+    find_whole_words(&source.non_test_code, function).into_iter().filter_map(literal).collect()
 }
 
-fn metric_names_follow_the_convention(sources: &[Source]) -> Vec<String> {
+fn check_metric_names(sources: &[Source]) -> Vec<String> {
     let (mut complaints, mut seen) = (Vec::new(), Vec::new());
     for source in sources.iter().filter(|source| source.path.starts_with("src/")) {
-        let home = source.module() == Some("telemetry");
+        let home = source.top_level_module() == Some("telemetry");
         for function in ["counter", "gauge", "seconds", "register", "register_with_unit"] {
-            for (at, name) in first_literals(source, function) {
-                let place = format!("{}:{}: metric `{name}`", source.path, line_of(&source.text, at));
+            for (at, name) in find_first_string_arguments(source, function) {
+                let place = format!("{}:{}: metric `{name}`", source.path, line_number_at(&source.text, at));
                 if !home && function.starts_with("register") {
                     complaints.push(format!("{place} is registered outside src/telemetry"));
                 }
@@ -630,14 +641,14 @@ fn metric_names_follow_the_convention(sources: &[Source]) -> Vec<String> {
     complaints
 }
 
-fn metrics_carry_the_products_name(sources: &[Source]) -> Vec<String> {
+fn check_metric_prefix(sources: &[Source]) -> Vec<String> {
     let (mut complaints, mut found) = (Vec::new(), false);
     for source in sources.iter().filter(|source| source.path.starts_with("src/")) {
-        for (at, prefix) in first_literals(source, "sub_registry_with_prefix") {
-            let line = line_of(&source.text, at);
+        for (at, prefix) in find_first_string_arguments(source, "sub_registry_with_prefix") {
+            let line = line_number_at(&source.text, at);
             let ours = prefix == "tenure" || prefix.starts_with("tenure_");
             found |= ours;
-            if !ours || source.module() != Some("telemetry") {
+            if !ours || source.top_level_module() != Some("telemetry") {
                 complaints.push(format!("{}:{line}: metrics below `{prefix}`", source.path));
             }
         }
@@ -649,7 +660,7 @@ fn metrics_carry_the_products_name(sources: &[Source]) -> Vec<String> {
 }
 
 /// Returns `(method, path, operationId)` for each operation in openapi.yaml. Parses the YAML by indentation only.
-fn operations(document: &str) -> Vec<(String, String, String)> {
+fn parse_openapi_operations(document: &str) -> Vec<(String, String, String)> {
     let (mut path, mut method, mut found) = (String::new(), String::new(), Vec::new());
     let body = document.split("\npaths:\n").nth(1).and_then(|rest| rest.split("\ncomponents:\n").next());
     for line in body.unwrap_or_default().lines() {
@@ -668,9 +679,9 @@ fn operations(document: &str) -> Vec<(String, String, String)> {
     found
 }
 
-fn operations_are_routed(document: &str, sources: &[Source]) -> Vec<String> {
+fn check_operations_are_routed(document: &str, sources: &[Source]) -> Vec<String> {
     let api: Vec<&Source> = sources.iter().filter(|source| source.path.starts_with("src/api/")).collect();
-    let listed = operations(document);
+    let listed = parse_openapi_operations(document);
     if listed.is_empty() {
         return vec!["openapi.yaml: no operation was found".into()];
     }
@@ -679,8 +690,8 @@ fn operations_are_routed(document: &str, sources: &[Source]) -> Vec<String> {
     missing.map(|(method, path, id)| format!("openapi.yaml: {method} {path} ({id}) is not in src/api")).collect()
 }
 
-fn operations_are_described_once(document: &str) -> Vec<String> {
-    let listed = operations(document);
+fn check_operations_are_described_once(document: &str) -> Vec<String> {
+    let listed = parse_openapi_operations(document);
     let mut complaints = Vec::new();
     for (at, (method, path, id)) in listed.iter().enumerate() {
         if listed[..at].iter().any(|(_, _, other)| other == id) {
@@ -697,18 +708,18 @@ fn operations_are_described_once(document: &str) -> Vec<String> {
     complaints
 }
 
-fn root() -> PathBuf {
+fn project_root() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| PathBuf::from("."), PathBuf::from)
 }
 
 /// Returns the names listed in .gitignore, plus `.git`.
-fn ignored(root: &Path) -> Vec<String> {
+fn read_gitignore_names(root: &Path) -> Vec<String> {
     let listed = fs::read_to_string(root.join(".gitignore")).unwrap_or_default();
     let names = listed.lines().map(|line| line.trim_matches('/').to_owned()).filter(|line| !line.is_empty());
     names.chain([".git".to_owned()]).collect()
 }
 
-fn names_in(folder: &Path) -> Vec<String> {
+fn list_dir_names(folder: &Path) -> Vec<String> {
     let entries = fs::read_dir(folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
     let mut names: Vec<String> =
         entries.map(|entry| entry.expect("a readable folder").file_name().to_string_lossy().into_owned()).collect();
@@ -716,20 +727,20 @@ fn names_in(folder: &Path) -> Vec<String> {
     names
 }
 
-fn top_level() -> Vec<String> {
-    let ignored = ignored(&root());
-    names_in(&root()).into_iter().filter(|name| !ignored.contains(name)).collect()
+fn list_top_level_entries() -> Vec<String> {
+    let ignored = read_gitignore_names(&project_root());
+    list_dir_names(&project_root()).into_iter().filter(|name| !ignored.contains(name)).collect()
 }
 
 /// Loads every text file of the project, except the generated top-level `Cargo.lock`.
-fn project() -> Vec<Source> {
-    let root = root();
+fn load_project_sources() -> Vec<Source> {
+    let root = project_root();
     let mut sources = Vec::new();
-    let mut pending: Vec<String> = top_level().into_iter().filter(|name| name != "Cargo.lock").collect();
+    let mut pending: Vec<String> = list_top_level_entries().into_iter().filter(|name| name != "Cargo.lock").collect();
     while let Some(path) = pending.pop() {
         let place = root.join(&path);
         if place.is_dir() {
-            pending.extend(names_in(&place).into_iter().map(|name| format!("{path}/{name}")));
+            pending.extend(list_dir_names(&place).into_iter().map(|name| format!("{path}/{name}")));
         } else if let Ok(text) = fs::read_to_string(&place) {
             sources.push(Source::new(&path, &text));
         }
@@ -739,35 +750,35 @@ fn project() -> Vec<Source> {
     sources
 }
 
-fn document() -> String {
-    fs::read_to_string(root().join("openapi.yaml")).expect("openapi.yaml at the top level")
+fn read_openapi_document() -> String {
+    fs::read_to_string(project_root().join("openapi.yaml")).expect("openapi.yaml at the top level")
 }
 
 #[track_caller]
-fn expect_none(rule: &str, complaints: &[String]) {
+fn assert_no_violations(rule: &str, complaints: &[String]) {
     assert!(complaints.is_empty(), "{rule}:\n  {}", complaints.join("\n  "));
 }
 
 type Rule = fn(&[Source]) -> Vec<String>;
 
 #[test]
-fn the_house_is_tidy() {
+fn sources_follow_all_structure_rules() {
     let rules: &[(&str, Rule)] = &[
-        ("imports point down the ranks", imports_point_down),
-        ("parts depend one way", parts_depend_one_way),
-        ("every module has a rank", every_module_has_a_rank),
-        ("each foreign library has one home", libraries_have_one_home),
-        ("clocks and spawning live in env", clocks_and_spawning_live_in_env),
-        ("the core is deterministic", the_core_is_deterministic),
-        ("every file says what it is", every_file_says_what_it_is),
-        ("names have meaning", names_have_meaning),
-        ("nothing is left unfinished", nothing_is_left_unfinished),
-        ("no paths of one machine", no_paths_of_one_machine),
-        ("links lead somewhere", links_lead_somewhere),
-        ("metric names follow the convention", metric_names_follow_the_convention),
-        ("metrics carry the product's name", metrics_carry_the_products_name),
+        ("imports point down the ranks", check_import_direction),
+        ("parts depend one way", check_submodule_order),
+        ("every module has a rank", check_modules_are_ranked),
+        ("each foreign library has one home", check_library_locations),
+        ("clocks and spawning live in env", check_clocks_and_spawns_are_in_env),
+        ("the core is deterministic", check_core_is_deterministic),
+        ("every file says what it is", check_module_docs),
+        ("names have meaning", check_banned_file_names),
+        ("nothing is left unfinished", check_unfinished_markers),
+        ("no paths of one machine", check_local_paths),
+        ("links lead somewhere", check_markdown_links),
+        ("metric names follow the convention", check_metric_names),
+        ("metrics carry the product's name", check_metric_prefix),
     ];
-    let sources = project();
+    let sources = load_project_sources();
     let broken: Vec<String> = rules
         .iter()
         .map(|(name, rule)| (name, rule(&sources)))
@@ -778,15 +789,15 @@ fn the_house_is_tidy() {
 }
 
 #[test]
-fn the_top_level_holds_what_it_should() {
-    expect_none("the top level is closed", &the_top_level_is_closed(&top_level()));
+fn top_level_has_only_allowed_entries() {
+    assert_no_violations("the top level is closed", &check_top_level_entries(&list_top_level_entries()));
 }
 
 #[test]
-fn the_document_and_the_routes_agree() {
-    let document = document();
-    expect_none("operations are routed", &operations_are_routed(&document, &project()));
-    expect_none("operations are described once", &operations_are_described_once(&document));
+fn openapi_document_matches_the_routes() {
+    let document = read_openapi_document();
+    assert_no_violations("operations are routed", &check_operations_are_routed(&document, &load_project_sources()));
+    assert_no_violations("operations are described once", &check_operations_are_described_once(&document));
 }
 
 /// Each rule must report input that was written to break it, and accept similar input that is valid.
@@ -794,19 +805,19 @@ mod self_tests {
     use super::*;
 
     #[track_caller]
-    fn check(rule: Rule, bad: &[(&str, &str)], good: &[(&str, &str)]) {
+    fn assert_rule_flags_only_bad_input(rule: Rule, bad: &[(&str, &str)], good: &[(&str, &str)]) {
         for (path, text) in bad {
             assert!(!rule(&[Source::new(path, text)]).is_empty(), "not caught in {path}: {text}");
         }
         for (path, text) in good {
-            expect_none(text, &rule(&[Source::new(path, text)]));
+            assert_no_violations(text, &rule(&[Source::new(path, text)]));
         }
     }
 
     #[test]
-    fn imports() {
-        check(
-            imports_point_down,
+    fn upward_imports_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_import_direction,
             &[
                 ("src/model/key.rs", "use crate::storage::Engine;"),
                 ("src/machine/kv.rs", "use crate::{model::Key, service};"),
@@ -832,9 +843,9 @@ mod self_tests {
     }
 
     #[test]
-    fn parts() {
-        check(
-            parts_depend_one_way,
+    fn submodule_order_violations_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_submodule_order,
             &[
                 ("src/machine/state/root.rs", "use crate::machine::read::View;"),
                 ("src/machine/state/root.rs", "use super::super::read::View;"),
@@ -853,14 +864,18 @@ mod self_tests {
     }
 
     #[test]
-    fn ranks() {
-        check(every_module_has_a_rank, &[("src/engine/mod.rs", "")], &[("src/raft/mod.rs", ""), ("src/lib.rs", "")]);
+    fn unranked_modules_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_modules_are_ranked,
+            &[("src/engine/mod.rs", "")],
+            &[("src/raft/mod.rs", ""), ("src/lib.rs", "")],
+        );
     }
 
     #[test]
-    fn homes() {
-        check(
-            libraries_have_one_home,
+    fn misplaced_library_uses_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_library_locations,
             &[
                 ("src/service/kv.rs", "use openraft::Raft;"),
                 ("src/service/kv.rs", "use ::openraft::Raft;"),
@@ -881,9 +896,9 @@ mod self_tests {
     }
 
     #[test]
-    fn clocks() {
-        check(
-            clocks_and_spawning_live_in_env,
+    fn clocks_and_spawns_outside_env_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_clocks_and_spawns_are_in_env,
             &[
                 ("src/raft/a.rs", "let now = Instant::now();"),
                 ("src/raft/a.rs", "tokio::spawn(async {});"),
@@ -894,9 +909,9 @@ mod self_tests {
     }
 
     #[test]
-    fn determinism() {
-        check(
-            the_core_is_deterministic,
+    fn nondeterministic_core_code_is_detected() {
+        assert_rule_flags_only_bad_input(
+            check_core_is_deterministic,
             &[
                 ("src/machine/a.rs", "use std::collections::HashMap;"),
                 ("src/machine/a.rs", "async fn f() {}"),
@@ -913,46 +928,54 @@ mod self_tests {
             ],
         );
         let resumed = Source::new("src/machine/a.rs", "#[cfg(test)]\nfn t() { f64 }\nfn f() -> f64 {}");
-        assert_eq!(the_core_is_deterministic(&[resumed]).len(), 1, "what follows a test item counts again");
+        assert_eq!(check_core_is_deterministic(&[resumed]).len(), 1, "what follows a test item counts again");
     }
 
     #[test]
-    fn opening_docs() {
-        check(every_file_says_what_it_is, &[("src/a.rs", "use x;"), ("src/a.rs", "// x")], &[("src/a.rs", "//! x")]);
+    fn missing_module_docs_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_module_docs,
+            &[("src/a.rs", "use x;"), ("src/a.rs", "// x")],
+            &[("src/a.rs", "//! x")],
+        );
     }
 
     #[test]
-    fn names() {
-        check(
-            names_have_meaning,
+    fn banned_file_names_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_banned_file_names,
             &[("src/api/utils.rs", ""), ("src/common/mod.rs", ""), ("scripts/helpers.sh", "")],
             &[("src/api/commons.rs", "")],
         );
     }
 
     #[test]
-    fn unfinished() {
-        let bad = format!("// {}: later", UNFINISHED[0]);
-        let marked = format!("{} {}", UNFINISHED[1], UNFINISHED[2]);
-        check(
-            nothing_is_left_unfinished,
+    fn unfinished_markers_are_detected() {
+        let bad = format!("// {}: later", UNFINISHED_MARKERS[0]);
+        let marked = format!("{} {}", UNFINISHED_MARKERS[1], UNFINISHED_MARKERS[2]);
+        assert_rule_flags_only_bad_input(
+            check_unfinished_markers,
             &[("src/a.rs", bad.as_str()), ("README.md", marked.as_str())],
             &[("scripts/a.sh", "mktemp -d tenure.XXXXXX"), ("src/a.rs", "TODOS")],
         );
     }
 
     #[test]
-    fn machine_paths() {
-        let bad = format!("cd {}x", MACHINE_PATHS[2]);
-        check(no_paths_of_one_machine, &[("scripts/a.sh", bad.as_str())], &[("scripts/a.sh", "cd /tmp/x")]);
+    fn local_paths_are_detected() {
+        let bad = format!("cd {}x", LOCAL_PATHS[2]);
+        assert_rule_flags_only_bad_input(
+            check_local_paths,
+            &[("scripts/a.sh", bad.as_str())],
+            &[("scripts/a.sh", "cd /tmp/x")],
+        );
     }
 
     #[test]
-    fn links() {
+    fn broken_links_are_detected() {
         let page =
             "# A `b` & c\n[up](../docs/a.md) [here](#a-b--c) [far](https://example.com/x)\n```\n[code](none)\n```";
-        check(
-            links_lead_somewhere,
+        assert_rule_flags_only_bad_input(
+            check_markdown_links,
             &[
                 ("docs/a.md", "[none](b.md)"),
                 ("docs/a.md", "# A\n[heading](#b)"),
@@ -964,16 +987,16 @@ mod self_tests {
     }
 
     #[test]
-    fn closed_top_level() {
+    fn unknown_top_level_entries_are_detected() {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-        assert_eq!(the_top_level_is_closed(&names(&["src", "notes.txt", "lib", ".ci"])).len(), 2);
-        assert!(the_top_level_is_closed(&names(&["src", ".gitignore", "deploy"])).is_empty());
+        assert_eq!(check_top_level_entries(&names(&["src", "notes.txt", "lib", ".ci"])).len(), 2);
+        assert!(check_top_level_entries(&names(&["src", ".gitignore", "deploy"])).is_empty());
     }
 
     #[test]
-    fn metrics() {
-        check(
-            metric_names_follow_the_convention,
+    fn bad_metric_names_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_metric_names,
             &[
                 ("src/telemetry/metrics.rs", "let a = counter(\"wal_bytes_total\", \"h\");"),
                 ("src/telemetry/metrics.rs", "let a = counter(\"tenure_wal\", \"h\");"),
@@ -983,8 +1006,8 @@ mod self_tests {
             ],
             &[("src/telemetry/metrics.rs", "counter(\"a_b\", \"h\"); gauge(\"a_c\", \"h\");")],
         );
-        check(
-            metrics_carry_the_products_name,
+        assert_rule_flags_only_bad_input(
+            check_metric_prefix,
             &[("src/telemetry/metrics.rs", "registry.sub_registry_with_prefix(\"other\");")],
             &[("src/telemetry/metrics.rs", "registry.sub_registry_with_prefix(\"tenure\");")],
         );
@@ -993,29 +1016,29 @@ mod self_tests {
     const DOCUMENT: &str = "openapi: 3.1.0\npaths:\n  /a:\n    parameters:\n      - x\n    get:\n      operationId: aGet\n      x-curl: |\n        curl a\n  /b/{key}:\n    put:\n      operationId: bPut\n      x-curl: |\n        curl b\n\ncomponents:\n  a: b\n";
 
     #[test]
-    fn routes() {
+    fn unrouted_and_duplicate_operations_are_detected() {
         let get = ("GET".to_owned(), "/a".to_owned(), "aGet".to_owned());
         let put = ("PUT".to_owned(), "/b/{key}".to_owned(), "bPut".to_owned());
-        assert_eq!(operations(DOCUMENT), vec![get, put]);
+        assert_eq!(parse_openapi_operations(DOCUMENT), vec![get, put]);
         let both = Source::new("src/api/routes.rs", "[(\"aGet\"), (\"bPut\")]");
         let one = Source::new("src/api/routes.rs", "[(\"aGet\")]");
-        assert!(operations_are_routed(DOCUMENT, &[both]).is_empty());
-        assert_eq!(operations_are_routed(DOCUMENT, &[one]).len(), 1);
-        assert_eq!(operations_are_routed("", &[]).len(), 1, "an unreadable document is no agreement");
-        assert!(operations_are_described_once(DOCUMENT).is_empty());
-        assert_eq!(operations_are_described_once(&DOCUMENT.replace("bPut", "aGet")).len(), 1);
-        assert_eq!(operations_are_described_once(&DOCUMENT.replacen("x-curl", "x-other", 1)).len(), 1);
+        assert!(check_operations_are_routed(DOCUMENT, &[both]).is_empty());
+        assert_eq!(check_operations_are_routed(DOCUMENT, &[one]).len(), 1);
+        assert_eq!(check_operations_are_routed("", &[]).len(), 1, "an unreadable document is no agreement");
+        assert!(check_operations_are_described_once(DOCUMENT).is_empty());
+        assert_eq!(check_operations_are_described_once(&DOCUMENT.replace("bPut", "aGet")).len(), 1);
+        assert_eq!(check_operations_are_described_once(&DOCUMENT.replacen("x-curl", "x-other", 1)).len(), 1);
     }
 
     #[test]
-    fn literals_and_comments_are_not_code() {
+    fn literals_and_comments_are_blanked() {
         let text = "a /* b /* c */ d */ e \"f\\\"g\" 'h' 'i r#\"j\"# // k\nl";
         let code = blank_comments_and_literals(text);
         for gone in ["b", "c", "d", "f", "g", "h", "j", "k"] {
-            assert!(words(&code, gone).is_empty(), "{gone} in {code:?}");
+            assert!(find_whole_words(&code, gone).is_empty(), "{gone} in {code:?}");
         }
         for kept in ["a", "e", "i", "l"] {
-            assert_eq!(words(&code, kept).len(), 1, "{kept} in {code:?}");
+            assert_eq!(find_whole_words(&code, kept).len(), 1, "{kept} in {code:?}");
         }
         assert_eq!(code.len(), text.len());
     }

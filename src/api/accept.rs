@@ -2,7 +2,7 @@
 
 /// One media range of the header, with its weight in thousandths.
 #[derive(Debug)]
-struct Range<'a> {
+struct MediaRange<'a> {
     kind: &'a str,
     subtype: &'a str,
     weight: u16,
@@ -10,7 +10,7 @@ struct Range<'a> {
 
 /// The media ranges that a client accepts. An empty list accepts everything.
 #[derive(Debug)]
-pub(super) struct Accept<'a>(Vec<Range<'a>>);
+pub(super) struct Accept<'a>(Vec<MediaRange<'a>>);
 
 /// How much a client wants one media type.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,15 +21,15 @@ struct Preference {
 }
 
 impl<'a> Accept<'a> {
-    pub(super) fn of(header: &'a str) -> Self {
+    pub(super) fn parse(header: &'a str) -> Self {
         let range = |range: &'a str| {
             let mut parts = range.split(';').map(str::trim);
             let (kind, subtype) = parts.next()?.split_once('/')?;
             let weight = parts.find_map(|parameter| {
                 let (name, value) = parameter.split_once('=')?;
-                name.trim_end().eq_ignore_ascii_case("q").then(|| weight(value.trim_start()))
+                name.trim_end().eq_ignore_ascii_case("q").then(|| parse_q_value(value.trim_start()))
             });
-            Some(Range { kind, subtype, weight: weight.unwrap_or(1000) })
+            Some(MediaRange { kind, subtype, weight: weight.unwrap_or(1000) })
         };
         Self(header.split(',').filter_map(range).collect())
     }
@@ -40,7 +40,7 @@ impl<'a> Accept<'a> {
             return Preference { weight: 1000, is_named: false };
         }
         let (kind, subtype) = media_type.split_once('/').unwrap_or((media_type, ""));
-        let fit = |range: &Range<'_>| match (range.kind, range.subtype) {
+        let fit = |range: &MediaRange<'_>| match (range.kind, range.subtype) {
             ("*", "*") => Some(0),
             (one, "*") if one.eq_ignore_ascii_case(kind) => Some(1),
             (one, other) if one.eq_ignore_ascii_case(kind) && other.eq_ignore_ascii_case(subtype) => Some(2),
@@ -52,7 +52,7 @@ impl<'a> Accept<'a> {
 
     /// Returns the type that the client prefers. The first of `types` is the default. If the client names two with the
     /// same weight, the later one wins, because clients name the default out of habit.
-    pub(super) fn choose<'t>(&self, types: &[&'t str]) -> Option<&'t str> {
+    pub(super) fn choose_media_type<'t>(&self, types: &[&'t str]) -> Option<&'t str> {
         let mut chosen = None;
         let mut most = Preference::default();
         for media_type in types {
@@ -66,7 +66,7 @@ impl<'a> Accept<'a> {
 }
 
 /// Parses a `q` value into thousandths: `0.85` is 850. An invalid value counts as 1, like a missing one.
-fn weight(text: &str) -> u16 {
+fn parse_q_value(text: &str) -> u16 {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let is_number = fraction.len() <= 3 && fraction.bytes().all(|byte| byte.is_ascii_digit());
     match whole {
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_most_wanted_type_is_chosen() {
+    fn most_preferred_media_type_is_chosen() {
         let lists = ["application/json", "application/x-ndjson"];
         for (header, expected) in [
             ("", Some(0)),
@@ -102,18 +102,18 @@ mod tests {
             ("application/json;charset=utf-8;q=0.2, application/x-ndjson;q=0.3", Some(1)),
             ("application/x-ndjson;q=nonsense, application/json;q=0.9", Some(1)),
         ] {
-            let chosen = Accept::of(header).choose(&lists);
+            let chosen = Accept::parse(header).choose_media_type(&lists);
             assert_eq!(chosen, expected.map(|at: usize| lists[at]), "{header:?}");
         }
     }
 
     #[test]
-    fn weights_are_thousandths() {
+    fn q_values_parse_as_thousandths() {
         for (text, expected) in [("0", 0), ("0.", 0), ("0.5", 500), ("0.05", 50), ("0.125", 125), ("1", 1000)] {
-            assert_eq!(weight(text), expected, "{text}");
+            assert_eq!(parse_q_value(text), expected, "{text}");
         }
         for nonsense in ["", "0.1234", "-0.5", "0.x", "2"] {
-            assert_eq!(weight(nonsense), 1000, "{nonsense}");
+            assert_eq!(parse_q_value(nonsense), 1000, "{nonsense}");
         }
     }
 }

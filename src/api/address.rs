@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_are_names_or_addresses_and_ports_are_numbers() {
+    fn address_needs_a_valid_host_and_numeric_port() {
         for good in ["10.0.0.4:2380", "n4:2380", "a_b.example-1.org:1", "[::1]:65535", "[fe80::1:2]:80"] {
             assert!(is_host_and_port(good), "{good}");
         }

@@ -16,26 +16,26 @@ use std::sync::Arc;
 
 /// A request extension with the namespace that was already resolved. The etcd gateway passes it on.
 #[derive(Debug, Clone)]
-pub(super) struct Addressed(pub(super) Arc<str>);
+pub(super) struct ResolvedNamespace(pub(super) Arc<str>);
 
 /// Returns the namespace that the request names, whether it exists or not.
-pub(super) fn namespace(
+pub(super) fn resolve_namespace(
     uri: &Uri,
     headers: &HeaderMap,
     extensions: &Extensions,
     state: &State,
 ) -> Result<Option<Arc<str>>, Problem> {
-    if let Some(Addressed(found)) = extensions.get() {
+    if let Some(ResolvedNamespace(found)) = extensions.get() {
         return Ok(Some(Arc::clone(found)));
     }
-    let asked = query::namespace(uri.query())?.map(|name| ("`ns`", Arc::from(name)));
+    let asked = query::parse_namespace_param(uri.query())?.map(|name| ("`ns`", Arc::from(name)));
     // A header that is not UTF-8 matches no existing namespace.
     let header = headers.get_all(NAMESPACE_HEADER).into_iter().map(|name| String::from_utf8_lossy(name.as_bytes()));
     let header = header.map(|name| ("`Tenure-Namespace`", Arc::from(name)));
     let port = extensions.get::<Port>().map(|Port(name)| ("the port", Arc::clone(name)));
     let by_host = state.options.namespace_domain.is_some() || state.service.namespace_table().has_hosts();
-    let of = |host: &str| of_host(host, state);
-    let named = || Some(("the host name", of(host(uri, headers)?)?));
+    let of = |host: &str| find_namespace_by_host(host, state);
+    let named = || Some(("the host name", of(request_host(uri, headers)?)?));
     let shaken = || Some(("the name in the TLS handshake", of(&extensions.get::<ServerName>()?.0)?));
     let hosts = if by_host { [named(), shaken()] } else { [None, None] };
     let mut said = [port, asked].into_iter().chain(hosts).flatten().chain(header);
@@ -43,14 +43,14 @@ pub(super) fn namespace(
     match said.find(|(_, other)| *other != name) {
         Some((other_by, other)) => {
             let problem = format!("{by} says the namespace {name}, and {other_by} says {other}");
-            Err(Problem::parameter("ns", problem))
+            Err(Problem::invalid_parameter("ns", problem))
         }
         None => Ok(Some(name)),
     }
 }
 
 /// Returns the request's host, including the port.
-pub(super) fn host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
+pub(super) fn request_host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> {
     let host = match uri.authority() {
         Some(authority) => authority.as_str(),
         None => headers.get(HOST)?.to_str().ok()?,
@@ -61,21 +61,21 @@ pub(super) fn host<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> Option<&'a str> 
 
 /// Maps a host name to a namespace. A namespace's own host names take precedence, because they may be under the
 /// namespace domain too.
-fn of_host(host: &str, state: &State) -> Option<Arc<str>> {
+fn find_namespace_by_host(host: &str, state: &State) -> Option<Arc<str>> {
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name).trim_end_matches('.').to_ascii_lowercase();
     state
         .service
         .namespace_table()
         .find_by_host(&name)
-        .or_else(|| below(&name, state.options.namespace_domain.as_deref()?))
+        .or_else(|| strip_domain_suffix(&name, state.options.namespace_domain.as_deref()?))
 }
 
-fn below(host: &str, domain: &str) -> Option<Arc<str>> {
+fn strip_domain_suffix(host: &str, domain: &str) -> Option<Arc<str>> {
     host.strip_suffix(domain)?.strip_suffix('.').filter(|label| !label.is_empty()).map(Arc::from)
 }
 
 /// Returns true if `named` is a namespace other than the default one, which holds the cluster-wide resources.
-pub(super) fn is_beside(named: Option<&str>) -> bool {
+pub(super) fn is_non_default_namespace(named: Option<&str>) -> bool {
     named.is_some_and(|name| name != DEFAULT_NAME)
 }
 
@@ -84,8 +84,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_below_the_domain_names_one() {
-        let below = |host| below(host, "etcd.example").map(|name| name.to_string());
+    fn subdomain_selects_a_namespace() {
+        let below = |host| strip_domain_suffix(host, "etcd.example").map(|name| name.to_string());
         assert_eq!(below("team-a.etcd.example").as_deref(), Some("team-a"));
         assert_eq!(below("n1.team-a.etcd.example").as_deref(), Some("n1.team-a"), "which there cannot be");
         for other in ["etcd.example", ".etcd.example", "myetcd.example", "team-a.etcd.example.com", ""] {

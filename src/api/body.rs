@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 /// An error closes the connection before the body ends, so the client sees that it was truncated.
-type Chunks = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
+type ChunkStream = Pin<Box<dyn Stream<Item = io::Result<Bytes>> + Send>>;
 
 pub struct Body {
     content: Content,
@@ -21,7 +21,7 @@ pub struct Body {
 enum Content {
     Full(Bytes),
     /// A stream and its total length, if known.
-    Stream(Chunks, Option<u64>),
+    Stream(ChunkStream, Option<u64>),
 }
 
 impl fmt::Debug for Body {
@@ -35,23 +35,26 @@ impl fmt::Debug for Body {
 
 impl Body {
     pub(crate) fn empty() -> Self {
-        Self::full(Bytes::new())
+        Self::from_bytes(Bytes::new())
     }
 
-    pub(crate) fn full(bytes: impl Into<Bytes>) -> Self {
+    pub(crate) fn from_bytes(bytes: impl Into<Bytes>) -> Self {
         Self { content: Content::Full(bytes.into()), admission: None }
     }
 
-    pub(crate) fn stream(chunks: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Self {
+    pub(crate) fn from_stream(chunks: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Self {
         Self { content: Content::Stream(Box::pin(chunks), None), admission: None }
     }
 
     /// Creates a stream that yields exactly `length` bytes or fails.
-    pub(crate) fn sized(length: u64, chunks: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Self {
+    pub(crate) fn from_sized_stream(
+        length: u64,
+        chunks: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+    ) -> Self {
         Self { content: Content::Stream(Box::pin(chunks), Some(length)), admission: None }
     }
 
-    pub(crate) fn admitted(mut self, admission: Option<Admission>) -> Self {
+    pub(crate) fn with_admission(mut self, admission: Option<Admission>) -> Self {
         self.admission = admission.or(self.admission);
         self
     }
@@ -75,7 +78,7 @@ impl hyper::body::Body for Body {
             Content::Full(bytes) => {
                 let bytes = std::mem::take(bytes);
                 let held = match self.admission.take() {
-                    Some(admission) => admission.hold(bytes),
+                    Some(admission) => admission.attach_to(bytes),
                     None => bytes,
                 };
                 Poll::Ready(Some(Ok(Frame::data(held))))

@@ -19,38 +19,41 @@ const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const SEC_FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
 
 /// Refuses cross-origin writes, and browser requests that could come from DNS rebinding.
-pub(crate) fn guard(parts: &Parts, options: &Options) -> Result<(), Problem> {
+pub(crate) fn reject_cross_site(parts: &Parts, options: &Options) -> Result<(), Problem> {
     // A plain HTTP navigation to a rebound name carries neither Origin nor Sec-Fetch-*, so any sign of a browser
     // counts.
-    if options.listen.ip().is_loopback() && from_browser(&parts.headers) && !host(parts).is_some_and(is_loopback_host) {
+    if options.listen.ip().is_loopback()
+        && is_from_browser(&parts.headers)
+        && !host(parts).is_some_and(is_loopback_host)
+    {
         return Err(Problem::new(
             Code::CrossSite,
             "a browser must address this loopback listener by a loopback name, against DNS rebinding",
         )
-        .hint("use localhost or 127.0.0.1 in the address"));
+        .with_hint("use localhost or 127.0.0.1 in the address"));
     }
     if matches!(parts.method, Method::GET | Method::HEAD | Method::OPTIONS) {
         return Ok(());
     }
     let origin = parts.headers.get(ORIGIN);
-    if origin.is_some_and(|origin| is_listed(origin, options)) {
+    if origin.is_some_and(|origin| is_allowed_origin(origin, options)) {
         return Ok(());
     }
     let cross_site = parts.headers.get(SEC_FETCH_SITE).is_some_and(|site| site == "cross-site");
-    if cross_site || origin.is_some_and(|origin| !is_same(origin, parts)) {
+    if cross_site || origin.is_some_and(|origin| !is_same_origin(origin, parts)) {
         return Err(Problem::new(Code::CrossSite, "a page of another origin may not change this store"));
     }
     Ok(())
 }
 
 /// Returns the response to a CORS preflight, if the request is one and its origin is allowed.
-pub(crate) fn preflight(parts: &Parts, options: &Options) -> Option<Response<Body>> {
+pub(crate) fn preflight_response(parts: &Parts, options: &Options) -> Option<Response<Body>> {
     let asked = parts.method == Method::OPTIONS && parts.headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD);
-    let origin = parts.headers.get(ORIGIN).filter(|origin| is_listed(origin, options)).filter(|_| asked)?;
+    let origin = parts.headers.get(ORIGIN).filter(|origin| is_allowed_origin(origin, options)).filter(|_| asked)?;
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NO_CONTENT;
     let headers = response.headers_mut();
-    allow(headers, origin.clone());
+    allow_origin(headers, origin.clone());
     headers.insert(ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static("GET, HEAD, PUT, PATCH, POST, DELETE"));
     headers.insert(
         ACCESS_CONTROL_ALLOW_HEADERS,
@@ -63,17 +66,17 @@ pub(crate) fn preflight(parts: &Parts, options: &Options) -> Option<Response<Bod
 }
 
 /// Adds the CORS headers that let an allowed origin read the response.
-pub(crate) fn share(request: &HeaderMap, options: &Options, answer: &mut HeaderMap) {
+pub(crate) fn add_cors_headers(request: &HeaderMap, options: &Options, answer: &mut HeaderMap) {
     if options.cors_origins.is_empty() {
         return;
     }
     answer.append(VARY, HeaderValue::from_static("Origin"));
-    if let Some(origin) = request.get(ORIGIN).filter(|origin| is_listed(origin, options)) {
-        allow(answer, origin.clone());
+    if let Some(origin) = request.get(ORIGIN).filter(|origin| is_allowed_origin(origin, options)) {
+        allow_origin(answer, origin.clone());
     }
 }
 
-fn allow(headers: &mut HeaderMap, origin: HeaderValue) {
+fn allow_origin(headers: &mut HeaderMap, origin: HeaderValue) {
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     headers.insert(
         ACCESS_CONTROL_EXPOSE_HEADERS,
@@ -84,17 +87,17 @@ fn allow(headers: &mut HeaderMap, origin: HeaderValue) {
     );
 }
 
-fn from_browser(headers: &HeaderMap) -> bool {
+fn is_from_browser(headers: &HeaderMap) -> bool {
     [ORIGIN, SEC_FETCH_SITE, SEC_FETCH_MODE, REFERER, ACCEPT_LANGUAGE].iter().any(|name| headers.contains_key(name))
         || headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
 }
 
 fn host(parts: &Parts) -> Option<&str> {
-    super::addressed::host(&parts.uri, &parts.headers)
+    super::addressed::request_host(&parts.uri, &parts.headers)
 }
 
 /// Strips the port.
-fn host_name(host: &str) -> &str {
+fn strip_port(host: &str) -> &str {
     if host.starts_with('[') {
         return host.split_inclusive(']').next().unwrap_or(host);
     }
@@ -102,7 +105,7 @@ fn host_name(host: &str) -> &str {
 }
 
 fn is_loopback_host(host: &str) -> bool {
-    let name = host_name(host).trim_end_matches('.');
+    let name = strip_port(host).trim_end_matches('.');
     let address = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
     let lower = name.to_ascii_lowercase();
     address.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
@@ -110,12 +113,12 @@ fn is_loopback_host(host: &str) -> bool {
         || lower.ends_with(".localhost")
 }
 
-fn is_listed(origin: &HeaderValue, options: &Options) -> bool {
+fn is_allowed_origin(origin: &HeaderValue, options: &Options) -> bool {
     options.cors_origins.iter().any(|listed| origin.as_bytes().eq_ignore_ascii_case(listed.as_bytes()))
 }
 
 /// Returns true if the origin has the request's own host and port. The origin `null` never does.
-fn is_same(origin: &HeaderValue, parts: &Parts) -> bool {
+fn is_same_origin(origin: &HeaderValue, parts: &Parts) -> bool {
     let (Ok(origin), Some(host)) = (origin.to_str(), host(parts)) else { return false };
     let (scheme, origin_host) = match origin.split_once("://") {
         Some(split) => split,
@@ -138,7 +141,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn options(listen: &str) -> Options {
+    fn test_options(listen: &str) -> Options {
         Options {
             listen: listen.parse().unwrap(),
             cors_origins: vec!["https://console.example".to_owned()],
@@ -150,27 +153,27 @@ mod tests {
         }
     }
 
-    fn verdict(listen: &str, method: &str, headers: &[(&str, &str)]) -> bool {
+    fn is_request_allowed(listen: &str, method: &str, headers: &[(&str, &str)]) -> bool {
         let mut request = Request::builder().method(method).uri("/v1/kv/a");
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        guard(&request.body(()).unwrap().into_parts().0, &options(listen)).is_ok()
+        reject_cross_site(&request.body(()).unwrap().into_parts().0, &test_options(listen)).is_ok()
     }
 
     const LOOPBACK: &str = "127.0.0.1:2379";
     const PUBLIC: &str = "10.0.0.1:2379";
 
     #[test]
-    fn clients_without_browser_headers_are_untouched() {
+    fn non_browser_clients_are_always_allowed() {
         for method in ["GET", "PUT", "POST", "DELETE"] {
-            assert!(verdict(LOOPBACK, method, &[("host", "node.lan:2379"), ("user-agent", "curl/8")]));
-            assert!(verdict(PUBLIC, method, &[("host", "node.lan:2379")]));
+            assert!(is_request_allowed(LOOPBACK, method, &[("host", "node.lan:2379"), ("user-agent", "curl/8")]));
+            assert!(is_request_allowed(PUBLIC, method, &[("host", "node.lan:2379")]));
         }
     }
 
     #[test]
-    fn a_foreign_page_may_not_mutate() {
+    fn cross_origin_writes_are_rejected() {
         let host = ("host", "10.0.0.1:2379");
         for foreign in [
             ("origin", "http://evil.example"),
@@ -180,12 +183,15 @@ mod tests {
             ("sec-fetch-site", "cross-site"),
         ] {
             for method in ["PUT", "POST", "PATCH", "DELETE"] {
-                assert!(!verdict(PUBLIC, method, &[host, foreign]), "{method} {foreign:?}");
+                assert!(!is_request_allowed(PUBLIC, method, &[host, foreign]), "{method} {foreign:?}");
             }
-            assert!(verdict(PUBLIC, "GET", &[host, foreign]), "reading is the browser's own same-origin rule");
+            assert!(
+                is_request_allowed(PUBLIC, "GET", &[host, foreign]),
+                "reading is the browser's own same-origin rule"
+            );
         }
         // A page on another port of the same site: `same-site`, but another origin.
-        assert!(!verdict(
+        assert!(!is_request_allowed(
             LOOPBACK,
             "POST",
             &[("host", "localhost:2379"), ("sec-fetch-site", "same-site"), ("origin", "http://localhost:3000")]
@@ -193,10 +199,14 @@ mod tests {
     }
 
     #[test]
-    fn the_nodes_own_pages_and_listed_origins_may() {
+    fn same_origin_and_allowed_origins_may_write() {
         let host = ("host", "Node.lan:80");
-        assert!(verdict(PUBLIC, "PUT", &[host, ("origin", "http://node.lan"), ("sec-fetch-site", "same-origin")]));
-        assert!(verdict(
+        assert!(is_request_allowed(
+            PUBLIC,
+            "PUT",
+            &[host, ("origin", "http://node.lan"), ("sec-fetch-site", "same-origin")]
+        ));
+        assert!(is_request_allowed(
             PUBLIC,
             "PUT",
             &[host, ("origin", "https://console.example"), ("sec-fetch-site", "cross-site")]
@@ -204,20 +214,20 @@ mod tests {
     }
 
     #[test]
-    fn a_rebound_name_is_refused_on_loopback_even_for_reads() {
+    fn dns_rebinding_is_rejected_on_loopback_even_for_reads() {
         for mark in [("origin", "http://evil.example:2379"), ("user-agent", "Mozilla/5.0"), ("referer", "http://x/")] {
-            assert!(!verdict(LOOPBACK, "GET", &[("host", "evil.example:2379"), mark]), "{mark:?}");
-            assert!(verdict(PUBLIC, "GET", &[("host", "node.lan:2379"), mark]), "{mark:?}");
+            assert!(!is_request_allowed(LOOPBACK, "GET", &[("host", "evil.example:2379"), mark]), "{mark:?}");
+            assert!(is_request_allowed(PUBLIC, "GET", &[("host", "node.lan:2379"), mark]), "{mark:?}");
         }
         for host in
             ["localhost", "localhost:2379", "LOCALHOST.", "a.localhost:1", "127.0.0.1:2379", "127.9.9.9", "[::1]:2379"]
         {
-            assert!(verdict(LOOPBACK, "GET", &[("host", host), ("user-agent", "Mozilla/5.0")]), "{host}");
+            assert!(is_request_allowed(LOOPBACK, "GET", &[("host", host), ("user-agent", "Mozilla/5.0")]), "{host}");
         }
         for host in ["localhost.evil.example", "127.0.0.1.evil.example", "[::2]:2379", "evil-localhost", ""] {
-            assert!(!verdict(LOOPBACK, "GET", &[("host", host), ("user-agent", "Mozilla/5.0")]), "{host}");
+            assert!(!is_request_allowed(LOOPBACK, "GET", &[("host", host), ("user-agent", "Mozilla/5.0")]), "{host}");
         }
-        assert!(!verdict(LOOPBACK, "GET", &[("user-agent", "Mozilla/5.0")]), "no Host at all");
+        assert!(!is_request_allowed(LOOPBACK, "GET", &[("user-agent", "Mozilla/5.0")]), "no Host at all");
     }
 
     #[test]
@@ -227,7 +237,7 @@ mod tests {
                 .method("OPTIONS")
                 .header("origin", origin)
                 .header("access-control-request-method", "PUT");
-            preflight(&request.body(()).unwrap().into_parts().0, &options(PUBLIC))
+            preflight_response(&request.body(()).unwrap().into_parts().0, &test_options(PUBLIC))
         };
         assert!(ask("https://evil.example").is_none());
         let response = ask("https://console.example").unwrap();

@@ -3,10 +3,10 @@
 use super::State;
 use super::accept::Accept;
 use super::body::Body;
-use super::json::{Writer, pretty};
+use super::json::{Writer, pretty_print};
 use super::operation::{Effect, OperationDef};
 use super::problem::Problem;
-use super::rest::query::{Names, Query};
+use super::rest::query::{AllowedParams, Query};
 use super::rest::{fence, keys};
 use super::status::Code;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_MAX_MS};
@@ -23,7 +23,7 @@ use std::time::Duration;
 use sync_wrapper::SyncWrapper;
 
 /// Fixed overhead that every response is charged in the byte budget, on top of its body.
-const ANSWER_BYTES: usize = 512;
+const RESPONSE_OVERHEAD_BYTES: usize = 512;
 
 #[derive(Debug)]
 pub(crate) struct Call {
@@ -37,7 +37,7 @@ pub(crate) struct Call {
     pub(crate) caller: Caller,
     pub(crate) trail: Option<Arc<Trail>>,
     /// The offset in the path at which `{key}` or `{id}` begins.
-    pub(crate) rest: usize,
+    pub(crate) path_param_offset: usize,
     pub(crate) request_id: String,
     /// The request body's share of the byte budget. The response takes it over.
     pub(crate) admission: Option<Admission>,
@@ -63,42 +63,46 @@ pub(crate) const WRITE: &[&str] = &["dry_run"];
 pub(crate) const NAMESPACE: &[&str] = &["ns"];
 pub(crate) const READ: &[&str] = &["consistency", "max_staleness", "min_revision"];
 /// The parameters of a namespaced operation that has no parameters of its own.
-pub(crate) const IN_NAMESPACE: Names = Names { allowed: &[NAMESPACE, ALWAYS] };
+pub(crate) const NAMESPACED_PARAMS: AllowedParams = AllowedParams { allowed: &[NAMESPACE, ALWAYS] };
 
 impl Call {
     /// Parses the query against the operation's parameter names. Also sets `pretty` and `dry_run`.
-    pub(crate) fn query(&mut self, names: &Names) -> Result<Query, Problem> {
-        self.query_repeating(names, &[])
+    pub(crate) fn parse_query(&mut self, names: &AllowedParams) -> Result<Query, Problem> {
+        self.parse_query_with_repeats(names, &[])
     }
 
-    pub(crate) fn query_repeating(&mut self, names: &Names, repeatable: &[&str]) -> Result<Query, Problem> {
+    pub(crate) fn parse_query_with_repeats(
+        &mut self,
+        names: &AllowedParams,
+        repeatable: &[&str],
+    ) -> Result<Query, Problem> {
         let encoding: &[&str] = if self.operation.has_name_in_path() { &["name_encoding"] } else { &[] };
-        let query = Query::parse_with(self.parts.uri.query(), names, encoding, repeatable)?;
-        self.pretty = query.flag("pretty")?;
-        if query.flag("dry_run")? {
+        let query = Query::parse_with_extra_names(self.parts.uri.query(), names, encoding, repeatable)?;
+        self.pretty = query.get_flag("pretty")?;
+        if query.get_flag("dry_run")? {
             self.dry_run = Some(Arc::default());
         }
         Ok(query)
     }
 
     /// Returns the undecoded path after the route's fixed part.
-    pub(crate) fn raw_key(&self) -> &str {
-        self.parts.uri.path().get(self.rest..).unwrap_or_default()
+    pub(crate) fn raw_path_tail(&self) -> &str {
+        self.parts.uri.path().get(self.path_param_offset..).unwrap_or_default()
     }
 
-    pub(crate) fn key(&self, query: &Query) -> Result<Bytes, Problem> {
-        keys::from_path(self.raw_key(), query)
+    pub(crate) fn decode_key(&self, query: &Query) -> Result<Bytes, Problem> {
+        keys::decode_key_from_path(self.raw_path_tail(), query)
     }
 
     /// Decodes the name between the route's fixed part and the next slash.
     pub(crate) fn decode_name(&self, parameter: &str) -> Result<String, Problem> {
-        keys::decode_name(self.raw_key().split('/').next().unwrap_or_default(), self.parts.uri.query(), parameter)
+        keys::decode_name(self.raw_path_tail().split('/').next().unwrap_or_default(), self.parts.uri.query(), parameter)
     }
 
     /// Like `decode_name`, but refuses an empty name.
     pub(crate) fn require_name(&self, parameter: &str, what: &str) -> Result<String, Problem> {
         let name = Some(self.decode_name(parameter)?).filter(|name| !name.is_empty());
-        name.ok_or_else(|| Problem::parameter(parameter, format!("the path names no {what}")))
+        name.ok_or_else(|| Problem::invalid_parameter(parameter, format!("the path names no {what}")))
     }
 
     /// Reads the request's fences, and refuses them if the operation would ignore them.
@@ -106,12 +110,15 @@ impl Call {
         fence::from_headers(&self.parts.headers, self.operation.effect == Effect::Writes)
     }
 
-    pub(crate) fn context(&self, query: &Query) -> Result<Context, Problem> {
+    pub(crate) fn build_context(&self, query: &Query) -> Result<Context, Problem> {
         let default = Duration::from_millis(TIMEOUT_DEFAULT_MS);
-        let timeout = query.duration("timeout")?.unwrap_or(default);
+        let timeout = query.get_duration("timeout")?.unwrap_or(default);
         let max = Duration::from_millis(TIMEOUT_MAX_MS);
         if timeout > max || timeout.is_zero() {
-            return Err(Problem::parameter("timeout", format!("`timeout` is between 1ms and {}s", max.as_secs())));
+            return Err(Problem::invalid_parameter(
+                "timeout",
+                format!("`timeout` is between 1ms and {}s", max.as_secs()),
+            ));
         }
         let (caller, trail, dry_run) = (self.caller.clone(), self.trail.clone(), self.dry_run.clone());
         Ok(Context { caller, timeout, fences: self.read_fences()?, trail, dry_run })
@@ -122,16 +129,17 @@ impl Call {
         let mut values = self.parts.headers.get_all(name).iter();
         let Some(value) = values.next() else { return Ok(None) };
         if values.next().is_some() {
-            return Err(Problem::parameter(name, format!("`{name}` is given more than once")));
+            return Err(Problem::invalid_parameter(name, format!("`{name}` is given more than once")));
         }
-        let text = value.to_str().map_err(|_| Problem::parameter(name, format!("`{name}` is not visible ASCII")))?;
+        let text =
+            value.to_str().map_err(|_| Problem::invalid_parameter(name, format!("`{name}` is not visible ASCII")))?;
         Ok(Some(text))
     }
 
     /// Returns a list-valued header, joining its lines if there are several.
-    pub(crate) fn header_list(&self, name: &HeaderName) -> Result<Option<Cow<'_, str>>, Problem> {
+    pub(crate) fn joined_header(&self, name: &HeaderName) -> Result<Option<Cow<'_, str>>, Problem> {
         let mut lines = self.parts.headers.get_all(name).iter().map(HeaderValue::to_str);
-        let wrong = |_| Problem::parameter(name.as_str(), format!("`{name}` is not visible ASCII"));
+        let wrong = |_| Problem::invalid_parameter(name.as_str(), format!("`{name}` is not visible ASCII"));
         let Some(first) = lines.next().transpose().map_err(wrong)? else { return Ok(None) };
         let mut all = Cow::Borrowed(first);
         for line in lines {
@@ -143,17 +151,17 @@ impl Call {
     }
 
     /// Reserves part of the member's byte budget for a response of this size.
-    pub(crate) fn admit_answer(&self, bytes: usize) -> Result<Admission, Problem> {
-        admit(&self.service, bytes.saturating_add(ANSWER_BYTES))
+    pub(crate) fn reserve_response_budget(&self, bytes: usize) -> Result<Admission, Problem> {
+        reserve_byte_budget(&self.service, bytes.saturating_add(RESPONSE_OVERHEAD_BYTES))
     }
 
     /// Charges a response to the byte budget even if the budget is exhausted. Reuses the request body's share, and
     /// grows it if necessary.
-    pub(crate) fn share_of_answer(&mut self, bytes: usize) -> Admission {
-        let bytes = bytes.saturating_add(ANSWER_BYTES);
+    pub(crate) fn force_charge_response(&mut self, bytes: usize) -> Admission {
+        let bytes = bytes.saturating_add(RESPONSE_OVERHEAD_BYTES);
         match self.admission.take() {
             Some(mut admission) => {
-                admission.cover(bytes);
+                admission.grow_to(bytes);
                 admission
             }
             None => self.service.admission().charge(bytes),
@@ -161,22 +169,23 @@ impl Call {
     }
 
     /// Charges a problem that contains stored values to the byte budget, like any other response.
-    pub(crate) fn refused_with(&mut self, problem: Problem) -> Problem {
-        let share = self.share_of_answer(problem.members_len());
-        problem.admitted(share)
+    pub(crate) fn charge_problem_to_budget(&mut self, problem: Problem) -> Problem {
+        let share = self.force_charge_response(problem.extra_fields_len());
+        problem.with_admission(share)
     }
 
     /// Builds a JSON response. A read is refused if the byte budget is exhausted. Completed writes and public
     /// operations, such as health checks, are always answered.
-    pub(crate) fn json(&mut self, status: StatusCode, header: Option<Header>, json: Writer) -> Outcome {
+    pub(crate) fn json_response(&mut self, status: StatusCode, header: Option<Header>, json: Writer) -> Outcome {
         let mut text = json.into_bytes();
         if self.pretty {
-            text = pretty(&text);
+            text = pretty_print(&text);
         }
         text.push(b'\n');
-        let is_owed = self.admission.is_some() || self.operation.effect.mutates() || self.operation.is_public();
-        let admission = if is_owed { self.share_of_answer(text.len()) } else { self.admit_answer(text.len())? };
-        let mut response = Response::new(Body::full(text).admitted(Some(admission)));
+        let is_owed = self.admission.is_some() || self.operation.effect.is_write() || self.operation.is_public();
+        let admission =
+            if is_owed { self.force_charge_response(text.len()) } else { self.reserve_response_budget(text.len())? };
+        let mut response = Response::new(Body::from_bytes(text).with_admission(Some(admission)));
         *response.status_mut() = status;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
@@ -184,7 +193,7 @@ impl Call {
     }
 
     /// Refuses a body whose `Content-Type` is not one of `types`. The default of `curl -d` counts as no type.
-    pub(crate) fn body_is(&self, types: &[&str]) -> Result<(), Problem> {
+    pub(crate) fn require_content_type(&self, types: &[&str]) -> Result<(), Problem> {
         let given = self.header_text(CONTENT_TYPE.as_str())?.unwrap_or_default();
         let essence = given.split(';').next().unwrap_or_default().trim();
         let silent = essence.is_empty() || essence.eq_ignore_ascii_case("application/x-www-form-urlencoded");
@@ -193,40 +202,40 @@ impl Call {
         }
         let problem = Problem::new(Code::UnsupportedMediaType, format!("a body of type `{given}` is not taken here"));
         let hint = format!("send it as Content-Type: {}", types.first().unwrap_or(&"application/json"));
-        Err(problem.hint(hint).possible(ACCEPT, types))
+        Err(problem.with_hint(hint).with_alternatives(ACCEPT, types))
     }
 
     /// Refuses a client that accepts none of these types.
-    pub(crate) fn accepts(&self, types: &[&str]) -> Result<(), Problem> {
-        self.accepted(types).map(|_| ())
+    pub(crate) fn require_acceptable_type(&self, types: &[&str]) -> Result<(), Problem> {
+        self.negotiate_media_type(types).map(|_| ())
     }
 
     /// Returns the type that the client prefers, or the first if it has no preference.
-    pub(crate) fn accepted<'t>(&self, types: &[&'t str]) -> Result<&'t str, Problem> {
-        let wanted = self.header_list(&ACCEPT)?;
-        let chosen = Accept::of(wanted.as_deref().unwrap_or_default()).choose(types);
+    pub(crate) fn negotiate_media_type<'t>(&self, types: &[&'t str]) -> Result<&'t str, Problem> {
+        let wanted = self.joined_header(&ACCEPT)?;
+        let chosen = Accept::parse(wanted.as_deref().unwrap_or_default()).choose_media_type(types);
         chosen.ok_or_else(|| Problem::new(Code::NotAcceptable, format!("this answer comes as {}", types.join(" or "))))
     }
 }
 
 /// Reserves part of the member's budget for bytes in flight.
-pub(super) fn admit(service: &Service, bytes: usize) -> Result<Admission, Problem> {
+pub(super) fn reserve_byte_budget(service: &Service, bytes: usize) -> Result<Admission, Problem> {
     service.admission().admit(bytes).map_err(|failure| {
         let (taken, limit) = (service.admission().used_bytes(), service.admission().limit());
         let detail = format!("{failure}: {taken} of {limit} are taken, and this request needs {bytes}");
-        Problem::new(Code::Throttled, detail).hint("retry, or raise `admission-bytes`; namespaces share it")
+        Problem::new(Code::Throttled, detail).with_hint("retry, or raise `admission-bytes`; namespaces share it")
     })
 }
 
 /// Parses a read's consistency parameters.
-pub(crate) fn read_options(query: &Query) -> Result<ReadOptions, Problem> {
+pub(crate) fn parse_read_options(query: &Query) -> Result<ReadOptions, Problem> {
     let stale = query
-        .choice("consistency", &[("linearizable", false), ("stale", true), ("serializable", true)])?
+        .get_choice("consistency", &[("linearizable", false), ("stale", true), ("serializable", true)])?
         .unwrap_or(false);
-    let max_staleness = query.duration("max_staleness")?;
+    let max_staleness = query.get_duration("max_staleness")?;
     if max_staleness.is_some() && !stale {
-        return Err(Problem::parameter("max_staleness", "`max_staleness` needs `consistency=stale`"));
+        return Err(Problem::invalid_parameter("max_staleness", "`max_staleness` needs `consistency=stale`"));
     }
     let consistency = if stale { Consistency::Stale { max_staleness } } else { Consistency::Linearizable };
-    Ok(ReadOptions { consistency, min_revision: query.revision("min_revision")? })
+    Ok(ReadOptions { consistency, min_revision: query.get_revision("min_revision")? })
 }

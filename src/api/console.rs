@@ -1,7 +1,7 @@
 //! The web console at `/ui/`. It uses only the public API. Its files are embedded unchanged from `src/ui`.
 
-use super::browser::guard;
-use super::problem::Around;
+use super::browser::reject_cross_site;
+use super::problem::ProblemContext;
 use super::{Options, problem::Problem};
 use axum::body::Body;
 use axum::extract::Request;
@@ -17,7 +17,7 @@ use std::sync::LazyLock;
 
 const PATH: &str = "/ui/";
 /// The Content Security Policy: no external resources, no inline code or styles, and no framing.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+const SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 struct File {
@@ -73,17 +73,17 @@ impl File {
     }
 }
 
-fn wants_pages(headers: &HeaderMap) -> bool {
+fn accepts_html(headers: &HeaderMap) -> bool {
     headers.get(ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"))
 }
 
 /// Serves a console file, or hands the request back if it is not for the console.
-pub(super) fn page(request: Request, options: &Options) -> ControlFlow<Response, Request> {
+pub(super) fn try_serve_file(request: Request, options: &Options) -> ControlFlow<Response, Request> {
     let path = request.uri().path();
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         return Continue(request);
     }
-    if path == "/ui" || path == "/" && wants_pages(request.headers()) {
+    if path == "/ui" || path == "/" && accepts_html(request.headers()) {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
         response.headers_mut().insert(LOCATION, HeaderValue::from_static(PATH));
@@ -94,18 +94,18 @@ pub(super) fn page(request: Request, options: &Options) -> ControlFlow<Response,
         return Continue(request);
     };
     let (parts, _) = request.into_parts();
-    Break(match guard(&parts, options) {
-        Ok(()) => answer(file, &parts.headers),
-        Err(problem) => refused(problem),
+    Break(match reject_cross_site(&parts, options) {
+        Ok(()) => file_response(file, &parts.headers),
+        Err(problem) => problem_response(problem),
     })
 }
 
-fn refused(problem: Problem) -> Response {
-    let around = Around { mutates: false, revision: None, request_id: "", pretty: false };
+fn problem_response(problem: Problem) -> Response {
+    let around = ProblemContext { is_write: false, revision: None, request_id: "", pretty: false };
     problem.into_response(around).map(Body::new)
 }
 
-fn answer(file: &File, asked: &HeaderMap) -> Response {
+fn file_response(file: &File, asked: &HeaderMap) -> Response {
     let is_known = asked.get(IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == file.etag.as_bytes());
     let mut response = Response::new(if is_known { Body::empty() } else { Body::from(file.bytes) });
     if is_known {
@@ -114,7 +114,7 @@ fn answer(file: &File, asked: &HeaderMap) -> Response {
     let headers = response.headers_mut();
     let mut insert = |name: HeaderName, value: &'static str| headers.insert(name, HeaderValue::from_static(value));
     insert(CONTENT_TYPE, file.content_type());
-    insert(CONTENT_SECURITY_POLICY, POLICY);
+    insert(CONTENT_SECURITY_POLICY, SECURITY_POLICY);
     insert(X_CONTENT_TYPE_OPTIONS, "nosniff");
     insert(REFERRER_POLICY, "no-referrer");
     insert(CACHE_CONTROL, "no-cache");
@@ -130,7 +130,7 @@ mod tests {
 
     /// Every imported script is embedded, and the total is small enough for a slow connection.
     #[test]
-    fn the_pages_are_whole_and_small() {
+    fn embedded_files_are_complete_and_small() {
         let bytes: usize = FILES.iter().map(|file| file.bytes.len()).sum();
         assert!(bytes < 250_000, "{bytes}");
         for file in FILES.iter().filter(|file| file.name.ends_with(".js")) {

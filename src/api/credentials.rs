@@ -5,8 +5,8 @@
 use crate::model::AuthRefusal;
 use crate::net::Client;
 use crate::net::tls::{Certificate, Naming};
-use crate::service::Shown;
-use crate::service::audit::{Came, Trail};
+use crate::service::PresentedCredentials;
+use crate::service::audit::{AuthMethod, Trail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, COOKIE, HeaderMap};
@@ -14,14 +14,14 @@ use hyper::http::Extensions;
 use std::net::IpAddr;
 
 /// Returns the client's IP address, also for requests through the etcd gateway.
-pub(super) fn client(extensions: &Extensions) -> Option<IpAddr> {
+pub(super) fn client_ip(extensions: &Extensions) -> Option<IpAddr> {
     extensions.get::<Client>().map(|Client(address)| *address)
 }
 
 /// The cookie that holds a browser's token.
 pub(super) const SESSION_COOKIE: &str = "tenure_session";
 
-/// A request's credentials. They own the text that `Shown` borrows.
+/// A request's credentials. They own the text that `PresentedCredentials` borrows.
 pub(super) enum Credentials {
     Nothing,
     Token(String),
@@ -37,33 +37,33 @@ pub(super) enum Credentials {
 
 impl std::fmt::Debug for Credentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.shown().fmt(f)
+        self.as_borrowed().fmt(f)
     }
 }
 
 impl Credentials {
-    pub(super) fn shown(&self) -> Shown<'_> {
+    pub(super) fn as_borrowed(&self) -> PresentedCredentials<'_> {
         match self {
-            Self::Nothing => Shown::Nothing,
-            Self::Token(token) | Self::Cookie(token) => Shown::Token(token),
-            Self::Password { user, password } => Shown::Password { user, password },
-            Self::Certificate(user) => Shown::Certificate(user),
+            Self::Nothing => PresentedCredentials::Nothing,
+            Self::Token(token) | Self::Cookie(token) => PresentedCredentials::Token(token),
+            Self::Password { user, password } => PresentedCredentials::Password { user, password },
+            Self::Certificate(user) => PresentedCredentials::Certificate(user),
         }
     }
 
     /// Records in the audit trail who the caller claims to be.
-    pub(super) fn note_in(&self, trail: &Trail) {
+    pub(super) fn record_in_audit_trail(&self, trail: &Trail) {
         match self {
             Self::Nothing => {}
-            Self::Token(_) => trail.came(Came::Token, None),
-            Self::Cookie(_) => trail.came(Came::Cookie, None),
-            Self::Password { user, .. } => trail.came(Came::Password, Some(user)),
-            Self::Certificate(user) => trail.came(Came::Certificate, Some(user)),
+            Self::Token(_) => trail.record_auth_method(AuthMethod::Token, None),
+            Self::Cookie(_) => trail.record_auth_method(AuthMethod::Cookie, None),
+            Self::Password { user, .. } => trail.record_auth_method(AuthMethod::Password, Some(user)),
+            Self::Certificate(user) => trail.record_auth_method(AuthMethod::Certificate, Some(user)),
         }
     }
 
     /// Falls back to the user that the connection's certificate names, if the request has no credentials of its own.
-    pub(super) fn or_certificate(self, extensions: &Extensions, naming: Naming) -> Self {
+    pub(super) fn or_client_certificate(self, extensions: &Extensions, naming: Naming) -> Self {
         let named = || Some(extensions.get::<Certificate>()?.name(naming)?.to_owned());
         match self {
             Self::Nothing => named().map_or(Self::Nothing, Self::Certificate),
@@ -74,13 +74,13 @@ impl Credentials {
     /// Reads `Authorization`: a bearer token, a user and password, or a bare token as etcd's clients send it. Falls
     /// back to a browser's cookie.
     pub(super) fn from_rest(headers: &HeaderMap) -> Result<Self, AuthRefusal> {
-        match Self::in_header(headers, AUTHORIZATION.as_str())? {
-            Self::Nothing => Ok(Self::in_cookie(headers)),
+        match Self::from_header(headers, AUTHORIZATION.as_str())? {
+            Self::Nothing => Ok(Self::from_cookie(headers)),
             found => Ok(found),
         }
     }
 
-    fn in_cookie(headers: &HeaderMap) -> Self {
+    fn from_cookie(headers: &HeaderMap) -> Self {
         let pairs = headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok());
         let mut pairs = pairs.flat_map(|cookies| cookies.split(';')).filter_map(|pair| pair.trim().split_once('='));
         let session = pairs.find(|(name, token)| *name == SESSION_COOKIE && !token.is_empty());
@@ -89,25 +89,25 @@ impl Credentials {
 
     /// Reads metadata as etcd does: `token` comes first.
     pub(super) fn from_grpc(headers: &HeaderMap) -> Result<Self, AuthRefusal> {
-        match Self::in_header(headers, "token")? {
-            Self::Nothing => Self::in_header(headers, AUTHORIZATION.as_str()),
+        match Self::from_header(headers, "token")? {
+            Self::Nothing => Self::from_header(headers, AUTHORIZATION.as_str()),
             found => Ok(found),
         }
     }
 
-    fn in_header(headers: &HeaderMap, name: &str) -> Result<Self, AuthRefusal> {
+    fn from_header(headers: &HeaderMap, name: &str) -> Result<Self, AuthRefusal> {
         let Some(value) = headers.get(name) else { return Ok(Self::Nothing) };
         let text = value.to_str().map_err(|_| AuthRefusal::InvalidToken)?.trim();
         match text.split_once(' ') {
             None if text.is_empty() => Ok(Self::Nothing),
             None => Ok(Self::Token(text.to_owned())),
             Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Ok(Self::Token(token.trim().to_owned())),
-            Some((scheme, encoded)) if scheme.eq_ignore_ascii_case("basic") => Self::basic(encoded.trim()),
+            Some((scheme, encoded)) if scheme.eq_ignore_ascii_case("basic") => Self::parse_basic_auth(encoded.trim()),
             Some(_) => Err(AuthRefusal::InvalidToken),
         }
     }
 
-    fn basic(encoded: &str) -> Result<Self, AuthRefusal> {
+    fn parse_basic_auth(encoded: &str) -> Result<Self, AuthRefusal> {
         let decoded = STANDARD.decode(encoded).ok().and_then(|bytes| String::from_utf8(bytes).ok());
         let (user, password) = decoded.as_deref().and_then(|text| text.split_once(':')).ok_or(AuthRefusal::Failed)?;
         Ok(Self::Password { user: user.to_owned(), password: password.to_owned() })
@@ -120,7 +120,7 @@ mod tests {
     use hyper::header::HeaderValue;
     use proptest::prelude::*;
 
-    fn read(value: &[u8]) -> Option<(String, String)> {
+    fn parse_authorization(value: &[u8]) -> Option<(String, String)> {
         let mut headers = HeaderMap::new();
         headers.insert(AUTHORIZATION, HeaderValue::from_bytes(value).unwrap());
         match Credentials::from_rest(&headers) {
@@ -133,15 +133,15 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_say_who_one_is() {
+    fn bearer_basic_and_bare_credentials_are_parsed() {
         let pair = |a: &str, b: &str| Some((a.to_owned(), b.to_owned()));
-        assert_eq!(read(b"Bearer abc.1"), pair("token", "abc.1"));
-        assert_eq!(read(b"bearer  abc"), pair("token", "abc"));
-        assert_eq!(read(b"abc.1"), pair("token", "abc.1"));
-        assert_eq!(read(b"Basic YW5uOnA6dw=="), pair("ann", "p:w"));
-        assert_eq!(read(b""), pair("", ""));
+        assert_eq!(parse_authorization(b"Bearer abc.1"), pair("token", "abc.1"));
+        assert_eq!(parse_authorization(b"bearer  abc"), pair("token", "abc"));
+        assert_eq!(parse_authorization(b"abc.1"), pair("token", "abc.1"));
+        assert_eq!(parse_authorization(b"Basic YW5uOnA6dw=="), pair("ann", "p:w"));
+        assert_eq!(parse_authorization(b""), pair("", ""));
         for nonsense in [&b"Basic !!!"[..], b"Basic YW5u", b"Digest x", b"Basic", b"\xff\xfe"] {
-            let found = read(nonsense);
+            let found = parse_authorization(nonsense);
             assert!(found.is_none() || found == pair("token", "Basic"), "{nonsense:?}");
         }
         let mut headers = HeaderMap::new();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_browser_shows_its_cookie_where_nothing_else_is_said() {
+    fn session_cookie_is_used_only_without_authorization() {
         let mut headers = HeaderMap::new();
         headers.append(COOKIE, HeaderValue::from_static("theme=dark; tenure_session=abc.1"));
         assert!(matches!(Credentials::from_rest(&headers), Ok(Credentials::Cookie(token)) if token == "abc.1"));
@@ -163,9 +163,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_header_is_too_much(value in prop::collection::vec(prop_oneof![32_u8..127, 128_u8..], 0..200)) {
-            read(&value);
-            read(&[b"Basic ", &value[..]].concat());
+        fn arbitrary_authorization_header_never_panics(value in prop::collection::vec(prop_oneof![32_u8..127, 128_u8..], 0..200)) {
+            parse_authorization(&value);
+            parse_authorization(&[b"Basic ", &value[..]].concat());
         }
     }
 }

@@ -2,20 +2,20 @@
 
 use super::body::Body;
 use super::call::{Call, Outcome, Reply};
-use super::credentials::client;
+use super::credentials::client_ip;
 use super::etcd::gateway::{self, Gateway};
 use super::etcd::{self, Etcd};
-use super::guard::{Guard, Identified, Protocol, Reach, Unidentified};
+use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use super::operation::OperationDef;
-use super::problem::{Around, Problem};
+use super::problem::{Problem, ProblemContext};
 use super::request_id::{self, X_REQUEST_ID};
-use super::routes::{Found, Operation, ROUTES};
+use super::routes::{Operation, ROUTES, RouteMatch};
 use super::status::Code;
-use super::until::{Last, until};
+use super::until::{OnExpiry, end_stream_after};
 use super::{State, addressed, browser, console, limits, refusal, rest};
 use crate::model::Failure;
 use crate::model::limits::CONNECTIONS_MAX;
-use crate::net::{NoPlace, Unprotected};
+use crate::net::{OverCapacity, Unprotected};
 use crate::service::Header;
 use crate::service::audit::{Ending, Request as Told, Trail};
 use axum::Router;
@@ -41,7 +41,7 @@ const TENURE_LEADER: HeaderName = HeaderName::from_static("tenure-leader");
 const TENURE_TERM: HeaderName = HeaderName::from_static("tenure-term");
 const TENURE_STALENESS_MS: HeaderName = HeaderName::from_static("tenure-staleness-ms");
 /// Paths that a member still serves when it is out of service, for supervisors and for `doctor`.
-const ABOUT_THE_PROCESS: [&str; 6] = ["/livez", "/metrics", "/version", "/v1/status", "/v1/cluster", "/v1/config"];
+const OUT_OF_SERVICE_PATHS: [&str; 6] = ["/livez", "/metrics", "/version", "/v1/status", "/v1/cluster", "/v1/config"];
 
 /// Returns the label values of `HttpMetrics`: one per route, then one each for unrouted requests, gRPC and the gateway.
 #[must_use]
@@ -60,32 +60,33 @@ where
     B: hyper::body::Body<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
 {
-    let answer = answering(state);
+    let answer = build_handler(state);
     move |request| answer(request.map(axum::body::Body::new))
 }
 
 /// Serves only the public health and metrics endpoints.
-pub fn monitoring<B>(
+pub fn monitoring_handler<B>(
     state: Arc<State>,
 ) -> impl Fn(hyper::Request<B>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static
 where
     B: hyper::body::Body<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
 {
-    let answer = answering(state);
+    let answer = build_handler(state);
     move |request| match request.uri().path() {
         "/health" | "/version" | "/metrics" => answer(request.map(axum::body::Body::new)),
         path if path.starts_with("/livez") || path.starts_with("/readyz") => answer(request.map(axum::body::Body::new)),
         path => {
             let problem = Problem::new(Code::NoSuchRoute, format!("there is nothing at {path}"));
-            let problem = problem.hint("this address answers /livez, /readyz, /health, /version and /metrics");
-            let around = Around { mutates: !request.method().is_safe(), revision: None, request_id: "", pretty: false };
+            let problem = problem.with_hint("this address answers /livez, /readyz, /health, /version and /metrics");
+            let around =
+                ProblemContext { is_write: !request.method().is_safe(), revision: None, request_id: "", pretty: false };
             Box::pin(ready(problem.into_response(around).map(axum::body::Body::new)))
         }
     }
 }
 
-type Answering = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
+type SharedHandler = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
 
 /// etcd's gRPC services, and the JSON gateway in front of them.
 struct EtcdApi {
@@ -94,28 +95,33 @@ struct EtcdApi {
 }
 
 /// Returns a concrete type. Inside generic code, the compiler would inspect all of this state for every trait check.
-fn answering(state: Arc<State>) -> Answering {
+fn build_handler(state: Arc<State>) -> SharedHandler {
     let api = Arc::new(EtcdApi { etcd: Etcd::new(Arc::clone(&state)), gateway: Gateway::new() });
-    let router = super::routes::router(handle).with_state(Arc::clone(&state));
-    Arc::new(move |request| answer(&state, &api, &router, request))
+    let router = super::routes::build_router(handle_rest_request).with_state(Arc::clone(&state));
+    Arc::new(move |request| dispatch_by_protocol(&state, &api, &router, request))
 }
 
-fn answer(state: &Arc<State>, api: &Arc<EtcdApi>, router: &Router, request: Request) -> BoxFuture<'static, Response> {
+fn dispatch_by_protocol(
+    state: &Arc<State>,
+    api: &Arc<EtcdApi>,
+    router: &Router,
+    request: Request,
+) -> BoxFuture<'static, Response> {
     if request.extensions().get::<Unprotected>().is_some() {
-        return Box::pin(ready(refuse_plaintext(state, &request)));
+        return Box::pin(ready(reject_plaintext(state, &request)));
     }
-    if let Some(why) = state.service.health().why_out_of_service()
-        && !ABOUT_THE_PROCESS.contains(&request.uri().path())
+    if let Some(why) = state.service.health().out_of_service_reason()
+        && !OUT_OF_SERVICE_PATHS.contains(&request.uri().path())
     {
-        return Box::pin(ready(refuse_out_of_service(state, &request, why)));
+        return Box::pin(ready(reject_out_of_service(state, &request, why)));
     }
     if etcd::is_grpc(request.headers()) {
-        return Box::pin(etcd_grpc(Arc::clone(state), Arc::clone(api), request));
+        return Box::pin(serve_etcd_grpc(Arc::clone(state), Arc::clone(api), request));
     }
-    if etcd::is_gateway(request.uri().path()) {
-        return Box::pin(etcd_gateway(Arc::clone(state), Arc::clone(api), request));
+    if etcd::is_gateway_path(request.uri().path()) {
+        return Box::pin(serve_etcd_gateway(Arc::clone(state), Arc::clone(api), request));
     }
-    let request = match console::page(request, &state.options) {
+    let request = match console::try_serve_file(request, &state.options) {
         ControlFlow::Break(page) => return Box::pin(ready(page)),
         ControlFlow::Continue(request) => request,
     };
@@ -124,32 +130,33 @@ fn answer(state: &Arc<State>, api: &Arc<EtcdApi>, router: &Router, request: Requ
 }
 
 /// Refuses a plaintext request in the client's own protocol. Reveals only that this port requires TLS.
-fn refuse_plaintext(state: &State, request: &Request) -> Response {
+fn reject_plaintext(state: &State, request: &Request) -> Response {
     if etcd::is_grpc(request.headers()) {
-        return etcd::refused(etcd::tls_required());
+        return etcd::status_response(etcd::tls_required_status());
     }
-    refuse_unrouted(state, request, Problem::new(Code::TlsRequired, "this port speaks nothing but TLS"))
+    reject_before_routing(state, request, Problem::new(Code::TlsRequired, "this port speaks nothing but TLS"))
 }
 
-fn refuse_out_of_service(state: &State, request: &Request, why: &str) -> Response {
+fn reject_out_of_service(state: &State, request: &Request, why: &str) -> Response {
     if etcd::is_grpc(request.headers()) {
-        return etcd::refused(etcd::unavailable(why));
+        return etcd::status_response(etcd::unavailable_status(why));
     }
-    if etcd::is_gateway(request.uri().path()) {
-        return gateway::refused(&etcd::unavailable(why));
+    if etcd::is_gateway_path(request.uri().path()) {
+        return gateway::error_response(&etcd::unavailable_status(why));
     }
-    refuse_unrouted(state, request, Problem::new(Code::NotReady, why).hint("use another member"))
+    reject_before_routing(state, request, Problem::new(Code::NotReady, why).with_hint("use another member"))
 }
 
-fn refuse_unrouted(state: &State, request: &Request, problem: Problem) -> Response {
+fn reject_before_routing(state: &State, request: &Request, problem: Problem) -> Response {
     let request_id = request_id::find_or_generate(request.headers(), state);
-    fail(state, problem, &request_id, !request.method().is_safe(), false).map(axum::body::Body::new)
+    error_response(state, problem, &request_id, !request.method().is_safe(), false).map(axum::body::Body::new)
 }
 
-async fn etcd_grpc(state: Arc<State>, api: Arc<EtcdApi>, request: Request) -> Response {
+async fn serve_etcd_grpc(state: Arc<State>, api: Arc<EtcdApi>, request: Request) -> Response {
     let started = state.clock.monotonic();
-    let answer = AssertUnwindSafe(api.etcd.grpc(request)).catch_unwind().await;
-    let answer = answer.unwrap_or_else(|_| panicked(&state, ETCD_GRPC, etcd::refused(etcd::panicked())));
+    let answer = AssertUnwindSafe(api.etcd.serve_grpc(request)).catch_unwind().await;
+    let answer =
+        answer.unwrap_or_else(|_| report_handler_panic(&state, ETCD_GRPC, etcd::status_response(etcd::panic_status())));
     state.http.observe(
         ROUTES.len() + 1,
         answer.status().as_u16(),
@@ -158,21 +165,24 @@ async fn etcd_grpc(state: Arc<State>, api: Arc<EtcdApi>, request: Request) -> Re
     answer
 }
 
-async fn etcd_gateway(state: Arc<State>, api: Arc<EtcdApi>, request: Request) -> Response {
+async fn serve_etcd_gateway(state: Arc<State>, api: Arc<EtcdApi>, request: Request) -> Response {
     let started = state.clock.monotonic();
     let (parts, body) = request.into_parts();
     let origin = parts.headers.clone();
-    let mut answer = if let Err(problem) = browser::guard(&parts, &state.options) {
+    let mut answer = if let Err(problem) = browser::reject_cross_site(&parts, &state.options) {
         let request_id = request_id::find_or_generate(&parts.headers, &state);
-        fail(&state, problem, &request_id, true, false).map(axum::body::Body::new)
-    } else if let Some(preflight) = browser::preflight(&parts, &state.options) {
+        error_response(&state, problem, &request_id, true, false).map(axum::body::Body::new)
+    } else if let Some(preflight) = browser::preflight_response(&parts, &state.options) {
         preflight.map(axum::body::Body::new)
     } else {
-        let answer =
-            AssertUnwindSafe(api.gateway.answer(&api.etcd, Request::from_parts(parts, body))).catch_unwind().await;
-        answer.unwrap_or_else(|_| panicked(&state, ETCD_GATEWAY, gateway::refused(&etcd::panicked())))
+        let answer = AssertUnwindSafe(api.gateway.handle_request(&api.etcd, Request::from_parts(parts, body)))
+            .catch_unwind()
+            .await;
+        answer.unwrap_or_else(|_| {
+            report_handler_panic(&state, ETCD_GATEWAY, gateway::error_response(&etcd::panic_status()))
+        })
     };
-    browser::share(&origin, &state.options, answer.headers_mut());
+    browser::add_cors_headers(&origin, &state.options, answer.headers_mut());
     state.http.observe(
         ROUTES.len() + 2,
         answer.status().as_u16(),
@@ -181,14 +191,14 @@ async fn etcd_gateway(state: Arc<State>, api: Arc<EtcdApi>, request: Request) ->
     answer
 }
 
-fn panicked(state: &State, operation: &str, answer: Response) -> Response {
-    state.http.panicked();
+fn report_handler_panic(state: &State, operation: &str, answer: Response) -> Response {
+    state.http.count_panic();
     tracing::error!(operation, "a handler panicked");
     answer
 }
 
 /// Handles one request. It never fails: a panic in a handler becomes a 500.
-async fn handle(state: Arc<State>, found: Found, request: Request) -> Response {
+async fn handle_rest_request(state: Arc<State>, found: RouteMatch, request: Request) -> Response {
     let started = state.clock.monotonic();
     let waits = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("wait=")));
     let (parts, body) = request.into_parts();
@@ -196,13 +206,13 @@ async fn handle(state: Arc<State>, found: Found, request: Request) -> Response {
     let request_id = request_id::find_or_generate(&parts.headers, &state);
     // The response headers depend on the request's Origin only if CORS origins are configured.
     let origin = (!state.options.cors_origins.is_empty()).then(|| parts.headers.clone());
-    let Routed { operation, next } = route(&parts, found, &state);
-    let mutates = operation.is_some_and(|operation| operation.def().effect.mutates());
-    let trail = operation.and_then(|operation| begin_trail(operation.def(), &parts, &request_id, &state));
+    let RouteDecision { operation, next } = precheck_request(&parts, found, &state);
+    let mutates = operation.is_some_and(|operation| operation.def().effect.is_write());
+    let trail = operation.and_then(|operation| begin_audit_trail(operation.def(), &parts, &request_id, &state));
     let mut token_ends_ms = None;
     let mut response = match next {
-        Next::Run { operation, rest } => match identify(&parts, operation, &state, trail.as_deref()).await {
-            Ok(Identified { caller, service, token_ends_ms: ends_ms, permission }) => {
+        NextStep::Run { operation, rest } => match identify_caller(&parts, operation, &state, trail.as_deref()).await {
+            Ok(IdentifiedCaller { caller, service, token_expires_ms: ends_ms, permission }) => {
                 token_ends_ms = ends_ms;
                 let call = Call {
                     service,
@@ -212,87 +222,91 @@ async fn handle(state: Arc<State>, found: Found, request: Request) -> Response {
                     parts,
                     body: Some(SyncWrapper::new(body)),
                     operation: operation.def(),
-                    rest,
+                    path_param_offset: rest,
                     request_id: request_id.clone(),
                     admission: None,
                     pretty: false,
                     dry_run: None,
                 };
-                run(operation, call, permission).await
+                run_operation(operation, call, permission).await
             }
-            Err(problem) => fail(&state, problem, &request_id, mutates, false),
+            Err(problem) => error_response(&state, problem, &request_id, mutates, false),
         },
-        Next::AnswerPreflight(response) => response,
-        Next::Refuse(problem) => fail(&state, problem, &request_id, mutates, false),
+        NextStep::AnswerPreflight(response) => response,
+        NextStep::Reject(problem) => error_response(&state, problem, &request_id, mutates, false),
     };
     if let Some(trail) = trail {
-        trail.ended(ending(response.status(), mutates), response.status().as_str());
+        trail.finish(status_to_audit_outcome(response.status(), mutates), response.status().as_str());
     }
     if let Ok(id) = HeaderValue::try_from(request_id) {
         response.headers_mut().insert(X_REQUEST_ID, id);
     }
     if let Some(request) = origin {
-        browser::share(&request, &state.options, response.headers_mut());
+        browser::add_cors_headers(&request, &state.options, response.headers_mut());
     }
     if head {
-        response = without_body(response);
+        response = into_head_response(response);
     }
     let took = (!waits).then(|| state.clock.monotonic().saturating_sub(started));
     state.http.observe(operation.map_or(ROUTES.len(), Operation::index), response.status().as_u16(), took);
     let response = response.map(axum::body::Body::new);
     let Some(ends_ms) = token_ends_ms else { return response };
     let left = Duration::from_millis(ends_ms.saturating_sub(state.clock.wall_ms()));
-    response.map(|body| until(body, left, Last::Broken))
+    response.map(|body| end_stream_after(body, left, OnExpiry::Abort))
 }
 
 /// Finds the namespace that a request names, and asks the guard about it.
-async fn identify(
+async fn identify_caller(
     parts: &Parts,
     operation: Operation,
     state: &State,
     trail: Option<&Trail>,
-) -> Result<Identified, Problem> {
-    let (Parts { uri, headers, extensions, .. }, right) = (parts, operation.def().right());
-    let named = match right.reach {
-        Reach::Member => None,
-        Reach::Namespace | Reach::Cluster => addressed::namespace(uri, headers, extensions, state)?,
+) -> Result<IdentifiedCaller, Problem> {
+    let (Parts { uri, headers, extensions, .. }, right) = (parts, operation.def().required_access());
+    let named = match right.scope {
+        Scope::Member => None,
+        Scope::Namespace | Scope::Cluster => addressed::resolve_namespace(uri, headers, extensions, state)?,
     };
     // A namespace's own users may see what it holds.
     let in_path = (operation == Operation::NamespaceGet).then(|| uri.path().rsplit('/').next()).flatten();
     let in_path = in_path.filter(|name| state.service.namespace_table().contains(name));
     let named = named.as_deref().or(in_path);
-    if right.reach != Reach::Namespace && addressed::is_beside(named) && query::namespace(uri.query())?.is_none() {
+    if right.scope != Scope::Namespace
+        && addressed::is_non_default_namespace(named)
+        && query::parse_namespace_param(uri.query())?.is_none()
+    {
         let problem = format!("{} is the cluster's, and not at an address of a namespace", uri.path());
         return Err(Problem::new(Code::NoSuchRoute, problem));
     }
-    let guard = Guard { protocol: Protocol::Rest, right, named, headers, extensions, trail };
-    guard.check(state).await.map_err(|unidentified| match unidentified {
-        Unidentified::Namespace(failure) => failure.into(),
-        Unidentified::MalformedCredentials(refusal) => Failure::from(refusal).into(),
-        Unidentified::Entry(refusal) => {
+    let guard =
+        Guard { protocol: Protocol::Rest, required_access: right, namespace: named, headers, extensions, trail };
+    guard.identify_and_authorize(state).await.map_err(|unidentified| match unidentified {
+        IdentifyError::Namespace(failure) => failure.into(),
+        IdentifyError::MalformedCredentials(refusal) => Failure::from(refusal).into(),
+        IdentifyError::Entry(refusal) => {
             if let Some(trail) = trail {
-                trail.failed(&refusal.to_failure());
+                trail.record_access_denial(&refusal.to_failure());
             }
-            limits::explain_entry(refusal)
+            limits::explain_login_failure(refusal)
         }
     })
 }
 
 /// Begins the audit trail of a request, whether it reaches its handler or not.
-fn begin_trail(operation: &OperationDef, parts: &Parts, request_id: &str, state: &State) -> Option<Arc<Trail>> {
-    let trail = state.service.audit().begin(|| Told {
+fn begin_audit_trail(operation: &OperationDef, parts: &Parts, request_id: &str, state: &State) -> Option<Arc<Trail>> {
+    let trail = state.service.audit().start_trail(|| Told {
         api: "rest",
         operation: operation.route.operation_id,
-        address: client(&parts.extensions),
+        address: client_ip(&parts.extensions),
         request_id,
-        administers: operation.administers,
+        administers: operation.is_always_audited,
         is_public: operation.is_public(),
     })?;
-    trail.note_action(operation.audit_name);
+    trail.record_action(operation.audit_name);
     Some(trail)
 }
 
-fn ending(status: StatusCode, mutates: bool) -> Ending {
+fn status_to_audit_outcome(status: StatusCode, mutates: bool) -> Ending {
     match status.as_u16() {
         401 | 403 => Ending::Refused,
         500 | 504 if mutates => Ending::Unknown,
@@ -301,46 +315,46 @@ fn ending(status: StatusCode, mutates: bool) -> Ending {
     }
 }
 
-struct Routed {
+struct RouteDecision {
     /// The operation that metrics and the audit log count the request as. A preflight has none.
     operation: Option<Operation>,
-    next: Next,
+    next: NextStep,
 }
 
-enum Next {
+enum NextStep {
     Run { operation: Operation, rest: usize },
     AnswerPreflight(hyper::Response<Body>),
-    Refuse(Problem),
+    Reject(Problem),
 }
 
 /// Runs the checks that do not depend on the caller.
-fn route(parts: &Parts, found: Found, state: &State) -> Routed {
-    let operation = if let Found::Operation { operation, .. } = found { Some(operation) } else { None };
-    if let Err(problem) = browser::guard(parts, &state.options) {
-        return Routed { operation, next: Next::Refuse(problem) };
+fn precheck_request(parts: &Parts, found: RouteMatch, state: &State) -> RouteDecision {
+    let operation = if let RouteMatch::Operation { operation, .. } = found { Some(operation) } else { None };
+    if let Err(problem) = browser::reject_cross_site(parts, &state.options) {
+        return RouteDecision { operation, next: NextStep::Reject(problem) };
     }
-    if let Some(response) = browser::preflight(parts, &state.options) {
-        return Routed { operation: None, next: Next::AnswerPreflight(response) };
+    if let Some(response) = browser::preflight_response(parts, &state.options) {
+        return RouteDecision { operation: None, next: NextStep::AnswerPreflight(response) };
     }
     let path = parts.uri.path();
     let next = match found {
-        Found::Operation { operation, .. }
-            if !operation.def().is_public() && parts.extensions.get::<NoPlace>().is_some() =>
+        RouteMatch::Operation { operation, .. }
+            if !operation.def().is_public() && parts.extensions.get::<OverCapacity>().is_some() =>
         {
             let problem = Problem::new(Code::Throttled, "as many connections have requests under way as may have");
             let hint = format!(
                 "use HTTP/2 or another member; one takes as many as `ulimit -Hn` allows, up to {CONNECTIONS_MAX}"
             );
-            Next::Refuse(problem.hint(hint))
+            NextStep::Reject(problem.with_hint(hint))
         }
-        Found::Operation { operation, rest } => Next::Run { operation, rest },
-        Found::OtherMethods(methods) => Next::Refuse(other_method(&parts.method, path, &methods)),
-        Found::Nothing => Next::Refuse(Problem::new(Code::NoSuchRoute, format!("there is nothing at {path}"))),
+        RouteMatch::Operation { operation, rest } => NextStep::Run { operation, rest },
+        RouteMatch::OtherMethods(methods) => NextStep::Reject(method_not_allowed_error(&parts.method, path, &methods)),
+        RouteMatch::Nothing => NextStep::Reject(Problem::new(Code::NoSuchRoute, format!("there is nothing at {path}"))),
     };
-    Routed { operation, next }
+    RouteDecision { operation, next }
 }
 
-fn other_method(method: &Method, path: &str, methods: &[&'static str]) -> Problem {
+fn method_not_allowed_error(method: &Method, path: &str, methods: &[&'static str]) -> Problem {
     // The usual mistake is POST instead of PUT, or the reverse.
     let meant = match method.as_str() {
         "POST" if methods.contains(&"PUT") => "PUT".to_owned(),
@@ -348,77 +362,84 @@ fn other_method(method: &Method, path: &str, methods: &[&'static str]) -> Proble
         _ => methods.join(", "),
     };
     Problem::new(Code::MethodNotAllowed, format!("{method} is not possible at {path}"))
-        .hint(format!("use {meant}"))
-        .possible(ALLOW, methods)
+        .with_hint(format!("use {meant}"))
+        .with_alternatives(ALLOW, methods)
 }
 
-async fn run(operation: Operation, mut call: Call, permission: Result<(), Failure>) -> hyper::Response<Body> {
+async fn run_operation(operation: Operation, mut call: Call, permission: Result<(), Failure>) -> hyper::Response<Body> {
     let (state, service) = (Arc::clone(&call.state), call.service.clone());
-    let (mutates, request_id) = (call.operation.effect.mutates(), call.request_id.clone());
+    let (mutates, request_id) = (call.operation.effect.is_write(), call.request_id.clone());
     if let Err(failure) = permission {
         // The caller may have no access to the namespace, so this response does not carry its revision.
-        let problem = Box::pin(refusal::explain(&mut call, failure.into())).await;
-        return fail(&state, problem, &request_id, mutates, false);
+        let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, failure.into())).await;
+        return error_response(&state, problem, &request_id, mutates, false);
     }
-    let outcome = match AssertUnwindSafe(perform(operation, &mut call)).catch_unwind().await {
+    let outcome = match AssertUnwindSafe(call_handler_or_dry_run(operation, &mut call)).catch_unwind().await {
         Ok(outcome) => outcome,
         Err(_) => {
-            state.http.panicked();
+            state.http.count_panic();
             tracing::error!(operation = call.operation.route.operation_id, "a handler panicked");
-            Err(Problem::new(Code::Internal, "this request failed inside").applied(super::status::Applied::Unknown))
+            Err(Problem::new(Code::Internal, "this request failed inside")
+                .with_applied(super::status::Applied::Unknown))
         }
     };
     match outcome {
         Ok(Reply { header, mut response }) => {
             let header = header.unwrap_or_else(|| service.header());
-            stamp(response.headers_mut(), &header);
+            add_member_headers(response.headers_mut(), &header);
             response
         }
         Err(problem) => {
-            let problem = Box::pin(refusal::explain(&mut call, problem)).await;
-            let mut problem = limits::explain(problem, operation, &service);
+            let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, problem)).await;
+            let mut problem = limits::add_limit_details(problem, operation, &service);
             if let Some(name) = service.namespace() {
-                problem = problem.within(name).header_or(service.header());
+                problem = problem.with_namespace_if_limit(name).with_header_if_unset(service.header());
             }
-            fail(&state, problem, &request_id, mutates, call.pretty)
+            error_response(&state, problem, &request_id, mutates, call.pretty)
         }
     }
 }
 
-fn fail(state: &State, mut problem: Problem, request_id: &str, mutates: bool, pretty: bool) -> hyper::Response<Body> {
+fn error_response(
+    state: &State,
+    mut problem: Problem,
+    request_id: &str,
+    mutates: bool,
+    pretty: bool,
+) -> hyper::Response<Body> {
     let header = problem.take_header().unwrap_or_else(|| state.service.header());
-    let around = Around { mutates, revision: Some(header.revision), request_id, pretty };
+    let around = ProblemContext { is_write: mutates, revision: Some(header.revision), request_id, pretty };
     if matches!(problem.code(), Code::NoLeader | Code::Timeout) {
-        problem.for_want_of(&state.service.health().missing_voters());
+        problem.append_unreachable_voters(&state.service.health().missing_voters());
     }
     if problem.code() == Code::Internal {
         tracing::error!(request_id, "a request failed with an internal error");
     }
     let mut response = problem.into_response(around);
-    stamp(response.headers_mut(), &header);
+    add_member_headers(response.headers_mut(), &header);
     response
 }
 
 /// Runs the handler. For a dry run, replaces its response with a report of what the write would have done.
-async fn perform(operation: Operation, call: &mut Call) -> Outcome {
+async fn call_handler_or_dry_run(operation: Operation, call: &mut Call) -> Outcome {
     let outcome = operation.call_handler(call).await;
     match (call.dry_run.as_ref().and_then(|dry_run| dry_run.take()), outcome) {
         (Some(tried), Ok(reply)) => {
             let tag = reply.response.headers().get(ETAG).cloned();
             drop(reply);
-            Box::pin(rest::trial::told(call, tried, tag)).await
+            Box::pin(rest::trial::dry_run_response(call, tried, tag)).await
         }
         (_, outcome) => outcome,
     }
 }
 
 /// Adds the headers that say which member responded, and at which revision and term.
-fn stamp(headers: &mut HeaderMap, header: &Header) {
+fn add_member_headers(headers: &mut HeaderMap, header: &Header) {
     headers.reserve(6);
     headers.insert(TENURE_REVISION, header.revision.into());
-    headers.insert(TENURE_SERVED_BY, name_value(&header.member_name));
+    headers.insert(TENURE_SERVED_BY, name_to_header_value(&header.member_name));
     if let Some(leader) = &header.leader_name {
-        headers.insert(TENURE_LEADER, name_value(leader));
+        headers.insert(TENURE_LEADER, name_to_header_value(leader));
     }
     headers.insert(TENURE_TERM, header.term.into());
     if let Some(staleness_ms) = header.staleness_ms {
@@ -427,7 +448,7 @@ fn stamp(headers: &mut HeaderMap, header: &Header) {
 }
 
 /// Converts a member's name to a header value, percent-encoding it if necessary.
-fn name_value(name: &str) -> HeaderValue {
+fn name_to_header_value(name: &str) -> HeaderValue {
     HeaderValue::try_from(name).unwrap_or_else(|_| {
         let encoded = utf8_percent_encode(name, CONTROLS).to_string();
         HeaderValue::try_from(encoded).unwrap_or(HeaderValue::from_static("unnamed"))
@@ -435,7 +456,7 @@ fn name_value(name: &str) -> HeaderValue {
 }
 
 /// Turns a response into the response to HEAD: the same headers and `Content-Length`, but no body.
-fn without_body(response: hyper::Response<Body>) -> hyper::Response<Body> {
+fn into_head_response(response: hyper::Response<Body>) -> hyper::Response<Body> {
     let (mut parts, body) = response.into_parts();
     let bodiless = matches!(parts.status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
     if let Some(length) = body.len().filter(|_| !bodiless) {
@@ -449,16 +470,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wrong_method_gets_the_right_hint() {
-        let problem = other_method(&Method::POST, "/v1/kv/a", &["GET", "HEAD", "PUT", "PATCH", "DELETE"]);
-        let around = Around { mutates: false, revision: None, request_id: "", pretty: false };
+    fn wrong_method_error_suggests_the_right_method() {
+        let problem = method_not_allowed_error(&Method::POST, "/v1/kv/a", &["GET", "HEAD", "PUT", "PATCH", "DELETE"]);
+        let around = ProblemContext { is_write: false, revision: None, request_id: "", pretty: false };
         let text = String::from_utf8(problem.to_json(around)).unwrap();
         assert!(text.contains(r#""hint":"use PUT""#), "{text}");
     }
 
     #[test]
-    fn a_name_that_no_header_can_hold_is_encoded() {
-        assert_eq!(name_value("n1"), "n1");
-        assert_eq!(name_value("knöt\n"), "knöt\n".replace('ö', "%C3%B6").replace('\n', "%0A"));
+    fn member_name_is_percent_encoded_when_header_invalid() {
+        assert_eq!(name_to_header_value("n1"), "n1");
+        assert_eq!(name_to_header_value("knöt\n"), "knöt\n".replace('ö', "%C3%B6").replace('\n', "%0A"));
     }
 }

@@ -6,7 +6,7 @@
 //! know how a protocol formats a refusal.
 
 use super::State;
-use super::credentials::{Credentials, client};
+use super::credentials::{Credentials, client_ip};
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS};
 use crate::model::namespace::USER_NAMESPACE_HEADER;
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// The scope of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reach {
+pub(crate) enum Scope {
     /// One namespace, which a request can name in several ways.
     Namespace,
     /// The whole cluster.
@@ -31,9 +31,9 @@ pub(crate) enum Reach {
 
 /// The right that an operation needs.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Right {
+pub(super) struct RequiredAccess {
     pub(super) admits: Admits,
-    pub(super) reach: Reach,
+    pub(super) scope: Scope,
     /// The role `on-call` is admitted wherever operators are.
     pub(super) is_on_call_duty: bool,
 }
@@ -48,28 +48,28 @@ pub(super) enum Protocol {
 /// A request as the guard sees it.
 pub(super) struct Guard<'a> {
     pub(super) protocol: Protocol,
-    pub(super) right: Right,
+    pub(super) required_access: RequiredAccess,
     /// The namespace that the request names, whether it exists or not.
-    pub(super) named: Option<&'a str>,
+    pub(super) namespace: Option<&'a str>,
     pub(super) headers: &'a HeaderMap,
     pub(super) extensions: &'a Extensions,
     pub(super) trail: Option<&'a Trail>,
 }
 
 /// A request whose caller and namespace are known.
-pub(super) struct Identified {
+pub(super) struct IdentifiedCaller {
     pub(super) caller: Caller,
     /// The service of the namespace that the request is for.
     pub(super) service: Service,
     /// When the caller's token expires. A stream must end then.
-    pub(super) token_ends_ms: Option<u64>,
+    pub(super) token_expires_ms: Option<u64>,
     /// Whether the caller may request the operation. A denial still identifies the caller, so that REST can explain it.
     pub(super) permission: Result<(), Failure>,
 }
 
 /// Why the caller or the namespace could not be identified.
 #[derive(Debug)]
-pub(super) enum Unidentified {
+pub(super) enum IdentifyError {
     /// The namespace of a public operation could not be opened.
     Namespace(Failure),
     MalformedCredentials(AuthRefusal),
@@ -77,49 +77,58 @@ pub(super) enum Unidentified {
 }
 
 impl Guard<'_> {
-    pub(super) async fn check(&self, state: &State) -> Result<Identified, Unidentified> {
-        let is_in_namespace = self.right.reach == Reach::Namespace;
-        let named = self.named.filter(|_| is_in_namespace);
-        if self.right.admits == Admits::Anybody {
+    pub(super) async fn identify_and_authorize(&self, state: &State) -> Result<IdentifiedCaller, IdentifyError> {
+        let is_in_namespace = self.required_access.scope == Scope::Namespace;
+        let named = self.namespace.filter(|_| is_in_namespace);
+        if self.required_access.admits == Admits::Anybody {
             let service = match named {
-                Some(name) => state.service.login().enter_public(name).await.map_err(Unidentified::Namespace)?,
+                Some(name) => state.service.login().enter_public(name).await.map_err(IdentifyError::Namespace)?,
                 None => state.service.clone(),
             };
-            return Ok(Identified { caller: Caller::Anonymous, service, token_ends_ms: None, permission: Ok(()) });
+            return Ok(IdentifiedCaller {
+                caller: Caller::Anonymous,
+                service,
+                token_expires_ms: None,
+                permission: Ok(()),
+            });
         }
         let (credentials, home) = match self.protocol {
             Protocol::Rest => (Credentials::from_rest(self.headers), self.headers.get(USER_NAMESPACE_HEADER)),
             Protocol::Etcd => (Credentials::from_grpc(self.headers), None),
         };
-        let credentials = credentials.map_err(Unidentified::MalformedCredentials)?;
-        let credentials = credentials.or_certificate(self.extensions, state.options.client_naming);
+        let credentials = credentials.map_err(IdentifyError::MalformedCredentials)?;
+        let credentials = credentials.or_client_certificate(self.extensions, state.options.client_naming);
         if let Some(trail) = self.trail {
-            credentials.note_in(trail);
+            credentials.record_in_audit_trail(trail);
         }
         let home = home.and_then(|name| name.to_str().ok());
-        let entered = state.service.login().try_enter(named, home, credentials.shown(), client(self.extensions)).await;
-        let (Bearer { caller, ends_ms }, entered) = entered.map_err(Unidentified::Entry)?;
+        let entered = state
+            .service
+            .login()
+            .identify_and_route(named, home, credentials.as_borrowed(), client_ip(self.extensions))
+            .await;
+        let (Bearer { caller, ends_ms }, entered) = entered.map_err(IdentifyError::Entry)?;
         if let Some(trail) = self.trail {
-            entered.login().audit_caller(trail, &caller, credentials.shown());
+            entered.login().audit_caller(trail, &caller, credentials.as_borrowed());
         }
         let service = if is_in_namespace { entered } else { state.service.clone() };
         if let (Some(trail), Some(name)) = (self.trail, service.namespace()) {
-            trail.within(name);
+            trail.record_namespace(name);
         }
         let permission = self.authorize(&service, &caller).await;
-        Ok(Identified { caller, service, token_ends_ms: ends_ms, permission })
+        Ok(IdentifiedCaller { caller, service, token_expires_ms: ends_ms, permission })
     }
 
     async fn authorize(&self, service: &Service, caller: &Caller) -> Result<(), Failure> {
-        let Right { admits, reach, is_on_call_duty } = self.right;
+        let RequiredAccess { admits, scope: reach, is_on_call_duty } = self.required_access;
         let timeout = Duration::from_millis(match self.protocol {
             Protocol::Rest => TIMEOUT_DEFAULT_MS,
             Protocol::Etcd => TIMEOUT_ETCD_MS,
         });
         // Cluster information that is open to any user is open to a namespace's users too.
-        let home =
-            (admits == Admits::Users && reach == Reach::Cluster).then(|| service.namespace_table().find_home(caller));
-        home.as_ref().unwrap_or(service).auth().admit_for_duty(caller, admits, is_on_call_duty, timeout).await?;
+        let home = (admits == Admits::Users && reach == Scope::Cluster)
+            .then(|| service.namespace_table().find_caller_namespace(caller));
+        home.as_ref().unwrap_or(service).auth().admit_with_on_call(caller, admits, is_on_call_duty, timeout).await?;
         // A namespace's root is not an operator of the cluster, however the namespace was named.
         if admits == Admits::Operators && service.namespace().is_some() {
             return Err(Rejection::PermissionDenied(Need::Operate).into());

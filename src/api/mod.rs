@@ -29,10 +29,12 @@ mod routes;
 mod status;
 mod until;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::api::*;
 pub use body::Body;
-pub use dispatch::{handler, monitoring, operation_ids};
+pub use dispatch::{handler, monitoring_handler, operation_ids};
 pub use operation::Route;
-pub use ops::lobby;
+pub use ops::respond_before_join;
 pub use routes::ROUTES;
 
 use crate::env::{Clock, Entropy, TaskSet};

@@ -2,7 +2,7 @@
 //!
 //! It must not know the table or any handler, because handlers read these descriptions.
 
-use super::guard::{Reach, Right};
+use super::guard::{RequiredAccess, Scope};
 use crate::service::Admits;
 
 /// One operation of the HTTP API.
@@ -34,7 +34,7 @@ pub(crate) struct OperationDef {
     pub(crate) route: Route,
     pub(crate) effect: Effect,
     pub(crate) admits: Admits,
-    pub(crate) reach: Reach,
+    pub(crate) scope: Scope,
     /// The role `on-call` is admitted wherever operators are. No such operation may send data to another host.
     pub(crate) is_on_call_duty: bool,
     /// The operation name that the audit log uses for a refusal, in any API. etcd has one method for both a key and a
@@ -42,17 +42,25 @@ pub(crate) struct OperationDef {
     pub(crate) audit_name: &'static str,
     /// The audit log records the request whatever its outcome: logins, and changes to the store, its users or its
     /// members that need more than an ordinary user.
-    pub(crate) administers: bool,
+    pub(crate) is_always_audited: bool,
 }
 
 impl OperationDef {
-    pub(super) const fn new(route: Route, effect: Effect, admits: Admits, reach: Reach) -> Self {
-        let administers = effect.mutates() && !matches!(admits, Admits::Anybody | Admits::Users);
-        Self { route, effect, admits, reach, is_on_call_duty: false, audit_name: route.operation_id, administers }
+    pub(super) const fn new(route: Route, effect: Effect, admits: Admits, reach: Scope) -> Self {
+        let administers = effect.is_write() && !matches!(admits, Admits::Anybody | Admits::Users);
+        Self {
+            route,
+            effect,
+            admits,
+            scope: reach,
+            is_on_call_duty: false,
+            audit_name: route.operation_id,
+            is_always_audited: administers,
+        }
     }
 
-    pub(super) fn right(&self) -> Right {
-        Right { admits: self.admits, reach: self.reach, is_on_call_duty: self.is_on_call_duty }
+    pub(super) fn required_access(&self) -> RequiredAccess {
+        RequiredAccess { admits: self.admits, scope: self.scope, is_on_call_duty: self.is_on_call_duty }
     }
 
     pub(super) fn is_public(&self) -> bool {
@@ -68,7 +76,7 @@ impl OperationDef {
 }
 
 impl Effect {
-    pub(super) const fn mutates(self) -> bool {
+    pub(super) const fn is_write(self) -> bool {
         matches!(self, Self::Writes | Self::WritesUnfenced)
     }
 }

@@ -1,8 +1,8 @@
 //! RFC 9457 problem documents.
 
 use super::body::Body;
-use super::json::{Writer, pretty};
-use super::status::{Applied, Code, verdict};
+use super::json::{Writer, pretty_print};
+use super::status::{Applied, Code, classify_failure};
 use crate::model::{Failure, Rejection, Revision};
 use crate::service::{Admission, Header};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
@@ -19,10 +19,10 @@ struct Inner {
     detail: Option<String>,
     hint: Option<Cow<'static, str>>,
     applied: Option<Applied>,
-    members: Writer,
+    extra_fields: Writer,
     header: Option<Header>,
     /// A response header that lists the supported alternatives, such as `Allow`.
-    possible: Option<(HeaderName, String)>,
+    alternatives: Option<(HeaderName, String)>,
     retry_after_s: Option<u64>,
     admission: Option<Admission>,
     cause: Option<Failure>,
@@ -30,8 +30,8 @@ struct Inner {
 
 /// Request context that the dispatcher adds to every problem.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Around<'a> {
-    pub(crate) mutates: bool,
+pub(crate) struct ProblemContext<'a> {
+    pub(crate) is_write: bool,
     pub(crate) revision: Option<Revision>,
     pub(crate) request_id: &'a str,
     pub(crate) pretty: bool,
@@ -45,9 +45,9 @@ impl Problem {
             detail,
             hint: None,
             applied: None,
-            members: Writer::default(),
+            extra_fields: Writer::default(),
             header: None,
-            possible: None,
+            alternatives: None,
             retry_after_s: None,
             admission: None,
             cause: None,
@@ -56,11 +56,11 @@ impl Problem {
     }
 
     /// Creates an `invalid-parameter` problem for a query parameter, header or JSON field.
-    pub(crate) fn parameter(name: &str, detail: impl Into<String>) -> Self {
-        Self::new(Code::InvalidParameter, detail).text("parameter", name)
+    pub(crate) fn invalid_parameter(name: &str, detail: impl Into<String>) -> Self {
+        Self::new(Code::InvalidParameter, detail).with_string_field("parameter", name)
     }
 
-    pub(crate) fn body(detail: impl Into<String>) -> Self {
+    pub(crate) fn invalid_body(detail: impl Into<String>) -> Self {
         Self::new(Code::InvalidBody, detail)
     }
 
@@ -69,7 +69,7 @@ impl Problem {
         self.0.detail.as_deref().unwrap_or_default()
     }
 
-    pub(crate) fn reword(mut self, detail: String) -> Self {
+    pub(crate) fn with_detail(mut self, detail: String) -> Self {
         self.0.detail = Some(detail);
         self
     }
@@ -83,88 +83,88 @@ impl Problem {
         self.0.cause.as_ref()
     }
 
-    pub(crate) fn text(mut self, name: &str, value: &str) -> Self {
-        self.0.members.text(name, value);
+    pub(crate) fn with_string_field(mut self, name: &str, value: &str) -> Self {
+        self.0.extra_fields.write_string(name, value);
         self
     }
 
-    pub(crate) fn count(mut self, name: &str, value: u64) -> Self {
-        self.0.members.count(name, value);
+    pub(crate) fn with_u64_field(mut self, name: &str, value: u64) -> Self {
+        self.0.extra_fields.write_u64(name, value);
         self
     }
 
     /// Adds a field whose value is already JSON.
-    pub(crate) fn raw(mut self, name: &str, json: &[u8]) -> Self {
-        self.0.members.raw(name, json);
+    pub(crate) fn with_json_field(mut self, name: &str, json: &[u8]) -> Self {
+        self.0.extra_fields.write_raw_json(name, json);
         self
     }
 
-    pub(crate) fn members(mut self, members: &Writer) -> Self {
-        self.0.members.members(members);
+    pub(crate) fn with_fields(mut self, members: &Writer) -> Self {
+        self.0.extra_fields.append_fields(members);
         self
     }
 
-    pub(crate) fn key(mut self, key: &[u8]) -> Self {
-        self.0.members.key(key);
+    pub(crate) fn with_store_key(mut self, key: &[u8]) -> Self {
+        self.0.extra_fields.write_store_key(key);
         self
     }
 
-    pub(crate) fn hint(mut self, hint: impl Into<Cow<'static, str>>) -> Self {
+    pub(crate) fn with_hint(mut self, hint: impl Into<Cow<'static, str>>) -> Self {
         self.0.hint = Some(hint.into());
         self
     }
 
-    pub(crate) fn applied(mut self, applied: Applied) -> Self {
+    pub(crate) fn with_applied(mut self, applied: Applied) -> Self {
         self.0.applied = Some(applied);
         self
     }
 
     /// Adds the namespace's name if the problem is about a quota or a limit.
-    pub(crate) fn within(mut self, namespace: &str) -> Self {
+    pub(crate) fn with_namespace_if_limit(mut self, namespace: &str) -> Self {
         if matches!(self.0.code, Code::StorageFull | Code::LimitReached) {
             self.0.detail = self.0.detail.map(|detail| format!("namespace {namespace}: {detail}"));
-            self.0.members.text("namespace", namespace);
+            self.0.extra_fields.write_string("namespace", namespace);
         }
         self
     }
 
     /// Sets the service's response header, unless it is already set.
-    pub(crate) fn header_or(mut self, header: Header) -> Self {
+    pub(crate) fn with_header_if_unset(mut self, header: Header) -> Self {
         self.0.header.get_or_insert(header);
         self
     }
 
-    pub(crate) fn header(mut self, header: Header) -> Self {
+    pub(crate) fn with_header(mut self, header: Header) -> Self {
         self.0.header = Some(header);
         self
     }
 
     /// Lists the supported alternatives in a response header such as `Allow` or `Accept`.
-    pub(crate) fn possible(mut self, header: HeaderName, all: &[&str]) -> Self {
-        self.0.possible = Some((header, all.join(", ")));
+    pub(crate) fn with_alternatives(mut self, header: HeaderName, all: &[&str]) -> Self {
+        self.0.alternatives = Some((header, all.join(", ")));
         self
     }
 
-    pub(crate) fn retry_after(mut self, seconds: u64) -> Self {
+    pub(crate) fn with_retry_after(mut self, seconds: u64) -> Self {
         self.0.retry_after_s = Some(seconds);
         self
     }
 
-    pub(crate) fn admitted(mut self, admission: Admission) -> Self {
+    pub(crate) fn with_admission(mut self, admission: Admission) -> Self {
         self.0.admission = Some(admission);
         self
     }
 
     /// Appends the unreachable voters to the detail, if any are known.
-    pub(crate) fn for_want_of(&mut self, missing: &[String]) {
+    pub(crate) fn append_unreachable_voters(&mut self, missing: &[String]) {
         if let Some(detail) = self.0.detail.as_mut().filter(|_| !missing.is_empty()) {
             detail.push_str(&format!("; these voters cannot be reached: {}", missing.join(", ")));
         }
     }
 
     /// Returns the size in bytes of the problem's extra JSON fields.
-    pub(crate) fn members_len(&self) -> usize {
-        self.0.members.len()
+    pub(crate) fn extra_fields_len(&self) -> usize {
+        self.0.extra_fields.len()
     }
 
     pub(crate) fn code(&self) -> Code {
@@ -177,73 +177,73 @@ impl Problem {
     }
 
     /// Returns the problem document, without a final newline.
-    pub(crate) fn to_json(&self, around: Around<'_>) -> Vec<u8> {
+    pub(crate) fn to_json(&self, around: ProblemContext<'_>) -> Vec<u8> {
         let inner = &*self.0;
-        let facts = inner.code.facts();
+        let facts = inner.code.info();
         let mut json = Writer::with_capacity(256);
-        json.open();
-        json.text("type", &format!("urn:tenure:problem:{}", facts.slug));
-        json.text("code", facts.slug);
-        json.text("title", facts.title);
-        json.int("status", i64::from(facts.status));
+        json.begin_object();
+        json.write_string("type", &format!("urn:tenure:problem:{}", facts.slug));
+        json.write_string("code", facts.slug);
+        json.write_string("title", facts.title);
+        json.write_i64("status", i64::from(facts.status));
         if let Some(detail) = &inner.detail {
-            json.text("detail", detail);
+            json.write_string("detail", detail);
         }
         if let Some(hint) = inner.hint.as_deref().or(facts.hint) {
-            json.text("hint", hint);
+            json.write_string("hint", hint);
         }
-        if around.mutates {
+        if around.is_write {
             let applied = match inner.applied {
                 Some(Applied::Unknown) => "unknown",
                 Some(Applied::No) | None => "no",
             };
-            json.text("applied", applied);
+            json.write_string("applied", applied);
         }
-        json.bool("retryable", facts.retryable);
+        json.write_bool("retryable", facts.retryable);
         if let Some(revision) = around.revision {
-            json.int("revision", revision);
+            json.write_i64("revision", revision);
         }
         if !around.request_id.is_empty() {
-            json.text("request_id", around.request_id);
+            json.write_string("request_id", around.request_id);
         }
-        if inner.members.len() > 0 {
-            json.members(&inner.members);
+        if inner.extra_fields.len() > 0 {
+            json.append_fields(&inner.extra_fields);
         }
-        json.close();
-        if around.pretty { pretty(&json.into_bytes()) } else { json.into_bytes() }
+        json.end_object();
+        if around.pretty { pretty_print(&json.into_bytes()) } else { json.into_bytes() }
     }
 
     /// Writes a short form of the problem into an open JSON object, for a line of a stream.
     pub(crate) fn write_summary(&self, json: &mut Writer) {
         let inner = &*self.0;
-        let facts = inner.code.facts();
-        json.text("code", facts.slug);
-        json.int("status", i64::from(facts.status));
-        json.text("detail", inner.detail.as_deref().unwrap_or(facts.title));
-        json.bool("retryable", facts.retryable);
-        if inner.members.len() > 0 {
-            json.members(&inner.members);
+        let facts = inner.code.info();
+        json.write_string("code", facts.slug);
+        json.write_i64("status", i64::from(facts.status));
+        json.write_string("detail", inner.detail.as_deref().unwrap_or(facts.title));
+        json.write_bool("retryable", facts.retryable);
+        if inner.extra_fields.len() > 0 {
+            json.append_fields(&inner.extra_fields);
         }
     }
 
-    pub(crate) fn into_response(mut self, around: Around<'_>) -> Response<Body> {
+    pub(crate) fn into_response(mut self, around: ProblemContext<'_>) -> Response<Body> {
         let mut text = self.to_json(around);
         text.push(b'\n');
-        let facts = self.0.code.facts();
-        let mut response = Response::new(Body::full(text).admitted(self.0.admission.take()));
+        let facts = self.0.code.info();
+        let mut response = Response::new(Body::from_bytes(text).with_admission(self.0.admission.take()));
         *response.status_mut() = StatusCode::from_u16(facts.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let headers = response.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         // A write that timed out before it was proposed can be retried at once.
-        if facts.retryable && !(around.mutates && self.0.code == Code::Timeout) {
+        if facts.retryable && !(around.is_write && self.0.code == Code::Timeout) {
             headers.insert(RETRY_AFTER, self.0.retry_after_s.unwrap_or(1).into());
         }
         if self.0.code == Code::Unauthenticated {
             // Not Basic, which would make browsers ask for a password.
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
-        if let Some((header, all)) = self.0.possible
+        if let Some((header, all)) = self.0.alternatives
             && let Ok(all) = HeaderValue::try_from(all)
         {
             headers.insert(header, all);
@@ -254,14 +254,14 @@ impl Problem {
 
 impl From<Failure> for Problem {
     fn from(failure: Failure) -> Self {
-        let verdict = verdict(&failure);
+        let verdict = classify_failure(&failure);
         let detail = match &failure {
             // Internal details belong in the log, not in the response.
             Failure::Fault(_) => "this member has failed".to_owned(),
             Failure::Rejected(_) | Failure::Unavailable { .. } => failure.to_string(),
         };
-        let mut problem = Self::new(verdict.code, detail).applied(verdict.applied);
-        problem.0.members = verdict.members;
+        let mut problem = Self::new(verdict.code, detail).with_applied(verdict.applied);
+        problem.0.extra_fields = verdict.extra_fields;
         problem.0.cause = Some(failure);
         problem
     }
@@ -277,35 +277,35 @@ impl From<Rejection> for Problem {
 mod tests {
     use super::*;
 
-    fn json(problem: &Problem, mutates: bool) -> String {
-        let around = Around { mutates, revision: Some(57), request_id: "01K", pretty: false };
+    fn problem_to_json(problem: &Problem, mutates: bool) -> String {
+        let around = ProblemContext { is_write: mutates, revision: Some(57), request_id: "01K", pretty: false };
         String::from_utf8(problem.to_json(around)).unwrap()
     }
 
     #[test]
-    fn a_problem_reads_as_documented() {
+    fn problem_json_matches_the_documented_format() {
         let problem = Problem::new(Code::PreconditionFailed, "a is at revision 42, If-Match asked for 12")
-            .raw("current", br#"{"key":"a"}"#);
+            .with_json_field("current", br#"{"key":"a"}"#);
         let expected = concat!(
             r#"{"type":"urn:tenure:problem:precondition-failed","code":"precondition-failed","#,
             r#""title":"Precondition failed","status":412,"detail":"a is at revision 42, If-Match asked for 12","#,
             r#""hint":"read the key again and retry with the new ETag","applied":"no","retryable":false,"#,
             r#""revision":57,"request_id":"01K","current":{"key":"a"}}"#
         );
-        assert_eq!(json(&problem, true), expected);
+        assert_eq!(problem_to_json(&problem, true), expected);
     }
 
     #[test]
-    fn reads_do_not_say_whether_they_were_applied() {
+    fn read_errors_omit_the_applied_field() {
         let problem = Problem::from(Failure::from(Rejection::Compacted { requested: 3, compacted: 9, current: 57 }));
-        let text = json(&problem, false);
+        let text = problem_to_json(&problem, false);
         assert!(!text.contains("applied"), "{text}");
         assert!(text.contains(r#""compacted_revision":9"#), "{text}");
     }
 
     #[test]
-    fn a_fault_does_not_tell_its_inside() {
-        let text = json(&Failure::Fault("/var/lib/x: EIO".into()).into(), true);
+    fn fault_response_hides_internal_details() {
+        let text = problem_to_json(&Failure::Fault("/var/lib/x: EIO".into()).into(), true);
         assert!(!text.contains("EIO") && text.contains(r#""applied":"unknown""#), "{text}");
     }
 }

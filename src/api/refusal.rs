@@ -17,9 +17,9 @@ const RULES_SHOWN_MAX: usize = 8;
 const BODY_WAIT: Duration = Duration::from_secs(1);
 
 /// Records the failure in the audit trail, and adds a hint to a `forbidden` problem. Returns other problems unchanged.
-pub(super) async fn explain(call: &mut Call, problem: Problem) -> Problem {
+pub(super) async fn audit_and_explain_forbidden(call: &mut Call, problem: Problem) -> Problem {
     if let (Some(trail), Some(failure)) = (&call.trail, problem.cause()) {
-        trail.failed(failure);
+        trail.record_access_denial(failure);
     }
     if problem.code() != Code::Forbidden {
         return problem;
@@ -28,21 +28,22 @@ pub(super) async fn explain(call: &mut Call, problem: Problem) -> Problem {
         && let Some(kind) = call.operation.route.path.split('/').find(|part| COLLECTIONS.contains(part))
         && let Some(name) = read_target_name(call).await
     {
-        trail.note_target(kind, &name);
+        trail.record_target(kind, &name);
     }
     if call.service.namespace().is_none()
-        && let Some(home) = call.service.namespace_table().find_home(&call.caller).namespace()
+        && let Some(home) = call.service.namespace_table().find_caller_namespace(&call.caller).namespace()
     {
-        return problem.hint(format!("you are a user of the namespace {home}, and this needs a user of the cluster"));
+        return problem
+            .with_hint(format!("you are a user of the namespace {home}, and this needs a user of the cluster"));
     }
     let roles = call.service.rbac().list_caller_roles(&call.caller);
     let mut rules = call.service.rbac().list_rules(&roles);
     let shown: Vec<String> = rules.by_ref().take(RULES_SHOWN_MAX).map(|rule| rule.to_string()).collect();
     let more = if rules.next().is_some() { "; `tenure whoami` lists the rest" } else { "" };
     if shown.is_empty() {
-        problem.hint("you have no rights here: ask root for a role")
+        problem.with_hint("you have no rights here: ask root for a role")
     } else {
-        problem.hint(format!("your rights: {}{more}", shown.join("; ")))
+        problem.with_hint(format!("your rights: {}{more}", shown.join("; ")))
     }
 }
 
@@ -55,6 +56,6 @@ async fn read_target_name(call: &mut Call) -> Option<String> {
     if call.operation.route.path.contains('{') {
         return call.decode_name("name").ok();
     }
-    let body = tokio::time::timeout(BODY_WAIT, receive::whole(call)).await.ok()?.ok()?;
+    let body = tokio::time::timeout(BODY_WAIT, receive::read_whole_body(call)).await.ok()?.ok()?;
     Some(serde_json::from_slice::<Named>(&body).ok()?.name)
 }

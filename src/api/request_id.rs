@@ -8,13 +8,13 @@ pub(super) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-i
 const BYTES_MAX: usize = 128;
 
 /// Returns the client's own id if it is short and harmless in a log line.
-pub(super) fn find(headers: &HeaderMap) -> Option<&str> {
+pub(super) fn find_in_headers(headers: &HeaderMap) -> Option<&str> {
     let is_sane = |id: &&str| (1..=BYTES_MAX).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic());
     headers.get(X_REQUEST_ID)?.to_str().ok().filter(is_sane)
 }
 
 pub(super) fn find_or_generate(headers: &HeaderMap, state: &State) -> String {
-    find(headers).map_or_else(|| generate(state.clock.wall_ms(), &*state.entropy), str::to_owned)
+    find_in_headers(headers).map_or_else(|| generate(state.clock.wall_ms(), &*state.entropy), str::to_owned)
 }
 
 fn generate(wall_ms: u64, entropy: &dyn Entropy) -> String {
@@ -29,7 +29,7 @@ mod tests {
     use crate::env::SeededEntropy;
 
     #[test]
-    fn fresh_ids_sort_by_time() {
+    fn generated_ids_sort_by_time() {
         let entropy = SeededEntropy::new(7);
         let (older, newer) = (generate(1_700_000_000_000, &entropy), generate(1_700_000_000_001, &entropy));
         assert_eq!(older.len(), 26);

@@ -4,7 +4,7 @@
 //! openapi.yaml in both directions.
 
 use super::call::{Call, Outcome};
-use super::guard::Reach;
+use super::guard::Scope;
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};
 use super::rest::{
@@ -40,7 +40,7 @@ macro_rules! operations {
 
         static DEFS: &[OperationDef] = &[$(OperationDef {
             $($field: $value,)*
-            ..OperationDef::new(ROUTES[Operation::$operation.index()], Effect::$effect, Admits::$admits, Reach::$reach)
+            ..OperationDef::new(ROUTES[Operation::$operation.index()], Effect::$effect, Admits::$admits, Scope::$reach)
         }),+];
 
         impl Operation {
@@ -69,8 +69,8 @@ operations! {
     WatchGet GET "/v1/watch" "watch": Streams, Users, Namespace => watch::get;
 
     HistoryGet GET "/v1/history/{key}" "historyGet": Reads, Users, Namespace => history::get;
-    LogGet GET "/v1/log" "logGet": Reads, Users, Namespace => changes::log;
-    DiffGet GET "/v1/diff" "diffGet": Reads, Users, Namespace => changes::diff;
+    LogGet GET "/v1/log" "logGet": Reads, Users, Namespace => changes::list_change_log;
+    DiffGet GET "/v1/diff" "diffGet": Reads, Users, Namespace => changes::diff_revisions;
     Revert POST "/v1/revert" "revert": Writes, Users, Namespace => revert::post;
 
     CounterGet GET "/v1/counters/{key}" "counterGet": Reads, Users, Namespace => counters::get;
@@ -85,94 +85,94 @@ operations! {
     LeaseRevoke DELETE "/v1/leases/{id}" "leaseRevoke": Writes, Users, Namespace => leases::revoke;
     LeaseKeepalive POST "/v1/leases/{id}/keepalive" "leaseKeepalive":
         WritesUnfenced, Users, Namespace => leases::keep_alive;
-    LeaseHold POST "/v1/leases/{id}/hold" "leaseHold": WritesUnfenced, Users, Namespace => hold::post;
+    LeaseHold POST "/v1/leases/{id}/hold" "leaseHold": WritesUnfenced, Users, Namespace => hold::hold_lease;
 
     RateGet GET "/v1/ratelimits/{key}" "rateGet": Reads, Users, Namespace => ratelimits::get;
-    RateTake POST "/v1/ratelimits/{key}" "rateTake": Writes, Users, Namespace => ratelimits::take;
+    RateTake POST "/v1/ratelimits/{key}" "rateTake": Writes, Users, Namespace => ratelimits::take_permits;
     RateReset DELETE "/v1/ratelimits/{key}" "rateReset": Writes, Users, Namespace => ratelimits::reset;
 
-    LockList GET "/v1/locks" "lockList": Reads, Users, Namespace => claims::list(Lock);
-    LockGet GET "/v1/locks/{name}" "lockGet": Reads, Users, Namespace => claims::get(Lock);
+    LockList GET "/v1/locks" "lockList": Reads, Users, Namespace => claims::list_queues(Lock);
+    LockGet GET "/v1/locks/{name}" "lockGet": Reads, Users, Namespace => claims::get_queue(Lock);
     LockAcquire POST "/v1/locks/{name}" "lockAcquire": Writes, Users, Namespace => claims::acquire(Lock);
-    LockBreak DELETE "/v1/locks/{name}" "lockBreak": Writes, Users, Namespace => claims::break_claims(Lock);
+    LockBreak DELETE "/v1/locks/{name}" "lockBreak": Writes, Users, Namespace => claims::force_release(Lock);
     LockHold POST "/v1/locks/{name}/hold" "lockHold": Writes, Users, Namespace => claims::hold(Lock);
     LockClaimGet GET "/v1/locks/{name}/claims/{lease}" "lockClaimGet":
-        Reads, Users, Namespace => claims::claim_get(Lock);
+        Reads, Users, Namespace => claims::get_claim(Lock);
     LockRelease DELETE "/v1/locks/{name}/claims/{lease}" "lockRelease":
         Writes, Users, Namespace => claims::release(Lock);
 
-    SemaphoreList GET "/v1/semaphores" "semaphoreList": Reads, Users, Namespace => claims::list(Semaphore);
-    SemaphoreGet GET "/v1/semaphores/{name}" "semaphoreGet": Reads, Users, Namespace => claims::get(Semaphore);
+    SemaphoreList GET "/v1/semaphores" "semaphoreList": Reads, Users, Namespace => claims::list_queues(Semaphore);
+    SemaphoreGet GET "/v1/semaphores/{name}" "semaphoreGet": Reads, Users, Namespace => claims::get_queue(Semaphore);
     SemaphoreAcquire POST "/v1/semaphores/{name}" "semaphoreAcquire":
         Writes, Users, Namespace => claims::acquire(Semaphore);
     SemaphoreBreak DELETE "/v1/semaphores/{name}" "semaphoreBreak":
-        Writes, Users, Namespace => claims::break_claims(Semaphore);
+        Writes, Users, Namespace => claims::force_release(Semaphore);
     SemaphoreHold POST "/v1/semaphores/{name}/hold" "semaphoreHold":
         Writes, Users, Namespace => claims::hold(Semaphore);
     SemaphoreClaimGet GET "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimGet":
-        Reads, Users, Namespace => claims::claim_get(Semaphore);
+        Reads, Users, Namespace => claims::get_claim(Semaphore);
     SemaphoreRelease DELETE "/v1/semaphores/{name}/claims/{lease}" "semaphoreRelease":
         Writes, Users, Namespace => claims::release(Semaphore);
 
-    ElectionList GET "/v1/elections" "electionList": Reads, Users, Namespace => claims::list(Election);
-    ElectionGet GET "/v1/elections/{name}" "electionGet": Reads, Users, Namespace => claims::watch_leader;
+    ElectionList GET "/v1/elections" "electionList": Reads, Users, Namespace => claims::list_queues(Election);
+    ElectionGet GET "/v1/elections/{name}" "electionGet": Reads, Users, Namespace => claims::get_or_wait_for_leader;
     ElectionCampaign POST "/v1/elections/{name}" "electionCampaign":
         Writes, Users, Namespace => claims::acquire(Election);
     ElectionHold POST "/v1/elections/{name}/hold" "electionHold": Writes, Users, Namespace => claims::hold(Election);
     ElectionObserve GET "/v1/elections/{name}/observe" "electionObserve": Streams, Users, Namespace => claims::observe;
     ElectionClaimGet GET "/v1/elections/{name}/claims/{lease}" "electionClaimGet":
-        Reads, Users, Namespace => claims::claim_get(Election);
+        Reads, Users, Namespace => claims::get_claim(Election);
     ElectionProclaim PUT "/v1/elections/{name}/claims/{lease}" "electionProclaim":
         Writes, Users, Namespace => claims::proclaim;
     ElectionResign DELETE "/v1/elections/{name}/claims/{lease}" "electionResign":
         Writes, Users, Namespace => claims::release(Election);
 
     KvImport POST "/v1/import" "kvImport": Writes, Users, Namespace => import::post;
-    Compact POST "/v1/compact" "compact": Writes, Users, Namespace, administers = true => maintenance::compact;
+    Compact POST "/v1/compact" "compact": Writes, Users, Namespace, is_always_audited = true => maintenance::compact;
 
     ClusterGet GET "/v1/cluster" "clusterGet": Reads, Users, Cluster => cluster::get;
-    MemberList GET "/v1/cluster/members" "memberList": Reads, Users, Cluster => cluster::members;
-    MemberAdd POST "/v1/cluster/members" "memberAdd": WritesUnfenced, Operators, Cluster => cluster::add;
-    MemberGet GET "/v1/cluster/members/{id}" "memberGet": Reads, Users, Cluster => cluster::member;
-    MemberPatch PATCH "/v1/cluster/members/{id}" "memberPatch": WritesUnfenced, Operators, Cluster => cluster::patch;
+    MemberList GET "/v1/cluster/members" "memberList": Reads, Users, Cluster => cluster::list_members;
+    MemberAdd POST "/v1/cluster/members" "memberAdd": WritesUnfenced, Operators, Cluster => cluster::add_member;
+    MemberGet GET "/v1/cluster/members/{id}" "memberGet": Reads, Users, Cluster => cluster::get_member;
+    MemberPatch PATCH "/v1/cluster/members/{id}" "memberPatch": WritesUnfenced, Operators, Cluster => cluster::patch_member;
     MemberRemove DELETE "/v1/cluster/members/{id}" "memberRemove":
-        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::remove;
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::remove_member;
     MemberPromote POST "/v1/cluster/members/{id}/promote" "memberPromote":
-        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::promote;
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::promote_member;
     MemberReplace POST "/v1/cluster/members/{id}/replace" "memberReplace":
-        WritesUnfenced, Operators, Cluster => cluster::replace;
+        WritesUnfenced, Operators, Cluster => cluster::replace_member;
     LeaderMove POST "/v1/cluster/leader" "leaderMove":
-        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::leader;
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::transfer_leadership;
 
-    AuthGet GET "/v1/auth" "authGet": Reads, Root, Namespace => auth::get;
-    AuthPut PUT "/v1/auth" "authPut": WritesUnfenced, Root, Namespace => auth::put;
-    AuthWays GET "/v1/auth/login" "authWays": Reads, Anybody, Namespace => auth::ways;
-    AuthLogin POST "/v1/auth/login" "authLogin": WritesUnfenced, Anybody, Namespace, administers = true => auth::login;
-    AuthOidc POST "/v1/auth/oidc" "authOidc": Reads, Anybody, Namespace, administers = true => oidc::post;
+    AuthGet GET "/v1/auth" "authGet": Reads, Root, Namespace => auth::get_status;
+    AuthPut PUT "/v1/auth" "authPut": WritesUnfenced, Root, Namespace => auth::set_enabled;
+    AuthWays GET "/v1/auth/login" "authWays": Reads, Anybody, Namespace => auth::list_login_methods;
+    AuthLogin POST "/v1/auth/login" "authLogin": WritesUnfenced, Anybody, Namespace, is_always_audited = true => auth::login;
+    AuthOidc POST "/v1/auth/oidc" "authOidc": Reads, Anybody, Namespace, is_always_audited = true => oidc::start_or_poll_sign_in;
     AuthLogout POST "/v1/auth/logout" "authLogout":
-        WritesUnfenced, Users, Namespace, administers = true => auth::logout;
+        WritesUnfenced, Users, Namespace, is_always_audited = true => auth::logout;
     AuthWhoami GET "/v1/auth/whoami" "authWhoami": Reads, Users, Namespace => auth::whoami;
-    AuthCheck POST "/v1/auth/check" "authCheck": Reads, Users, Namespace => auth::check;
-    AuthWho POST "/v1/auth/who" "authWho": Reads, Users, Namespace => auth::who;
+    AuthCheck POST "/v1/auth/check" "authCheck": Reads, Users, Namespace => auth::check_permission;
+    AuthWho POST "/v1/auth/who" "authWho": Reads, Users, Namespace => auth::list_who_has_access;
 
     // Users may see their own record and roles, and change their own password. The auth tables decide that.
-    UserList GET "/v1/users" "userList": Reads, Root, Namespace => accounts::users;
+    UserList GET "/v1/users" "userList": Reads, Root, Namespace => accounts::list_users;
     UserAdd POST "/v1/users" "userAdd": WritesUnfenced, Root, Namespace => accounts::add_user;
-    UserGet GET "/v1/users/{name}" "userGet": Reads, Users, Namespace => accounts::user;
+    UserGet GET "/v1/users/{name}" "userGet": Reads, Users, Namespace => accounts::get_user;
     UserPatch PATCH "/v1/users/{name}" "userPatch":
-        WritesUnfenced, Users, Namespace, administers = true => accounts::patch_user;
+        WritesUnfenced, Users, Namespace, is_always_audited = true => accounts::patch_user;
     UserDelete DELETE "/v1/users/{name}" "userDelete": WritesUnfenced, Root, Namespace => accounts::delete_user;
-    RoleList GET "/v1/roles" "roleList": Reads, Root, Namespace => accounts::roles;
+    RoleList GET "/v1/roles" "roleList": Reads, Root, Namespace => accounts::list_roles;
     RoleAdd POST "/v1/roles" "roleAdd": WritesUnfenced, Root, Namespace => accounts::add_role;
-    RoleGet GET "/v1/roles/{name}" "roleGet": Reads, Users, Namespace => accounts::role;
+    RoleGet GET "/v1/roles/{name}" "roleGet": Reads, Users, Namespace => accounts::get_role;
     RolePut PUT "/v1/roles/{name}" "rolePut": WritesUnfenced, Root, Namespace => accounts::put_role;
     RolePatch PATCH "/v1/roles/{name}" "rolePatch": WritesUnfenced, Root, Namespace => accounts::patch_role;
     RoleDelete DELETE "/v1/roles/{name}" "roleDelete": WritesUnfenced, Root, Namespace => accounts::delete_role;
-    TokenList GET "/v1/tokens" "tokenList": Reads, Root, Namespace => accounts::tokens;
+    TokenList GET "/v1/tokens" "tokenList": Reads, Root, Namespace => accounts::list_tokens;
     TokenAdd POST "/v1/tokens" "tokenAdd": WritesUnfenced, Root, Namespace => accounts::add_token;
     TokenDelete DELETE "/v1/tokens/{id}" "tokenDelete": WritesUnfenced, Root, Namespace => accounts::delete_token;
 
-    NamespaceList GET "/v1/namespaces" "namespaceList": Reads, Root, Cluster => namespaces::get_all;
+    NamespaceList GET "/v1/namespaces" "namespaceList": Reads, Root, Cluster => namespaces::list_namespaces;
     NamespaceAdd POST "/v1/namespaces" "namespaceAdd": WritesUnfenced, Root, Cluster => namespaces::add;
     // Any user of a namespace may see what it holds.
     NamespaceGet GET "/v1/namespaces/{name}" "namespaceGet": Reads, Users, Namespace => namespaces::get;
@@ -180,17 +180,17 @@ operations! {
     NamespaceDelete DELETE "/v1/namespaces/{name}" "namespaceDelete":
         WritesUnfenced, Root, Cluster => namespaces::delete;
 
-    StatusGet GET "/v1/status" "statusGet": Reads, Users, Namespace => maintenance::status;
+    StatusGet GET "/v1/status" "statusGet": Reads, Users, Namespace => maintenance::get_status;
     // Needs root, because it reveals every user's keys.
     TopGet GET "/v1/top" "topGet": Reads, RootHere, Cluster => top::get;
-    HashGet GET "/v1/hash" "hashGet": Reads, OperatorsHere, Namespace, is_on_call_duty = true => maintenance::hash;
+    HashGet GET "/v1/hash" "hashGet": Reads, OperatorsHere, Namespace, is_on_call_duty = true => maintenance::get_state_hash;
     ConfigGet GET "/v1/config" "configGet":
-        Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::config;
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::get_config;
     LogLevelPut PUT "/v1/log-level" "logLevelPut":
-        Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::log_level;
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::set_log_level;
     SnapshotGet GET "/v1/snapshot" "snapshotGet":
-        Streams, Backups, Namespace, administers = true => maintenance::snapshot;
-    Restore POST "/v1/restore" "restore": WritesUnfenced, Root, Namespace => maintenance::restore;
+        Streams, Backups, Namespace, is_always_audited = true => maintenance::download_snapshot;
+    Restore POST "/v1/restore" "restore": WritesUnfenced, Root, Namespace => maintenance::restore_snapshot;
 
     Livez GET "/livez" "livez": Reads, Anybody, Member => health::livez;
     LivezCheck GET "/livez/{id}" "livezCheck": Reads, Anybody, Member => health::livez;
@@ -199,9 +199,9 @@ operations! {
     Health GET "/health" "health": Reads, Anybody, Namespace => health::health;
     Version GET "/version" "version": Reads, Anybody, Member => ops::version;
     Metrics GET "/metrics" "metrics": Reads, Anybody, Namespace => metrics::metrics;
-    OpenapiYaml GET "/openapi.yaml" "openapiYaml": Reads, Anybody, Member => openapi::yaml;
-    OpenapiJson GET "/openapi.json" "openapiJson": Reads, Anybody, Member => openapi::json;
-    Root GET "/" "root": Reads, Anybody, Member => ops::root;
+    OpenapiYaml GET "/openapi.yaml" "openapiYaml": Reads, Anybody, Member => openapi::serve_yaml;
+    OpenapiJson GET "/openapi.json" "openapiJson": Reads, Anybody, Member => openapi::serve_json;
+    Root GET "/" "root": Reads, Anybody, Member => ops::serve_cheat_sheet;
 }
 
 impl Operation {
@@ -213,7 +213,7 @@ impl Operation {
         &DEFS[self.index()]
     }
 
-    fn streams(self) -> bool {
+    fn is_streaming(self) -> bool {
         self.def().effect == Effect::Streams
     }
 }
@@ -226,15 +226,15 @@ fn box_future<'a, F: Future<Output = Outcome> + Send + 'a>(start: impl FnOnce() 
 
 /// All operations of one path.
 #[derive(Debug)]
-struct Path {
+struct PathOperations {
     /// The path, without a final `{key}`.
     text: &'static str,
     wildcard: bool,
     operations: Vec<(&'static str, Operation)>,
 }
 
-fn paths() -> Vec<Path> {
-    let mut paths: Vec<Path> = Vec::new();
+fn group_operations_by_path() -> Vec<PathOperations> {
+    let mut paths: Vec<PathOperations> = Vec::new();
     for (route, &operation) in ROUTES.iter().zip(Operation::ALL) {
         let (text, wildcard) = match route.path.strip_suffix("{key}") {
             Some(before) => (before, true),
@@ -243,7 +243,7 @@ fn paths() -> Vec<Path> {
         let known = paths.iter_mut().find(|path| path.text == text && path.wildcard == wildcard);
         match known {
             Some(path) => path.operations.push((route.method, operation)),
-            None => paths.push(Path { text, wildcard, operations: vec![(route.method, operation)] }),
+            None => paths.push(PathOperations { text, wildcard, operations: vec![(route.method, operation)] }),
         }
     }
     paths
@@ -251,7 +251,7 @@ fn paths() -> Vec<Path> {
 
 /// The result of matching a method and a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum RouteMatch {
     /// `rest` is the offset in the path at which `{key}` or `{id}` begins.
     Operation {
         operation: Operation,
@@ -263,26 +263,26 @@ pub(crate) enum Found {
 }
 
 /// Builds the router. It calls `handle` with the match result for every request, even if nothing matched.
-pub(crate) fn router<S, H, F>(handle: H) -> Router<S>
+pub(crate) fn build_router<S, H, F>(handle: H) -> Router<S>
 where
     S: Clone + Send + Sync + 'static,
-    H: Fn(S, Found, Request) -> F + Clone + Send + Sync + 'static,
+    H: Fn(S, RouteMatch, Request) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response> + Send + 'static,
 {
-    let endpoint = |found: Found| {
+    let endpoint = |found: RouteMatch| {
         let handle = handle.clone();
         move |State(state): State<S>, request: Request| handle(state, found.clone(), request)
     };
     let mut router = Router::new();
-    for path in paths() {
-        let mut methods = MethodRouter::new().fallback(endpoint(Found::OtherMethods(methods(&path))));
+    for path in group_operations_by_path() {
+        let mut methods = MethodRouter::new().fallback(endpoint(RouteMatch::OtherMethods(allowed_methods(&path))));
         for &(method, operation) in &path.operations {
-            let found = Found::Operation { operation, rest: path.text.find('{').unwrap_or(path.text.len()) };
+            let found = RouteMatch::Operation { operation, rest: path.text.find('{').unwrap_or(path.text.len()) };
             // axum's GET filter also matches HEAD, but streams must refuse HEAD.
-            if method == "GET" && operation.streams() {
-                methods = methods.on(MethodFilter::HEAD, endpoint(Found::OtherMethods(vec!["GET"])));
+            if method == "GET" && operation.is_streaming() {
+                methods = methods.on(MethodFilter::HEAD, endpoint(RouteMatch::OtherMethods(vec!["GET"])));
             }
-            methods = methods.on(filter(method), endpoint(found));
+            methods = methods.on(to_method_filter(method), endpoint(found));
         }
         router = if path.wildcard {
             // A wildcard does not match an empty key. Route that separately, so that the handler can refuse it.
@@ -291,10 +291,10 @@ where
             router.route(path.text, methods)
         };
     }
-    router.fallback(endpoint(Found::Nothing))
+    router.fallback(endpoint(RouteMatch::Nothing))
 }
 
-fn filter(method: &str) -> MethodFilter {
+fn to_method_filter(method: &str) -> MethodFilter {
     match method {
         "HEAD" => MethodFilter::HEAD,
         "PUT" => MethodFilter::PUT,
@@ -305,9 +305,9 @@ fn filter(method: &str) -> MethodFilter {
     }
 }
 
-fn methods(entry: &Path) -> Vec<&'static str> {
+fn allowed_methods(entry: &PathOperations) -> Vec<&'static str> {
     let mut methods: Vec<&'static str> = entry.operations.iter().map(|(method, _)| *method).collect();
-    let head = entry.operations.iter().any(|(method, operation)| *method == "GET" && !operation.streams());
+    let head = entry.operations.iter().any(|(method, operation)| *method == "GET" && !operation.is_streaming());
     if head && !methods.contains(&"HEAD") {
         methods.push("HEAD");
     }
@@ -322,10 +322,10 @@ mod tests {
     use std::collections::BTreeSet;
     use tower::ServiceExt;
 
-    fn find(method: &str, path: &str) -> Found {
+    fn match_route(method: &str, path: &str) -> RouteMatch {
         let found = std::sync::Arc::new(std::sync::Mutex::new(None));
         let seen = std::sync::Arc::clone(&found);
-        let router = router(move |(), what, _: Request| {
+        let router = build_router(move |(), what, _: Request| {
             *seen.lock().unwrap() = Some(what);
             async { ().into_response() }
         });
@@ -337,11 +337,11 @@ mod tests {
     }
 
     #[test]
-    fn every_route_finds_itself() {
+    fn every_route_matches_its_own_operation() {
         for (route, &operation) in ROUTES.iter().zip(Operation::ALL) {
             let path = route.path.replace("{key}", "a/b//c/%FF%00/").replace("{id}", "7f");
             let rest = route.path.find('{').unwrap_or(route.path.len());
-            assert_eq!(find(route.method, &path), Found::Operation { operation, rest }, "{route:?}");
+            assert_eq!(match_route(route.method, &path), RouteMatch::Operation { operation, rest }, "{route:?}");
             assert_eq!(ROUTES[operation.index()].operation_id, route.operation_id);
         }
     }
@@ -360,26 +360,26 @@ mod tests {
     }
 
     #[test]
-    fn a_key_may_be_empty_for_the_handler_to_refuse_and_a_collection_is_not_a_key() {
-        let found = find("GET", "/v1/kv/");
-        assert_eq!(found, Found::Operation { operation: Operation::KvGet, rest: "/v1/kv/".len() });
-        let found = find("GET", "/v1/kv");
-        assert_eq!(found, Found::Operation { operation: Operation::KvList, rest: "/v1/kv".len() });
+    fn empty_key_routes_to_get_and_bare_path_to_list() {
+        let found = match_route("GET", "/v1/kv/");
+        assert_eq!(found, RouteMatch::Operation { operation: Operation::KvGet, rest: "/v1/kv/".len() });
+        let found = match_route("GET", "/v1/kv");
+        assert_eq!(found, RouteMatch::Operation { operation: Operation::KvList, rest: "/v1/kv".len() });
     }
 
     #[test]
-    fn head_follows_get_except_for_streams() {
+    fn head_is_routed_like_get_except_for_streams() {
         let operation = Operation::StatusGet;
-        assert_eq!(find("HEAD", "/v1/status"), Found::Operation { operation, rest: "/v1/status".len() });
-        assert_eq!(find("HEAD", "/v1/snapshot"), Found::OtherMethods(vec!["GET"]));
+        assert_eq!(match_route("HEAD", "/v1/status"), RouteMatch::Operation { operation, rest: "/v1/status".len() });
+        assert_eq!(match_route("HEAD", "/v1/snapshot"), RouteMatch::OtherMethods(vec!["GET"]));
     }
 
     #[test]
-    fn other_methods_and_other_paths_are_told_apart() {
-        assert_eq!(find("POST", "/v1/compact/"), Found::Nothing);
-        assert_eq!(find("GET", "/v1/txn"), Found::OtherMethods(vec!["POST"]));
-        let Found::OtherMethods(methods) = find("POST", "/v1/kv/a") else { panic!("other methods") };
+    fn wrong_method_is_distinguished_from_unknown_path() {
+        assert_eq!(match_route("POST", "/v1/compact/"), RouteMatch::Nothing);
+        assert_eq!(match_route("GET", "/v1/txn"), RouteMatch::OtherMethods(vec!["POST"]));
+        let RouteMatch::OtherMethods(methods) = match_route("POST", "/v1/kv/a") else { panic!("other methods") };
         assert_eq!(methods, ["GET", "HEAD", "PUT", "PATCH", "DELETE"]);
-        assert_eq!(find("GET", "/v1/locks/a/b"), Found::Nothing);
+        assert_eq!(match_route("GET", "/v1/locks/a/b"), RouteMatch::Nothing);
     }
 }

@@ -4,7 +4,7 @@
 use super::json::Writer;
 use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, Why};
 
-/// Defines `Code`, and a list of all codes for the tests.
+/// Defines `Exited`, and a list of all codes for the tests.
 macro_rules! codes {
     ($($code:ident,)*) => {
         /// Stable error codes that clients match on.
@@ -100,7 +100,7 @@ pub(crate) enum Applied {
 
 /// The fixed properties of an error code.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Facts {
+pub(crate) struct CodeInfo {
     pub(crate) status: u16,
     pub(crate) slug: &'static str,
     pub(crate) title: &'static str,
@@ -109,149 +109,149 @@ pub(crate) struct Facts {
     pub(crate) retryable: bool,
 }
 
-const fn row(status: u16, slug: &'static str, title: &'static str) -> Facts {
-    Facts { status, slug, title, hint: None, retryable: false }
+const fn new_code_info(status: u16, slug: &'static str, title: &'static str) -> CodeInfo {
+    CodeInfo { status, slug, title, hint: None, retryable: false }
 }
 
-impl Facts {
-    const fn hint(self, hint: &'static str) -> Self {
+impl CodeInfo {
+    const fn with_hint(self, hint: &'static str) -> Self {
         Self { hint: Some(hint), ..self }
     }
 
-    const fn retryable(self) -> Self {
+    const fn mark_retryable(self) -> Self {
         Self { retryable: true, ..self }
     }
 }
 
 impl Code {
-    pub(crate) fn facts(self) -> Facts {
+    pub(crate) fn info(self) -> CodeInfo {
         match self {
-            Self::InvalidParameter => row(400, "invalid-parameter", "Invalid parameter"),
-            Self::InvalidBody => row(400, "invalid-body", "Invalid body"),
-            Self::EmptyKey => row(400, "empty-key", "Empty key").hint("a key has at least one byte; GET /v1/kv lists"),
-            Self::RangeRequired => row(400, "range-required", "Range required")
-                .hint("give exactly one of a non-empty `prefix`, `start` and `end`, or `all=true`"),
-            Self::BadCursor => row(400, "bad-cursor", "Bad cursor")
-                .hint("a cursor belongs to the query that gave it; start again without one"),
-            Self::RevisionInFuture => row(400, "revision-in-future", "Revision in the future")
-                .hint("to wait for a revision to arrive here, use `min_revision`"),
-            Self::DuplicateKey => row(400, "duplicate-key", "Key written twice")
-                .hint("a transaction writes each key at most once per branch"),
+            Self::InvalidParameter => new_code_info(400, "invalid-parameter", "Invalid parameter"),
+            Self::InvalidBody => new_code_info(400, "invalid-body", "Invalid body"),
+            Self::EmptyKey => new_code_info(400, "empty-key", "Empty key").with_hint("a key has at least one byte; GET /v1/kv lists"),
+            Self::RangeRequired => new_code_info(400, "range-required", "Range required")
+                .with_hint("give exactly one of a non-empty `prefix`, `start` and `end`, or `all=true`"),
+            Self::BadCursor => new_code_info(400, "bad-cursor", "Bad cursor")
+                .with_hint("a cursor belongs to the query that gave it; start again without one"),
+            Self::RevisionInFuture => new_code_info(400, "revision-in-future", "Revision in the future")
+                .with_hint("to wait for a revision to arrive here, use `min_revision`"),
+            Self::DuplicateKey => new_code_info(400, "duplicate-key", "Key written twice")
+                .with_hint("a transaction writes each key at most once per branch"),
             Self::BadTtl => {
-                row(400, "bad-ttl", "Bad TTL").hint("a TTL is between 1s and 8760h (365 days), for example ttl=30s")
+                new_code_info(400, "bad-ttl", "Bad TTL").with_hint("a TTL is between 1s and 8760h (365 days), for example ttl=30s")
             }
-            Self::TlsRequired => row(400, "tls-required", "TLS required").hint("begin the URL with https://"),
-            Self::Forbidden => row(403, "forbidden", "Forbidden"),
+            Self::TlsRequired => new_code_info(400, "tls-required", "TLS required").with_hint("begin the URL with https://"),
+            Self::Forbidden => new_code_info(403, "forbidden", "Forbidden"),
             Self::CrossSite => {
-                row(403, "cross-site", "Refused for a browser").hint("allow the page's origin with --cors-origin")
+                new_code_info(403, "cross-site", "Refused for a browser").with_hint("allow the page's origin with --cors-origin")
             }
-            Self::KeyNotFound => row(404, "key-not-found", "Key not found"),
-            Self::LeaseNotFound => row(404, "lease-not-found", "Lease not found"),
-            Self::NoSuchRoute => row(404, "no-such-route", "No such route").hint("GET / shows what there is"),
-            Self::MethodNotAllowed => row(405, "method-not-allowed", "Method not allowed"),
-            Self::NotAcceptable => row(406, "not-acceptable", "Not acceptable"),
-            Self::RequestTimeout => row(408, "request-timeout", "Request too slow").retryable(),
-            Self::TooLarge => row(413, "too-large", "Too large"),
-            Self::KeyTooLong => row(414, "key-too-long", "Key too long"),
-            Self::UnsupportedMediaType => row(415, "unsupported-media-type", "Unsupported media type"),
-            Self::OutOfRange => row(409, "out-of-range", "Out of range"),
+            Self::KeyNotFound => new_code_info(404, "key-not-found", "Key not found"),
+            Self::LeaseNotFound => new_code_info(404, "lease-not-found", "Lease not found"),
+            Self::NoSuchRoute => new_code_info(404, "no-such-route", "No such route").with_hint("GET / shows what there is"),
+            Self::MethodNotAllowed => new_code_info(405, "method-not-allowed", "Method not allowed"),
+            Self::NotAcceptable => new_code_info(406, "not-acceptable", "Not acceptable"),
+            Self::RequestTimeout => new_code_info(408, "request-timeout", "Request too slow").mark_retryable(),
+            Self::TooLarge => new_code_info(413, "too-large", "Too large"),
+            Self::KeyTooLong => new_code_info(414, "key-too-long", "Key too long"),
+            Self::UnsupportedMediaType => new_code_info(415, "unsupported-media-type", "Unsupported media type"),
+            Self::OutOfRange => new_code_info(409, "out-of-range", "Out of range"),
             Self::NotACounter => {
-                row(409, "not-a-counter", "Not a counter").hint("a counter's value is a decimal 64-bit integer as text, without a newline at its end")
+                new_code_info(409, "not-a-counter", "Not a counter").with_hint("a counter's value is a decimal 64-bit integer as text, without a newline at its end")
             }
-            Self::Overflow => row(409, "overflow", "Counter overflow"),
-            Self::NotJson => row(409, "not-json", "Not JSON").hint("a merge patch needs a stored value that is JSON"),
-            Self::LeaseExists => row(409, "lease-exists", "Lease exists"),
-            Self::SharedLease => row(409, "shared-lease", "Shared lease")
-                .hint("the key is on a lease of its own accord: keep that lease alive instead"),
+            Self::Overflow => new_code_info(409, "overflow", "Counter overflow"),
+            Self::NotJson => new_code_info(409, "not-json", "Not JSON").with_hint("a merge patch needs a stored value that is JSON"),
+            Self::LeaseExists => new_code_info(409, "lease-exists", "Lease exists"),
+            Self::SharedLease => new_code_info(409, "shared-lease", "Shared lease")
+                .with_hint("the key is on a lease of its own accord: keep that lease alive instead"),
             Self::KeyExists => {
-                row(409, "key-exists", "Key exists").hint("use on_conflict=skip or on_conflict=overwrite")
+                new_code_info(409, "key-exists", "Key exists").with_hint("use on_conflict=skip or on_conflict=overwrite")
             }
             Self::Compacted => {
-                row(410, "compacted", "Compacted").hint("read at the current revision, or start the listing again")
+                new_code_info(410, "compacted", "Compacted").with_hint("read at the current revision, or start the listing again")
             }
-            Self::PreconditionFailed => row(412, "precondition-failed", "Precondition failed")
-                .hint("read the key again and retry with the new ETag"),
-            Self::TxnNotSucceeded => row(412, "txn-not-succeeded", "Transaction not succeeded"),
-            Self::IdempotencyKeyReused => row(422, "idempotency-key-reused", "Idempotency key reused")
-                .hint("use a new Idempotency-Key for each new request"),
-            Self::Throttled => row(429, "throttled", "Throttled").retryable(),
-            Self::Internal => row(500, "internal", "Internal error"),
-            Self::NoLeader => row(503, "no-leader", "No leader").retryable(),
-            Self::TooStale => row(503, "too-stale", "Too stale").retryable(),
-            Self::NotReady => row(503, "not-ready", "Not ready").retryable(),
-            Self::ShuttingDown => row(503, "shutting-down", "Shutting down").hint("ask another member").retryable(),
-            Self::OutcomeUnknown => row(504, "outcome-unknown", "Outcome unknown")
-                .hint("the write may have happened: repeat it only with the same Idempotency-Key"),
-            Self::Timeout => row(504, "timeout", "Deadline passed").retryable(),
-            Self::RevisionNotReached => row(504, "revision-not-reached", "Revision not reached").retryable(),
-            Self::DiskStalled => row(503, "disk-stalled", "Disk stalled").hint("ask another member").retryable(),
-            Self::MemberNotFound => row(404, "member-not-found", "Member not found"),
+            Self::PreconditionFailed => new_code_info(412, "precondition-failed", "Precondition failed")
+                .with_hint("read the key again and retry with the new ETag"),
+            Self::TxnNotSucceeded => new_code_info(412, "txn-not-succeeded", "Transaction not succeeded"),
+            Self::IdempotencyKeyReused => new_code_info(422, "idempotency-key-reused", "Idempotency key reused")
+                .with_hint("use a new Idempotency-Key for each new request"),
+            Self::Throttled => new_code_info(429, "throttled", "Throttled").mark_retryable(),
+            Self::Internal => new_code_info(500, "internal", "Internal error"),
+            Self::NoLeader => new_code_info(503, "no-leader", "No leader").mark_retryable(),
+            Self::TooStale => new_code_info(503, "too-stale", "Too stale").mark_retryable(),
+            Self::NotReady => new_code_info(503, "not-ready", "Not ready").mark_retryable(),
+            Self::ShuttingDown => new_code_info(503, "shutting-down", "Shutting down").with_hint("ask another member").mark_retryable(),
+            Self::OutcomeUnknown => new_code_info(504, "outcome-unknown", "Outcome unknown")
+                .with_hint("the write may have happened: repeat it only with the same Idempotency-Key"),
+            Self::Timeout => new_code_info(504, "timeout", "Deadline passed").mark_retryable(),
+            Self::RevisionNotReached => new_code_info(504, "revision-not-reached", "Revision not reached").mark_retryable(),
+            Self::DiskStalled => new_code_info(503, "disk-stalled", "Disk stalled").with_hint("ask another member").mark_retryable(),
+            Self::MemberNotFound => new_code_info(404, "member-not-found", "Member not found"),
             Self::MemberExists => {
-                row(409, "member-exists", "Member exists").hint("remove the old member first, or choose another name")
+                new_code_info(409, "member-exists", "Member exists").with_hint("remove the old member first, or choose another name")
             }
-            Self::ChangeInProgress => row(409, "change-in-progress", "Change in progress").retryable(),
-            Self::LearnerBehind => row(409, "learner-behind", "Learner behind").retryable(),
-            Self::WouldLoseQuorum => row(409, "would-lose-quorum", "Would lose the quorum")
-                .hint("bring the unreachable voters back first; force=true removes all the same"),
+            Self::ChangeInProgress => new_code_info(409, "change-in-progress", "Change in progress").mark_retryable(),
+            Self::LearnerBehind => new_code_info(409, "learner-behind", "Learner behind").mark_retryable(),
+            Self::WouldLoseQuorum => new_code_info(409, "would-lose-quorum", "Would lose the quorum")
+                .with_hint("bring the unreachable voters back first; force=true removes all the same"),
             Self::BadSnapshot => {
-                row(400, "bad-snapshot", "Bad snapshot").hint("`tenure snapshot inspect FILE` says what is in a file")
+                new_code_info(400, "bad-snapshot", "Bad snapshot").with_hint("`tenure snapshot inspect FILE` says what is in a file")
             }
-            Self::Unauthenticated => row(401, "unauthenticated", "Not authenticated")
-                .hint("send `Authorization: Bearer TOKEN`, with a token of POST /v1/auth/login, or a user and password as Basic"),
-            Self::UserNotFound => row(404, "user-not-found", "User not found"),
-            Self::RoleNotFound => row(404, "role-not-found", "Role not found"),
-            Self::TokenNotFound => row(404, "token-not-found", "Token not found"),
-            Self::UserExists => row(409, "user-exists", "User exists").hint("PATCH changes a user"),
-            Self::RoleExists => row(409, "role-exists", "Role exists").hint("choose another name, or change a role of your own with PUT"),
-            Self::RootNeeded => row(409, "root-needed", "Root needed")
-                .hint("authentication takes a user `root` with the role `root`, who stays while it is on"),
-            Self::AuthOff => row(409, "auth-off", "Authentication is off")
-                .hint("PUT /v1/auth turns it on; until then every request may do everything"),
+            Self::Unauthenticated => new_code_info(401, "unauthenticated", "Not authenticated")
+                .with_hint("send `Authorization: Bearer TOKEN`, with a token of POST /v1/auth/login, or a user and password as Basic"),
+            Self::UserNotFound => new_code_info(404, "user-not-found", "User not found"),
+            Self::RoleNotFound => new_code_info(404, "role-not-found", "Role not found"),
+            Self::TokenNotFound => new_code_info(404, "token-not-found", "Token not found"),
+            Self::UserExists => new_code_info(409, "user-exists", "User exists").with_hint("PATCH changes a user"),
+            Self::RoleExists => new_code_info(409, "role-exists", "Role exists").with_hint("choose another name, or change a role of your own with PUT"),
+            Self::RootNeeded => new_code_info(409, "root-needed", "Root needed")
+                .with_hint("authentication takes a user `root` with the role `root`, who stays while it is on"),
+            Self::AuthOff => new_code_info(409, "auth-off", "Authentication is off")
+                .with_hint("PUT /v1/auth turns it on; until then every request may do everything"),
             Self::NamespaceNotFound => {
-                row(404, "namespace-not-found", "Namespace not found").hint("GET /v1/namespaces shows which there are")
+                new_code_info(404, "namespace-not-found", "Namespace not found").with_hint("GET /v1/namespaces shows which there are")
             }
-            Self::NamespaceExists => row(409, "namespace-exists", "Namespace exists").hint("PATCH changes its limits"),
+            Self::NamespaceExists => new_code_info(409, "namespace-exists", "Namespace exists").with_hint("PATCH changes its limits"),
             Self::LimitReached => {
-                row(507, "limit-reached", "Limit reached")
+                new_code_info(507, "limit-reached", "Limit reached")
             }
-            Self::NotAVoter => row(409, "not-a-voter", "Not a voter").hint("promote the learner first"),
+            Self::NotAVoter => new_code_info(409, "not-a-voter", "Not a voter").with_hint("promote the learner first"),
             Self::StorageFull => {
-                row(507, "storage-full", "Storage full")
+                new_code_info(507, "storage-full", "Storage full")
             }
-            Self::CostOverBurst => row(400, "cost-over-burst", "Cost over burst")
-                .hint("more than `burst` permits can never be had at once: raise `burst` or lower `cost`"),
-            Self::ClaimNotFound => row(404, "claim-not-found", "Claim not found"),
-            Self::LockHeld => row(409, "lock-held", "Lock held").hint("give `wait` to wait for it"),
-            Self::LeaderExists => row(409, "leader-exists", "Leader exists").hint("give `wait` to wait for the office"),
-            Self::NotLeader => row(409, "not-leader", "Not the leader"),
-            Self::LimitMismatch => row(409, "limit-mismatch", "Limit mismatch")
-                .hint("the first caller set the limit: leave `limit` out, or give the same"),
-            Self::Fenced => row(412, "fenced", "Fenced off").hint("the claim is lost: stop the work that it guarded"),
-            Self::RateLimited => row(429, "rate-limited", "Rate limited").retryable(),
+            Self::CostOverBurst => new_code_info(400, "cost-over-burst", "Cost over burst")
+                .with_hint("more than `burst` permits can never be had at once: raise `burst` or lower `cost`"),
+            Self::ClaimNotFound => new_code_info(404, "claim-not-found", "Claim not found"),
+            Self::LockHeld => new_code_info(409, "lock-held", "Lock held").with_hint("give `wait` to wait for it"),
+            Self::LeaderExists => new_code_info(409, "leader-exists", "Leader exists").with_hint("give `wait` to wait for the office"),
+            Self::NotLeader => new_code_info(409, "not-leader", "Not the leader"),
+            Self::LimitMismatch => new_code_info(409, "limit-mismatch", "Limit mismatch")
+                .with_hint("the first caller set the limit: leave `limit` out, or give the same"),
+            Self::Fenced => new_code_info(412, "fenced", "Fenced off").with_hint("the claim is lost: stop the work that it guarded"),
+            Self::RateLimited => new_code_info(429, "rate-limited", "Rate limited").mark_retryable(),
         }
     }
 }
 
 /// A failure's error code, with the JSON fields specific to that failure.
 #[derive(Debug)]
-pub(crate) struct Verdict {
+pub(crate) struct ClassifiedFailure {
     pub(crate) code: Code,
     pub(crate) applied: Applied,
-    pub(crate) members: Writer,
+    pub(crate) extra_fields: Writer,
 }
 
-pub(crate) fn verdict(failure: &Failure) -> Verdict {
+pub(crate) fn classify_failure(failure: &Failure) -> ClassifiedFailure {
     let mut members = Writer::default();
     let (code, applied) = match failure {
-        Failure::Rejected(rejection) => (rejected(rejection, &mut members), Applied::No),
-        Failure::Unavailable { why, outcome } => unavailable(*why, *outcome),
+        Failure::Rejected(rejection) => (classify_rejection(rejection, &mut members), Applied::No),
+        Failure::Unavailable { why, outcome } => classify_unavailable(*why, *outcome),
         // The fault may have occurred after the write was logged.
         Failure::Fault(_) => (Code::Internal, Applied::Unknown),
     };
-    Verdict { code, applied, members }
+    ClassifiedFailure { code, applied, extra_fields: members }
 }
 
-fn unavailable(why: Why, outcome: Outcome) -> (Code, Applied) {
+fn classify_unavailable(why: Why, outcome: Outcome) -> (Code, Applied) {
     match (outcome, why) {
         (Outcome::Unknown, _) => (Code::OutcomeUnknown, Applied::Unknown),
         (Outcome::NotProposed, why) => {
@@ -270,70 +270,70 @@ fn unavailable(why: Why, outcome: Outcome) -> (Code, Applied) {
     }
 }
 
-fn rejected(rejection: &Rejection, members: &mut Writer) -> Code {
+fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
     match rejection {
         Rejection::Compacted { requested: _, compacted, current: _ } => {
-            members.int("compacted_revision", *compacted);
+            members.write_i64("compacted_revision", *compacted);
             Code::Compacted
         }
         Rejection::FutureRevision { .. } => Code::RevisionInFuture,
         Rejection::EmptyKey => Code::EmptyKey,
         Rejection::KeyTooLong { bytes: _, limit } => {
-            members.count("limit_bytes", *limit);
+            members.write_u64("limit_bytes", *limit);
             Code::KeyTooLong
         }
         Rejection::TooLarge { bytes: _, limit } => {
-            members.count("limit_bytes", *limit);
+            members.write_u64("limit_bytes", *limit);
             Code::TooLarge
         }
         Rejection::ChangedMeanwhile { key, revision } => {
-            members.key(key);
-            members.int("changed_at", *revision);
+            members.write_store_key(key);
+            members.write_i64("changed_at", *revision);
             Code::PreconditionFailed
         }
         Rejection::KeyNotFound { key } => {
-            members.key(key);
+            members.write_store_key(key);
             Code::KeyNotFound
         }
         Rejection::DuplicateKey(key) => {
-            members.key(key);
+            members.write_store_key(key);
             Code::DuplicateKey
         }
         Rejection::TooManyOps { what: _, count: _, limit: _ } => Code::InvalidBody,
         Rejection::LeaseNotFound(_) => Code::LeaseNotFound,
         Rejection::LeaseExists(_) => Code::LeaseExists,
         Rejection::NotACounter { key } => {
-            members.key(key);
+            members.write_store_key(key);
             Code::NotACounter
         }
         Rejection::Overflow { key } => {
-            members.key(key);
+            members.write_store_key(key);
             Code::Overflow
         }
         Rejection::OutOfRange { key, current, min, max, operation } => {
-            members.key(key);
-            members.int("current", *current);
+            members.write_store_key(key);
+            members.write_i64("current", *current);
             if let Some(min) = min {
-                members.int("min", *min);
+                members.write_i64("min", *min);
             }
             if let Some(max) = max {
-                members.int("max", *max);
+                members.write_i64("max", *max);
             }
-            members.int("operation", i64::from(*operation));
+            members.write_i64("operation", i64::from(*operation));
             Code::OutOfRange
         }
         Rejection::NotJson { key } => {
-            members.key(key);
+            members.write_store_key(key);
             Code::NotJson
         }
         Rejection::QuotaExceeded { quota_bytes } => {
-            members.count("quota_bytes", *quota_bytes);
+            members.write_u64("quota_bytes", *quota_bytes);
             Code::StorageFull
         }
         Rejection::DiskFull => Code::StorageFull,
         Rejection::LimitReached { what, limit } => {
-            members.text("of", &what.to_string());
-            members.count("limit", *limit);
+            members.write_string("of", &what.to_string());
+            members.write_u64("limit", *limit);
             Code::LimitReached
         }
         Rejection::NamespaceNotFound(_) => Code::NamespaceNotFound,
@@ -342,66 +342,66 @@ fn rejected(rejection: &Rejection, members: &mut Writer) -> Code {
         Rejection::IdempotencyKeyReused => Code::IdempotencyKeyReused,
         Rejection::IdempotencyTableFull => Code::Throttled,
         Rejection::PermissionDenied(need) => {
-            members.text("action", need.action());
+            members.write_string("action", need.action());
             if let Need::Read(range) | Need::Write(range) = need {
-                members.key(&range.start);
+                members.write_store_key(&range.start);
             }
             Code::Forbidden
         }
-        Rejection::Auth(refusal) => unauthorized(refusal, members),
+        Rejection::Auth(refusal) => classify_auth_error(refusal, members),
         Rejection::SharedLease { key, lease } => {
-            members.key(key);
-            members.text("lease", &format!("{lease:016x}"));
+            members.write_store_key(key);
+            members.write_string("lease", &format!("{lease:016x}"));
             Code::SharedLease
         }
         // Only the lessor's proposals can have a stale term, so no client ever gets this.
         Rejection::StaleTerm { .. } => Code::NoLeader,
         Rejection::Fenced { of, token, holder } => {
-            members.text(of.kind.singular(), &of.name);
-            members.int("token", *token);
+            members.write_string(of.kind.singular(), &of.name);
+            members.write_i64("token", *token);
             match holder {
-                None => members.raw("holder", b"null"),
+                None => members.write_raw_json("holder", b"null"),
                 Some(holder) => {
-                    members.name("holder");
-                    members.open();
-                    members.int("token", holder.token);
-                    members.text("lease", &format!("{:016x}", holder.lease));
-                    members.close();
+                    members.write_field_name("holder");
+                    members.begin_object();
+                    members.write_i64("token", holder.token);
+                    members.write_string("lease", &format!("{:016x}", holder.lease));
+                    members.end_object();
                 }
             }
             Code::Fenced
         }
         Rejection::ClaimNotFound { of, lease: _ } => {
-            members.text(of.kind.singular(), &of.name);
+            members.write_string(of.kind.singular(), &of.name);
             Code::ClaimNotFound
         }
         Rejection::NotLeader { of } => {
-            members.text(of.kind.singular(), &of.name);
+            members.write_string(of.kind.singular(), &of.name);
             Code::NotLeader
         }
         Rejection::LimitMismatch { of, limit } => {
-            members.text(of.kind.singular(), &of.name);
-            members.count("limit", *limit);
+            members.write_string(of.kind.singular(), &of.name);
+            members.write_u64("limit", *limit);
             Code::LimitMismatch
         }
         Rejection::MemberNotFound(_) => Code::MemberNotFound,
         Rejection::MemberExists(_) => Code::MemberExists,
         Rejection::ChangeInProgress => Code::ChangeInProgress,
         Rejection::LearnerBehind { lag_entries, reachable: _ } => {
-            members.count("lag_entries", *lag_entries);
+            members.write_u64("lag_entries", *lag_entries);
             Code::LearnerBehind
         }
         Rejection::WouldLoseQuorum { .. } => Code::WouldLoseQuorum,
         Rejection::NotAVoter(_) => Code::NotAVoter,
         Rejection::BadSnapshot(_) => Code::BadSnapshot,
         Rejection::Invalid { field, problem: _ } => {
-            members.text("parameter", field);
+            members.write_string("parameter", field);
             Code::InvalidParameter
         }
     }
 }
 
-fn unauthorized(refusal: &AuthRefusal, members: &mut Writer) -> Code {
+fn classify_auth_error(refusal: &AuthRefusal, members: &mut Writer) -> Code {
     match refusal {
         AuthRefusal::NobodyGiven
         | AuthRefusal::NobodyCertified(_)
@@ -419,11 +419,11 @@ fn unauthorized(refusal: &AuthRefusal, members: &mut Writer) -> Code {
         AuthRefusal::RoleNotFound(_) => Code::RoleNotFound,
         AuthRefusal::KeyNotFound(_) => Code::TokenNotFound,
         AuthRefusal::UserNameEmpty | AuthRefusal::RoleNameEmpty => {
-            members.text("parameter", "name");
+            members.write_string("parameter", "name");
             Code::InvalidParameter
         }
         AuthRefusal::RoleNotGranted | AuthRefusal::PermissionNotGranted | AuthRefusal::BadPermission => {
-            members.text("parameter", "rules");
+            members.write_string("parameter", "rules");
             Code::InvalidParameter
         }
     }
@@ -507,10 +507,10 @@ mod tests {
 ";
 
     #[test]
-    fn the_table_is_the_contract() {
+    fn error_codes_match_the_golden_table() {
         let mut table = String::new();
         for code in Code::ALL {
-            let facts = code.facts();
+            let facts = code.info();
             let retryable = if facts.retryable { " retryable" } else { "" };
             table += &format!("{} {}{retryable}\n", facts.status, facts.slug);
         }
@@ -519,12 +519,12 @@ mod tests {
 
     #[test]
     fn slugs_are_unique() {
-        let slugs: BTreeSet<_> = Code::ALL.iter().map(|code| code.facts().slug).collect();
+        let slugs: BTreeSet<_> = Code::ALL.iter().map(|code| code.info().slug).collect();
         assert_eq!(slugs.len(), Code::ALL.len());
     }
 
     #[test]
-    fn only_an_unknown_outcome_or_a_fault_leaves_it_open_whether_a_write_happened() {
+    fn applied_is_unknown_only_for_unknown_outcome_or_fault() {
         use Why::*;
         for why in [
             NoLeader,
@@ -539,13 +539,13 @@ mod tests {
             RevisionNotReached,
             DiskStalled,
         ] {
-            let unknown = verdict(&Failure::Unavailable { why, outcome: Outcome::Unknown });
+            let unknown = classify_failure(&Failure::Unavailable { why, outcome: Outcome::Unknown });
             assert_eq!((unknown.code, unknown.applied), (Code::OutcomeUnknown, Applied::Unknown));
-            let refused = verdict(&Failure::not_proposed(why));
+            let refused = classify_failure(&Failure::not_proposed(why));
             assert_eq!(refused.applied, Applied::No);
-            assert!(refused.code.facts().retryable, "{why}");
+            assert!(refused.code.info().retryable, "{why}");
         }
-        assert_eq!(verdict(&Failure::Fault("x".into())).applied, Applied::Unknown);
-        assert_eq!(verdict(&Rejection::DiskFull.into()).applied, Applied::No);
+        assert_eq!(classify_failure(&Failure::Fault("x".into())).applied, Applied::Unknown);
+        assert_eq!(classify_failure(&Rejection::DiskFull.into()).applied, Applied::No);
     }
 }

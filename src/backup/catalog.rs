@@ -16,15 +16,15 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A run of small segments is merged once it has this many, or reaches half of `MERGED_BYTES`. Without merging there
+/// A run of small segments is merged once it has this many, or reaches half of `MERGED_BYTES_MAX`. Without merging there
 /// would be hundreds of thousands after a day.
-const MERGED: usize = 60;
-const MERGED_MAX: usize = 1_000;
-const MERGED_BYTES: u64 = 16 << 20;
-const SMALL_BYTES: u64 = 2 << 20;
+const MERGE_SEGMENTS_MIN: usize = 60;
+const MERGE_SEGMENTS_MAX: usize = 1_000;
+const MERGED_BYTES_MAX: u64 = 16 << 20;
+const SMALL_SEGMENT_BYTES: u64 = 2 << 20;
 /// The folder of the Raft group. A cluster has only one group.
 const GROUP: &str = "0";
-pub(super) const SEALED_SUFFIX: &str = ".age";
+pub(super) const ENCRYPTED_SUFFIX: &str = ".age";
 pub(super) const KEY_SUFFIX: &str = ".key.age";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,24 +56,24 @@ pub struct Catalog {
     /// The segments, ordered by first entry. They may overlap where the leader changed.
     pub segments: Vec<Segment>,
     /// Segments that are redundant, because they were merged into one of `segments`.
-    pub(super) merged: Vec<Segment>,
+    pub(super) redundant_segments: Vec<Segment>,
     /// The names of the key object's copies, oldest first.
     pub(super) key_copies: Vec<String>,
     /// The names of the upload markers.
-    pub(super) uploads: Vec<String>,
+    pub(super) upload_markers: Vec<String>,
 }
 
 /// Returns the folder that holds a cluster's backups.
-pub(super) fn cluster(id: u64) -> String {
+pub(super) fn cluster_folder(id: u64) -> String {
     format!("{id:016x}")
 }
 
 /// Returns the folder that holds the objects of a cluster's Raft group.
-pub(super) fn group(cluster: &str) -> String {
+pub(super) fn group_folder(cluster: &str) -> String {
     format!("{cluster}/{GROUP}")
 }
 
-fn numbers<const N: usize>(name: &str, suffix: &str) -> Option<[u64; N]> {
+fn parse_name_numbers<const N: usize>(name: &str, suffix: &str) -> Option<[u64; N]> {
     let mut numbers = name.strip_suffix(suffix)?.split('-').map(|number| number.parse().ok());
     let read = [(); N].map(|()| numbers.next().flatten());
     let whole = numbers.next().is_none() && read.iter().all(Option::is_some);
@@ -85,43 +85,50 @@ fn numbers<const N: usize>(name: &str, suffix: &str) -> Option<[u64; N]> {
 /// # Errors
 /// If the store does not answer.
 pub async fn list_cluster_ids(place: &Place) -> Result<Vec<u64>, BackupError> {
-    let parse = |name: String| u64::from_str_radix(&name, 16).ok().filter(|id| cluster(*id) == name);
-    Ok(place.top().await?.into_iter().filter_map(parse).collect())
+    let parse = |name: String| u64::from_str_radix(&name, 16).ok().filter(|id| cluster_folder(*id) == name);
+    Ok(place.list_top_level_folders().await?.into_iter().filter_map(parse).collect())
 }
 
 /// Adds the suffix that the name of an encrypted object has.
-pub(super) fn stored_name(bare: String, is_sealed: bool) -> String {
-    if is_sealed { bare + SEALED_SUFFIX } else { bare }
+pub(super) fn with_encryption_suffix(bare: String, is_sealed: bool) -> String {
+    if is_sealed { bare + ENCRYPTED_SUFFIX } else { bare }
 }
 
-fn bare_name(stored: &str) -> &str {
-    stored.strip_suffix(SEALED_SUFFIX).unwrap_or(stored)
+fn strip_encryption_suffix(stored: &str) -> &str {
+    stored.strip_suffix(ENCRYPTED_SUFFIX).unwrap_or(stored)
 }
 
 impl Image {
     /// Returns the object's name without the suffix for encryption.
-    pub(super) fn name(&self) -> String {
+    pub(super) fn object_name(&self) -> String {
         let Self { index, term, revision, at_ms, .. } = self;
         format!("image/{index:020}-{term:010}-{revision:016}-{at_ms:014}.snap")
     }
 
-    pub(super) fn key_name(&self) -> String {
-        format!("{}{KEY_SUFFIX}", self.name().trim_end_matches(".snap"))
+    pub(super) fn key_object_name(&self) -> String {
+        format!("{}{KEY_SUFFIX}", self.object_name().trim_end_matches(".snap"))
     }
 
-    pub(super) fn proof_name(&self) -> String {
-        let name = self.name();
+    pub(super) fn proof_object_name(&self) -> String {
+        let name = self.object_name();
         format!("{}.proof", name.trim_end_matches(".snap"))
     }
 }
 
 impl Segment {
-    fn parse(name: &str, bytes: u64) -> Option<Self> {
-        let (bare, is_sealed) = (bare_name(name), name.ends_with(SEALED_SUFFIX));
-        numbers(bare, ".log").map(|[first, last, term, at_ms]| Self { first, last, term, at_ms, bytes, is_sealed })
+    fn from_object_name(name: &str, bytes: u64) -> Option<Self> {
+        let (bare, is_sealed) = (strip_encryption_suffix(name), name.ends_with(ENCRYPTED_SUFFIX));
+        parse_name_numbers(bare, ".log").map(|[first, last, term, at_ms]| Self {
+            first,
+            last,
+            term,
+            at_ms,
+            bytes,
+            is_sealed,
+        })
     }
 
-    pub(super) fn name(&self) -> String {
+    pub(super) fn object_name(&self) -> String {
         let Self { first, last, term, at_ms, .. } = self;
         format!("log/{first:020}-{last:020}-{term:010}-{at_ms:014}.log")
     }
@@ -129,32 +136,32 @@ impl Segment {
 
 /// Builds a catalog name by name, because a long list of names takes far more memory.
 #[derive(Default)]
-struct Listing {
+struct CatalogBuilder {
     catalog: Catalog,
     proofs: BTreeSet<(u64, u64)>,
 }
 
-impl Listing {
-    async fn add_images(&mut self, place: &Place, group: &str) -> Result<(), BackupError> {
+impl CatalogBuilder {
+    async fn list_and_add_images(&mut self, place: &Place, group: &str) -> Result<(), BackupError> {
         place.list(&format!("{group}/image"), None, |name, bytes| self.add_image(name, bytes)).await
     }
 
     fn add_image(&mut self, name: &str, bytes: u64) {
-        let (bare, is_sealed) = (bare_name(name), name.ends_with(SEALED_SUFFIX));
-        if let Some([index, term, revision, at_ms]) = numbers(bare, ".snap") {
+        let (bare, is_sealed) = (strip_encryption_suffix(name), name.ends_with(ENCRYPTED_SUFFIX));
+        if let Some([index, term, revision, at_ms]) = parse_name_numbers(bare, ".snap") {
             let revision = Revision::try_from(revision).unwrap_or(Revision::MAX);
             self.catalog.images.push(Image { index, term, revision, at_ms, bytes, is_sealed, is_proved: false });
-        } else if let Some([index, term, ..]) = numbers::<4>(bare, ".proof") {
+        } else if let Some([index, term, ..]) = parse_name_numbers::<4>(bare, ".proof") {
             self.proofs.insert((index, term));
-        } else if numbers::<4>(name, KEY_SUFFIX).is_some() {
+        } else if parse_name_numbers::<4>(name, KEY_SUFFIX).is_some() {
             self.catalog.key_copies.push(format!("image/{name}"));
         } else if name.ends_with(MARKER_SUFFIX) {
-            self.catalog.uploads.push(format!("image/{name}"));
+            self.catalog.upload_markers.push(format!("image/{name}"));
         }
     }
 
     fn add_segment(&mut self, name: &str, bytes: u64) {
-        self.catalog.segments.extend(Segment::parse(name, bytes));
+        self.catalog.segments.extend(Segment::from_object_name(name, bytes));
     }
 
     fn finish(self) -> Catalog {
@@ -165,7 +172,7 @@ impl Listing {
         // Among segments with the same first entry, the longest comes first.
         catalog.segments.sort_by_key(|segment| (segment.first, Reverse(segment.last), segment.term));
         let mut reached = None;
-        catalog.merged = catalog
+        catalog.redundant_segments = catalog
             .segments
             .extract_if(.., |segment| {
                 let is_merged = reached.is_some_and(|reached| segment.last <= reached);
@@ -180,12 +187,17 @@ impl Listing {
 /// Returns the index of the newest entry in the backup, or `None` if there is no image to continue from.
 ///
 /// It searches backwards from `applied` in growing steps, so its cost does not depend on the number of segments.
-pub(super) async fn find_end(place: &Place, group: &str, applied: u64) -> Result<Option<u64>, BackupError> {
+pub(super) async fn find_last_backed_up_index(
+    place: &Place,
+    group: &str,
+    applied: u64,
+) -> Result<Option<u64>, BackupError> {
     let Some(image) = Catalog::fetch_images(place, group).await?.images.pop() else { return Ok(None) };
     let mut distance = 256_u64;
     loop {
         let (from, mut end) = (applied.saturating_sub(distance), None);
-        let note_end = |name: &str, bytes| end = end.max(Segment::parse(name, bytes).map(|segment| segment.last));
+        let note_end =
+            |name: &str, bytes| end = end.max(Segment::from_object_name(name, bytes).map(|segment| segment.last));
         place.list(&format!("{group}/log"), Some(&format!("{from:020}")), note_end).await?;
         if end.is_some() || from == 0 {
             return Ok(end.max(Some(image.index)));
@@ -197,26 +209,26 @@ pub(super) async fn find_end(place: &Place, group: &str, applied: u64) -> Result
 impl Catalog {
     /// Lists a group's objects. Unknown names are ignored.
     pub(super) async fn fetch(place: &Place, group: &str) -> Result<Self, BackupError> {
-        let mut listing = Listing::default();
-        listing.add_images(place, group).await?;
+        let mut listing = CatalogBuilder::default();
+        listing.list_and_add_images(place, group).await?;
         place.list(&format!("{group}/log"), None, |name, bytes| listing.add_segment(name, bytes)).await?;
         Ok(listing.finish())
     }
 
     /// Like `fetch`, but skips the log segments.
     pub(super) async fn fetch_images(place: &Place, group: &str) -> Result<Self, BackupError> {
-        let mut listing = Listing::default();
-        listing.add_images(place, group).await?;
+        let mut listing = CatalogBuilder::default();
+        listing.list_and_add_images(place, group).await?;
         Ok(listing.finish())
     }
 
-    pub(super) fn find_newest_proved(&self) -> Option<&Image> {
+    pub(super) fn newest_verified_image(&self) -> Option<&Image> {
         self.images.iter().rfind(|image| image.is_proved)
     }
 
     /// Returns the segments that continue the log after entry `after` without a gap. Skips segments that add no new
     /// entries.
-    pub(super) fn chain(&self, after: u64) -> Vec<&Segment> {
+    pub(super) fn contiguous_segments_after(&self, after: u64) -> Vec<&Segment> {
         let mut reached = after;
         let mut chain = Vec::new();
         for segment in &self.segments {
@@ -230,21 +242,23 @@ impl Catalog {
 
     /// Returns the index and log time of the last entry that can be restored from this image and the log after it.
     #[must_use]
-    pub fn reach(&self, image: &Image) -> (u64, u64) {
-        self.chain(image.index).last().map_or((image.index, image.at_ms), |last| (last.last, last.at_ms))
+    pub fn last_restorable_entry(&self, image: &Image) -> (u64, u64) {
+        self.contiguous_segments_after(image.index)
+            .last()
+            .map_or((image.index, image.at_ms), |last| (last.last, last.at_ms))
     }
 
     /// Returns the newest image from which the state at `at_ms` can be built, or the latest state if that is `None`.
     /// Prefers verified images.
     #[must_use]
-    pub fn image_for(&self, at_ms: Option<u64>) -> Option<&Image> {
+    pub fn find_image_for_time(&self, at_ms: Option<u64>) -> Option<&Image> {
         let proved = self.images.iter().rev().filter(|image| image.is_proved);
         let all = self.images.iter().rev();
         let fits = |image: &&Image| at_ms.is_none_or(|at_ms| image.at_ms <= at_ms);
         // A time after the end of the backup is fine if this image reaches that end.
         let reaches = |image: &&Image| {
-            let (_, reached_ms) = self.reach(image);
-            at_ms.is_none_or(|at_ms| reached_ms >= at_ms || reached_ms == self.newest_ms())
+            let (_, reached_ms) = self.last_restorable_entry(image);
+            at_ms.is_none_or(|at_ms| reached_ms >= at_ms || reached_ms == self.newest_log_time_ms())
         };
         // An unverified image is better than none.
         proved.chain(all).find(|image| fits(image) && reaches(image))
@@ -252,29 +266,29 @@ impl Catalog {
 
     /// Returns the log time of the newest image or segment.
     #[must_use]
-    pub fn newest_ms(&self) -> u64 {
+    pub fn newest_log_time_ms(&self) -> u64 {
         let images = self.images.iter().map(|image| image.at_ms);
         images.chain(self.segments.iter().map(|segment| segment.at_ms)).max().unwrap_or(0)
     }
 
     /// Returns the runs of adjacent segments that should each be merged into one. No run crosses an image, because the
     /// key may change there.
-    pub(super) fn list_mergeable(&self) -> Vec<&[Segment]> {
+    pub(super) fn find_mergeable_segment_runs(&self) -> Vec<&[Segment]> {
         let mut runs = Vec::new();
         let mut rest = &self.segments[..];
         while let Some(first) = rest.first() {
             let (mut next, mut bytes) = (first.first, 0);
             let image = self.images.get(self.images.partition_point(|image| image.index < first.first));
             let goes_on = |segment: &&Segment| {
-                let fits = segment.bytes <= SMALL_BYTES && bytes + segment.bytes <= MERGED_BYTES;
+                let fits = segment.bytes <= SMALL_SEGMENT_BYTES && bytes + segment.bytes <= MERGED_BYTES_MAX;
                 let fits = fits && segment.first == next && image.is_none_or(|image| segment.first <= image.index);
                 if fits {
                     (next, bytes) = (segment.last.saturating_add(1), bytes + segment.bytes);
                 }
                 fits
             };
-            let run = rest.iter().take(MERGED_MAX).take_while(goes_on).count();
-            if run >= MERGED || bytes >= MERGED_BYTES / 2 {
+            let run = rest.iter().take(MERGE_SEGMENTS_MAX).take_while(goes_on).count();
+            if run >= MERGE_SEGMENTS_MIN || bytes >= MERGED_BYTES_MAX / 2 {
                 runs.push(&rest[..run]);
             }
             rest = &rest[run.max(1)..];
@@ -284,7 +298,7 @@ impl Catalog {
 
     /// Returns the stored names of the objects that can be deleted: those that are needed neither to restore a moment
     /// within `keep` nor for the newest `count` images.
-    pub(super) fn superfluous(&self, now_ms: u64, keep: Duration, count: usize) -> Vec<String> {
+    pub(super) fn list_expired_objects(&self, now_ms: u64, keep: Duration, count: usize) -> Vec<String> {
         let since_ms = now_ms.saturating_sub(u64::try_from(keep.as_millis()).unwrap_or(u64::MAX));
         let proved: Vec<&Image> = self.images.iter().filter(|image| image.is_proved).collect();
         // Keep the newest image that is old enough to restore every moment within `keep`, and at least `count` images.
@@ -294,14 +308,16 @@ impl Catalog {
         let oldest = proved[by_age.min(by_count)];
         let images = self.images.iter().filter(|image| *image < oldest);
         let images = images.flat_map(|image| {
-            let proof = image.is_proved.then(|| image.proof_name());
-            proof.into_iter().chain([image.name()]).map(|name| stored_name(name, image.is_sealed))
+            let proof = image.is_proved.then(|| image.proof_object_name());
+            proof.into_iter().chain([image.object_name()]).map(|name| with_encryption_suffix(name, image.is_sealed))
         });
         let segments = self.segments.iter().filter(|segment| segment.last <= oldest.index);
         // A copy of the key is deleted only after its image, which may be under retention.
-        let first_key = self.images.first().map(Image::key_name);
+        let first_key = self.images.first().map(Image::key_object_name);
         let keys = self.key_copies.iter().filter(|name| Some(*name) < first_key.as_ref()).cloned();
-        keys.chain(images).chain(segments.map(|segment| stored_name(segment.name(), segment.is_sealed))).collect()
+        keys.chain(images)
+            .chain(segments.map(|segment| with_encryption_suffix(segment.object_name(), segment.is_sealed)))
+            .collect()
     }
 }
 
@@ -309,25 +325,25 @@ impl Catalog {
 mod tests {
     use super::*;
 
-    fn image(index: u64, at_ms: u64, is_proved: bool) -> Image {
+    fn make_image(index: u64, at_ms: u64, is_proved: bool) -> Image {
         Image { index, term: 1, revision: 5, at_ms, bytes: 10, is_sealed: false, is_proved }
     }
 
-    fn segment(first: u64, last: u64, at_ms: u64) -> Segment {
+    fn make_segment(first: u64, last: u64, at_ms: u64) -> Segment {
         Segment { first, last, term: 1, at_ms, bytes: 1, is_sealed: true }
     }
 
-    fn names(catalog: &Catalog) -> Vec<(String, u64)> {
+    fn list_object_names(catalog: &Catalog) -> Vec<(String, u64)> {
         let images = catalog.images.iter().flat_map(|image| {
-            let proof = image.is_proved.then(|| (image.proof_name(), 1));
-            proof.into_iter().chain([(image.name(), image.bytes)])
+            let proof = image.is_proved.then(|| (image.proof_object_name(), 1));
+            proof.into_iter().chain([(image.object_name(), image.bytes)])
         });
-        let segments = catalog.segments.iter().map(|segment| (format!("{}.age", segment.name()), segment.bytes));
+        let segments = catalog.segments.iter().map(|segment| (format!("{}.age", segment.object_name()), segment.bytes));
         images.chain(segments).collect()
     }
 
-    fn parse(names: &[(String, u64)]) -> Catalog {
-        let mut listing = Listing::default();
+    fn catalog_from_names(names: &[(String, u64)]) -> Catalog {
+        let mut listing = CatalogBuilder::default();
         for (name, bytes) in names {
             match name.strip_prefix("log/") {
                 Some(name) => listing.add_segment(name, *bytes),
@@ -337,69 +353,77 @@ mod tests {
         listing.finish()
     }
 
-    fn catalog() -> Catalog {
+    fn sample_catalog() -> Catalog {
         Catalog {
-            images: vec![image(10, 1_000, true), image(50, 5_000, true), image(90, 9_000, false)],
+            images: vec![make_image(10, 1_000, true), make_image(50, 5_000, true), make_image(90, 9_000, false)],
             segments: vec![
-                segment(11, 20, 2_000),
-                segment(15, 40, 4_000),
-                segment(41, 60, 6_000),
+                make_segment(11, 20, 2_000),
+                make_segment(15, 40, 4_000),
+                make_segment(41, 60, 6_000),
                 // Entries 61 to 69 are missing.
-                segment(70, 95, 9_500),
+                make_segment(70, 95, 9_500),
             ],
             ..Catalog::default()
         }
     }
 
     #[test]
-    fn names_say_all_of_it() {
-        let catalog = catalog();
-        let mut names = names(&catalog);
+    fn catalog_is_rebuilt_from_object_names_alone() {
+        let catalog = sample_catalog();
+        let mut names = list_object_names(&catalog);
         names.extend([("key.age".to_owned(), 1), ("image/x-1.snap".to_owned(), 1), ("log/1-2.log".to_owned(), 1)]);
         names.reverse();
-        assert_eq!(parse(&names), catalog);
+        assert_eq!(catalog_from_names(&names), catalog);
     }
 
     #[test]
-    fn a_state_is_built_from_where_the_log_goes_on_without_a_gap() {
-        let catalog = catalog();
+    fn restore_picks_an_image_whose_log_has_no_gap() {
+        let catalog = sample_catalog();
         let [first, second, third] = &catalog.images[..] else { panic!() };
-        assert_eq!([first, second, third].map(|image| catalog.reach(image)), [(60, 6_000), (60, 6_000), (95, 9_500)]);
-        assert_eq!(catalog.chain(20).iter().map(|segment| segment.first).collect::<Vec<_>>(), [15, 41]);
+        assert_eq!(
+            [first, second, third].map(|image| catalog.last_restorable_entry(image)),
+            [(60, 6_000), (60, 6_000), (95, 9_500)]
+        );
+        assert_eq!(
+            catalog.contiguous_segments_after(20).iter().map(|segment| segment.first).collect::<Vec<_>>(),
+            [15, 41]
+        );
 
-        let at = |at_ms| catalog.image_for(at_ms).map(|image| image.index);
+        let at = |at_ms| catalog.find_image_for_time(at_ms).map(|image| image.index);
         assert_eq!(at(None), Some(50), "the newest that was proved");
         assert_eq!([Some(999), Some(1_000), Some(4_999), Some(5_000)].map(at), [None, Some(10), Some(10), Some(50)]);
         assert_eq!([Some(6_001), Some(9_000), Some(9_501)].map(at), [None, Some(90), Some(90)]);
     }
 
     #[test]
-    fn many_small_parts_become_one_and_go() {
+    fn small_segments_are_merged_and_then_become_redundant() {
         let of = |segments| Catalog { segments, ..Catalog::default() };
-        let run = |catalog: &Catalog| catalog.list_mergeable().first().map(|run| (run[0].first, run.len()));
-        let mut catalog = of((0..200).map(|at| segment(at, at, at)).collect());
+        let run =
+            |catalog: &Catalog| catalog.find_mergeable_segment_runs().first().map(|run| (run[0].first, run.len()));
+        let mut catalog = of((0..200).map(|at| make_segment(at, at, at)).collect());
         assert_eq!(run(&catalog), Some((0, 200)));
-        assert_eq!(run(&Catalog { images: vec![image(99, 0, true)], ..catalog.clone() }), Some((0, 100)));
-        catalog.segments[70].bytes = SMALL_BYTES + 1;
+        assert_eq!(run(&Catalog { images: vec![make_image(99, 0, true)], ..catalog.clone() }), Some((0, 100)));
+        catalog.segments[70].bytes = SMALL_SEGMENT_BYTES + 1;
         assert_eq!(run(&catalog), Some((0, 70)));
         catalog.segments.remove(50);
         assert_eq!(run(&catalog), Some((71, 129)), "none over a gap");
-        let large = (0..30).map(|at| Segment { bytes: SMALL_BYTES, ..segment(at, at, at) });
+        let large = (0..30).map(|at| Segment { bytes: SMALL_SEGMENT_BYTES, ..make_segment(at, at, at) });
         assert_eq!(run(&of(large.collect())), Some((0, 8)));
-        catalog.segments.push(segment(71, 199, 199));
-        let catalog = parse(&names(&catalog));
-        assert_eq!((catalog.merged.len(), run(&catalog)), (129, None));
-        assert_eq!(catalog.chain(60).len(), 11, "ten, and the merged one");
+        catalog.segments.push(make_segment(71, 199, 199));
+        let catalog = catalog_from_names(&list_object_names(&catalog));
+        assert_eq!((catalog.redundant_segments.len(), run(&catalog)), (129, None));
+        assert_eq!(catalog.contiguous_segments_after(60).len(), 11, "ten, and the merged one");
     }
 
     #[test]
-    fn what_is_kept_builds_every_moment_that_is_kept() {
-        let catalog = catalog();
-        let gone = |now_ms, keep_ms, count| catalog.superfluous(now_ms, Duration::from_millis(keep_ms), count).len();
+    fn retention_keeps_every_object_needed_within_its_window() {
+        let catalog = sample_catalog();
+        let gone =
+            |now_ms, keep_ms, count| catalog.list_expired_objects(now_ms, Duration::from_millis(keep_ms), count).len();
         assert_eq!(gone(10_000, 4_000, 1), 4, "the first image, its proof, and two segments");
         assert_eq!(gone(10_000, 5_001, 1), 0, "the moments before the second are still wanted");
         assert_eq!(gone(10_000, 4_000, 2), 0, "two are to be kept");
         assert_eq!(gone(u64::MAX, 0, 0), 4, "one that is not proved lets none go");
-        assert_eq!(Catalog::default().superfluous(1, Duration::ZERO, 0), [""; 0]);
+        assert_eq!(Catalog::default().list_expired_objects(1, Duration::ZERO, 0), [""; 0]);
     }
 }

@@ -4,7 +4,7 @@ use super::catalog::{self, Catalog};
 use super::error::BackupError;
 use super::place::Place;
 use super::proof::{Proof, fetch_proof};
-use super::rebuild::{describe_gap, fetch};
+use super::rebuild::{describe_log_gap, fetch_segment};
 use super::seal::Seal;
 use crate::model::Revision;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use std::path::Path;
 /// What is known about one image. A field is `None` if its data is encrypted with a key that is not available.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub struct Details {
+pub struct ImageDetails {
     pub proof: Option<Proof>,
     /// The revision that the image and the log after it reach. Also `None` if the last segment does not record it.
     pub covered_revision: Option<Revision>,
@@ -22,33 +22,38 @@ pub struct Details {
 
 /// Returns the details of each image, in the catalog's order. Problems that would affect a restore are reported as
 /// warnings.
-pub async fn inspect_images(place: &Place, key_file: Option<&Path>, cluster: u64, catalog: &Catalog) -> Vec<Details> {
-    let name = catalog::cluster(cluster);
-    let group = catalog::group(&name);
+pub async fn inspect_images(
+    place: &Place,
+    key_file: Option<&Path>,
+    cluster: u64,
+    catalog: &Catalog,
+) -> Vec<ImageDetails> {
+    let name = catalog::cluster_folder(cluster);
+    let group = catalog::group_folder(&name);
     let key_file = key_file.filter(|_| catalog.images.iter().any(|image| image.is_sealed));
-    let seal = Seal::open(key_file, place, &name, false).await;
+    let seal = Seal::load_keys(key_file, place, &name, false).await;
     let seal = seal.inspect_err(|error| place.warn(&error.to_string())).unwrap_or_default();
-    let gap = catalog.image_for(None).and_then(|image| describe_gap(catalog, image));
-    seal.weakness.iter().chain(&gap).for_each(|warning| place.warn(warning));
+    let gap = catalog.find_image_for_time(None).and_then(|image| describe_log_gap(catalog, image));
+    seal.weak_key_warning.iter().chain(&gap).for_each(|warning| place.warn(warning));
     let warn = |error: &BackupError| {
-        if seal.is_on() || !matches!(error, BackupError::Wanted(_)) {
+        if seal.is_encryption_enabled() || !matches!(error, BackupError::Wanted(_)) {
             place.warn(&error.to_string());
         }
     };
     let (mut all, mut revisions) = (Vec::new(), BTreeMap::new());
     for image in &catalog.images {
-        let covered_revision = match catalog.chain(image.index).pop() {
+        let covered_revision = match catalog.contiguous_segments_after(image.index).pop() {
             None => Some(image.revision),
             Some(end) => match revisions.entry(end.last) {
                 Entry::Occupied(known) => *known.get(),
                 Entry::Vacant(slot) => {
-                    let content = fetch(place, &seal, &group, end).await.inspect_err(warn);
+                    let content = fetch_segment(place, &seal, &group, end).await.inspect_err(warn);
                     *slot.insert(content.ok().and_then(|content| content.revision))
                 }
             },
         };
         let proof = fetch_proof(place, &seal, &group, image).await.inspect_err(warn).ok().flatten();
-        all.push(Details { proof, covered_revision });
+        all.push(ImageDetails { proof, covered_revision });
     }
     all
 }

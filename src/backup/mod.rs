@@ -16,12 +16,14 @@ mod seal;
 mod segment;
 mod shipper;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::backup::*;
 pub use catalog::{Catalog, Image, Segment, list_cluster_ids};
 pub use error::BackupError;
-pub use inspect::{Details, inspect_images};
+pub use inspect::{ImageDetails, inspect_images};
 pub use place::Place;
-pub use proof::{Proof, proof_of};
-pub use rebuild::{Moment, Rebuilt, Wanted, clusters, rebuild};
+pub use proof::{Proof, fetch_image_proof};
+pub use rebuild::{RebuildRequest, Rebuilt, RestorePoint, fetch_all_catalogs, rebuild};
 pub use seal::Seal;
 pub(crate) use seal::check_key_file;
-pub use shipper::{Retention, Shipper, Told};
+pub use shipper::{AlarmCallback, Retention, Shipper};

@@ -12,7 +12,7 @@ mod google;
 mod http;
 mod transfer;
 
-pub(super) use transfer::{MARKER_SUFFIX, Parts};
+pub(super) use transfer::{MARKER_SUFFIX, PartSplitter};
 
 use self::backend::{Backend, Client};
 use super::error::BackupError;
@@ -34,7 +34,7 @@ const CONFLICT_TRIES: u32 = 4;
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Returns the directory that `text` names, if it is a path or a `file://` URL.
-fn directory(text: &str) -> Option<PathBuf> {
+fn parse_directory(text: &str) -> Option<PathBuf> {
     if let Some(path) = text.strip_prefix("file://").filter(|path| path.starts_with('/')) {
         return Some(OsString::from_vec(percent_decode_str(path).collect()).into());
     }
@@ -46,13 +46,13 @@ fn directory(text: &str) -> Option<PathBuf> {
 pub struct Place {
     backend: Arc<Backend>,
     root: Path,
-    shown: Arc<str>,
+    display_name: Arc<str>,
     on_warning: fn(&str),
 }
 
 impl fmt::Debug for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Place").field(&self.shown).finish()
+        f.debug_tuple("Place").field(&self.display_name).finish()
     }
 }
 
@@ -62,7 +62,7 @@ impl Place {
     /// # Errors
     /// Same as `open`, or if the directory cannot be created.
     pub fn create(text: &str) -> Result<Self, BackupError> {
-        if let Some(dir) = directory(text) {
+        if let Some(dir) = parse_directory(text) {
             std::fs::create_dir_all(&dir).map_err(|error| BackupError::Wanted(format!("{text}: {error}")))?;
         }
         Self::open(text)
@@ -74,13 +74,13 @@ impl Place {
     /// If the text is none of these, or there is no such directory.
     pub fn open(text: &str) -> Result<Self, BackupError> {
         let wanted = |why: String| BackupError::Wanted(format!("{text}: {why}"));
-        if let Some(dir) = directory(text) {
+        if let Some(dir) = parse_directory(text) {
             if !dir.is_dir() {
                 return Err(wanted("there is no such directory".to_owned()));
             }
             let local = LocalFileSystem::new_with_prefix(&dir).map_err(|error| wanted(error.to_string()))?;
             let client = Client { objects: Arc::new(local.with_fsync(true)), uploads: None };
-            return Ok(Self::over(Backend { directory: Some(dir), ..Backend::new(client, "") }, "", text));
+            return Ok(Self::from_backend(Backend { directory: Some(dir), ..Backend::new(client, "") }, "", text));
         }
         let Some((scheme, rest)) = text.split_once("://") else {
             return Err(BackupError::Wanted("a directory, or s3://bucket/path".to_owned()));
@@ -92,21 +92,21 @@ impl Place {
         if !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:$%".contains(&byte)) {
             return Err(wanted("a bucket's name has only letters, digits, dots, dashes and underscores".to_owned()));
         }
-        tls::provide();
+        tls::install_crypto_provider();
         let backend = match scheme {
             "s3" => aws::open(bucket),
             "gs" => google::open(bucket),
             "az" => azure::open(bucket),
             _ => return Err(wanted(format!("{scheme}:// is unknown: say s3://, gs:// or az://, or name a directory"))),
         };
-        Ok(Self::over(backend.map_err(wanted)?, path, text))
+        Ok(Self::from_backend(backend.map_err(wanted)?, path, text))
     }
 
-    fn over(backend: Backend, path: &str, shown: &str) -> Self {
+    fn from_backend(backend: Backend, path: &str, shown: &str) -> Self {
         Self {
             backend: Arc::new(backend),
             root: Path::from(path),
-            shown: shown.into(),
+            display_name: shown.into(),
             on_warning: |text| tracing::warn!("{text}"),
         }
     }
@@ -121,40 +121,40 @@ impl Place {
         (self.on_warning)(text);
     }
 
-    fn store(&self) -> &dyn ObjectStore {
+    fn object_store(&self) -> &dyn ObjectStore {
         &*self.backend.client.objects
     }
 
     /// Returns the location as the user wrote it.
     #[must_use]
-    pub fn shown(&self) -> &str {
-        &self.shown
+    pub fn display_name(&self) -> &str {
+        &self.display_name
     }
 
-    fn path(&self, name: &str) -> Path {
+    fn object_path(&self, name: &str) -> Path {
         Path::from_iter(self.root.parts().chain(Path::from(name).parts()))
     }
 
-    fn failed(&self, name: &str, error: &Error) -> BackupError {
-        let what = format!("{}/{name}", self.shown.trim_end_matches('/'));
-        BackupError::store(what.trim_end_matches('/'), failure::describe(error))
+    fn to_backup_error(&self, name: &str, error: &Error) -> BackupError {
+        let what = format!("{}/{name}", self.display_name.trim_end_matches('/'));
+        BackupError::store(what.trim_end_matches('/'), failure::describe_store_error(error))
     }
 
-    pub(super) fn timed_out(&self) -> BackupError {
+    pub(super) fn timeout_error(&self) -> BackupError {
         BackupError::store(
-            &self.shown,
+            &self.display_name,
             format!("{} does not answer in time", self.backend.host.as_deref().unwrap_or("it")),
         )
     }
 
     /// Writes an object unless it exists. If it does, returns its contents.
-    pub(super) async fn put(&self, name: &str, bytes: Bytes) -> Result<Option<Bytes>, BackupError> {
+    pub(super) async fn put_if_absent(&self, name: &str, bytes: Bytes) -> Result<Option<Bytes>, BackupError> {
         let mut tries = 0;
         loop {
-            let conflict = match self.backend.write(&self.path(name), &bytes).await {
+            let conflict = match self.backend.write_if_absent(&self.object_path(name), &bytes).await {
                 Ok(()) => return Ok(None),
                 Err(conflict @ Error::AlreadyExists { .. }) => conflict,
-                Err(error) => return Err(self.failed(name, &error)),
+                Err(error) => return Err(self.to_backup_error(name, &error)),
             };
             // The library reports every 409 as "exists". S3 also sends it for a write that must be repeated.
             if let Some(existing) = self.get(name).await? {
@@ -162,17 +162,17 @@ impl Place {
             }
             tries += 1;
             if tries == CONFLICT_TRIES {
-                return Err(self.failed(name, &conflict));
+                return Err(self.to_backup_error(name, &conflict));
             }
             tokio::time::sleep(CONFLICT_PAUSE * tries).await;
         }
     }
 
     pub(super) async fn get(&self, name: &str) -> Result<Option<Bytes>, BackupError> {
-        match self.store().get(&self.path(name)).await {
-            Ok(found) => found.bytes().await.map(Some).map_err(|error| self.failed(name, &error)),
+        match self.object_store().get(&self.object_path(name)).await {
+            Ok(found) => found.bytes().await.map(Some).map_err(|error| self.to_backup_error(name, &error)),
             Err(error @ Error::NotFound { .. }) if !failure::is_bucket_missing(&error) => Ok(None),
-            Err(error) => Err(self.failed(name, &error)),
+            Err(error) => Err(self.to_backup_error(name, &error)),
         }
     }
 
@@ -184,13 +184,15 @@ impl Place {
         after: Option<&str>,
         mut visit: impl FnMut(&str, u64),
     ) -> Result<(), BackupError> {
-        let top = self.path(folder);
+        let top = self.object_path(folder);
         let mut objects = match after {
-            Some(after) => self.store().list_with_offset(Some(&top), &self.path(&format!("{folder}/{after}"))),
-            None => self.store().list(Some(&top)),
+            Some(after) => {
+                self.object_store().list_with_offset(Some(&top), &self.object_path(&format!("{folder}/{after}")))
+            }
+            None => self.object_store().list(Some(&top)),
         };
         while let Some(object) = objects.next().await {
-            let object = object.map_err(|error| self.failed(folder, &error))?;
+            let object = object.map_err(|error| self.to_backup_error(folder, &error))?;
             if let Some(name) = object.location.as_ref().strip_prefix(top.as_ref()) {
                 visit(name.trim_start_matches('/'), object.size);
             }
@@ -199,16 +201,16 @@ impl Place {
     }
 
     /// Returns the names of the folders directly below the root.
-    pub(super) async fn top(&self) -> Result<Vec<String>, BackupError> {
-        let found = self.store().list_with_delimiter(Some(&self.root)).await;
-        let found = found.map_err(|error| self.failed("", &error))?;
+    pub(super) async fn list_top_level_folders(&self) -> Result<Vec<String>, BackupError> {
+        let found = self.object_store().list_with_delimiter(Some(&self.root)).await;
+        let found = found.map_err(|error| self.to_backup_error("", &error))?;
         Ok(found.common_prefixes.iter().filter_map(|path| path.filename().map(str::to_owned)).collect())
     }
 
     pub(super) async fn delete(&self, name: &str) -> Result<(), BackupError> {
-        match self.store().delete(&self.path(name)).await {
+        match self.object_store().delete(&self.object_path(name)).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(self.failed(name, &error)),
+            Err(error) => Err(self.to_backup_error(name, &error)),
         }
     }
 }

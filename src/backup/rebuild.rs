@@ -5,8 +5,8 @@ use super::error::BackupError;
 use super::place::Place;
 use super::proof;
 use super::seal::Seal;
-use super::segment::Content;
-use crate::env::{TaskSet, moment};
+use super::segment::SegmentContent;
+use crate::env::{TaskSet, format_timestamp};
 use crate::machine::Machines;
 use crate::model::{Fault, Revision};
 use crate::raft::{Replayed, replay_entry};
@@ -26,7 +26,7 @@ const TRIES: usize = 3;
 
 /// Which state to rebuild, and from where.
 #[derive(Debug, Clone)]
-pub struct Wanted {
+pub struct RebuildRequest {
     pub place: Place,
     pub key_file: Option<PathBuf>,
     /// The cluster's id. `None` selects the only cluster in the backup.
@@ -42,11 +42,11 @@ pub struct Wanted {
 pub struct Rebuilt {
     pub machines: Machines,
     pub cluster: u64,
-    pub moment: Moment,
+    pub moment: RestorePoint,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Moment {
+pub struct RestorePoint {
     pub revision: Revision,
     /// The log time of the last entry in the state.
     pub at_ms: u64,
@@ -58,14 +58,14 @@ pub struct Moment {
 ///
 /// # Errors
 /// If the store does not respond.
-pub async fn clusters(place: &Place) -> Result<Vec<(u64, Catalog)>, BackupError> {
+pub async fn fetch_all_catalogs(place: &Place) -> Result<Vec<(u64, Catalog)>, BackupError> {
     fetch_catalogs(place, list_cluster_ids(place).await?).await
 }
 
 async fn fetch_catalogs(place: &Place, ids: Vec<u64>) -> Result<Vec<(u64, Catalog)>, BackupError> {
     let mut found = Vec::new();
     for id in ids {
-        let catalog = Catalog::fetch(place, &catalog::group(&catalog::cluster(id))).await?;
+        let catalog = Catalog::fetch(place, &catalog::group_folder(&catalog::cluster_folder(id))).await?;
         if !catalog.images.is_empty() || !catalog.segments.is_empty() {
             found.push((id, catalog));
         }
@@ -73,11 +73,11 @@ async fn fetch_catalogs(place: &Place, ids: Vec<u64>) -> Result<Vec<(u64, Catalo
     Ok(found)
 }
 
-async fn choose(wanted: &Wanted) -> Result<(u64, Catalog), BackupError> {
-    let shown = wanted.place.shown();
+async fn select_cluster_catalog(wanted: &RebuildRequest) -> Result<(u64, Catalog), BackupError> {
+    let shown = wanted.place.display_name();
     let mut found = match wanted.cluster {
         Some(id) => fetch_catalogs(&wanted.place, vec![id]).await?,
-        None => clusters(&wanted.place).await?,
+        None => fetch_all_catalogs(&wanted.place).await?,
     };
     match found.len() {
         0 => Err(BackupError::Wanted(match wanted.cluster {
@@ -86,7 +86,9 @@ async fn choose(wanted: &Wanted) -> Result<(u64, Catalog), BackupError> {
         })),
         1 => Ok(found.remove(0)),
         _ => {
-            let each = found.iter().map(|(id, catalog)| format!("{id:x} (until {})", moment(catalog.newest_ms())));
+            let each = found
+                .iter()
+                .map(|(id, catalog)| format!("{id:x} (until {})", format_timestamp(catalog.newest_log_time_ms())));
             let each: Vec<String> = each.collect();
             Err(BackupError::Wanted(format!(
                 "{shown} has backups of several clusters, choose one with --cluster: {}",
@@ -100,7 +102,7 @@ async fn choose(wanted: &Wanted) -> Result<(u64, Catalog), BackupError> {
 ///
 /// # Errors
 /// If the backup does not cover that moment, or is damaged.
-pub async fn rebuild(wanted: &Wanted, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
+pub async fn rebuild(wanted: &RebuildRequest, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
     for _ in 1..TRIES {
         match try_to_rebuild(wanted, dir, tasks).await {
             Err(BackupError::Gone(_)) => {}
@@ -110,30 +112,31 @@ pub async fn rebuild(wanted: &Wanted, dir: &Path, tasks: &TaskSet) -> Result<Reb
     try_to_rebuild(wanted, dir, tasks).await
 }
 
-async fn try_to_rebuild(wanted: &Wanted, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
-    let (cluster, catalog) = choose(wanted).await?;
-    let (name, place) = (catalog::cluster(cluster), &wanted.place);
-    let group = catalog::group(&name);
-    let image = catalog.image_for(wanted.at_ms).ok_or_else(|| no_such_moment(&catalog, wanted.at_ms))?;
-    let seal = Seal::open_for(Some(image), wanted.key_file.as_deref(), place, &name, false).await?;
-    if let Some(weakness) = &seal.weakness {
+async fn try_to_rebuild(wanted: &RebuildRequest, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
+    let (cluster, catalog) = select_cluster_catalog(wanted).await?;
+    let (name, place) = (catalog::cluster_folder(cluster), &wanted.place);
+    let group = catalog::group_folder(&name);
+    let image =
+        catalog.find_image_for_time(wanted.at_ms).ok_or_else(|| uncovered_time_error(&catalog, wanted.at_ms))?;
+    let seal = Seal::load_keys_for_image(Some(image), wanted.key_file.as_deref(), place, &name, false).await?;
+    if let Some(weakness) = &seal.weak_key_warning {
         place.warn(weakness);
     }
-    if let Some(gap) = describe_gap(&catalog, image).filter(|_| wanted.at_ms.is_none()) {
+    if let Some(gap) = describe_log_gap(&catalog, image).filter(|_| wanted.at_ms.is_none()) {
         place.warn(&gap);
     }
-    let file = proof::fetch(place, &seal, &group, image, dir, tasks).await?;
-    let engine = SledEngine::fresh(&dir.join("history"))?;
-    let loaded = tasks.blocking(move || proof::load(&file, Arc::new(engine))).await;
-    let mut machines = loaded.unwrap_or_else(panicked)?;
-    let mut found = Moment { revision: image.revision, at_ms: image.at_ms, entries: 0 };
+    let file = proof::download_image(place, &seal, &group, image, dir, tasks).await?;
+    let engine = SledEngine::wipe_and_open(&dir.join("history"))?;
+    let loaded = tasks.run_blocking(move || proof::load_image(&file, Arc::new(engine))).await;
+    let mut machines = loaded.unwrap_or_else(panic_fault)?;
+    let mut found = RestorePoint { revision: image.revision, at_ms: image.at_ms, entries: 0 };
 
-    let chain: Vec<Segment> = catalog.chain(image.index).into_iter().cloned().collect();
-    let mut fetched = fetch_all(place, &seal, &group, &chain);
+    let chain: Vec<Segment> = catalog.contiguous_segments_after(image.index).into_iter().cloned().collect();
+    let mut fetched = fetch_segments(place, &seal, &group, &chain);
     while let Some(content) = fetched.next().await {
         let (entries, at_ms) = (content?.entries, wanted.at_ms);
-        let applied = tasks.blocking(move || apply(machines, entries, at_ms)).await;
-        let applied = applied.unwrap_or_else(panicked)?;
+        let applied = tasks.run_blocking(move || replay_entries(machines, entries, at_ms)).await;
+        let applied = applied.unwrap_or_else(panic_fault)?;
         machines = applied.machines;
         found.entries += applied.count;
         if applied.has_reached_time {
@@ -143,77 +146,89 @@ async fn try_to_rebuild(wanted: &Wanted, dir: &Path, tasks: &TaskSet) -> Result<
     let view = machines.reader().view();
     (found.revision, found.at_ms) = (view.revision(), view.now_ms());
     if let Some(name) = &wanted.namespace {
-        machines = machines.only(name).map_err(|rejection| BackupError::Wanted(rejection.to_string()))?;
+        machines = machines.extract_namespace(name).map_err(|rejection| BackupError::Wanted(rejection.to_string()))?;
     }
     Ok(Rebuilt { machines, cluster, moment: found })
 }
 
-pub(super) fn panicked<T>() -> Result<T, Fault> {
+pub(super) fn panic_fault<T>() -> Result<T, Fault> {
     Err(Fault::Invariant("work on a backup panicked".to_owned()))
 }
 
-fn no_such_moment(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
+fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
     let (Some(at_ms), Some(oldest)) = (at_ms, catalog.images.first()) else {
         return BackupError::Wanted("there is no whole image yet".to_owned());
     };
     if at_ms < oldest.at_ms {
-        return BackupError::Wanted(format!("the backups begin at {}", moment(oldest.at_ms)));
+        return BackupError::Wanted(format!("the backups begin at {}", format_timestamp(oldest.at_ms)));
     }
-    let before = catalog.images.iter().filter(|image| image.at_ms <= at_ms).map(|image| catalog.reach(image).1).max();
+    let before = catalog
+        .images
+        .iter()
+        .filter(|image| image.at_ms <= at_ms)
+        .map(|image| catalog.last_restorable_entry(image).1)
+        .max();
     let after = catalog.images.iter().map(|image| image.at_ms).filter(|image_ms| *image_ms > at_ms).min();
-    let [before, after] = [before, after].map(|at_ms| at_ms.map_or("the end".to_owned(), moment));
+    let [before, after] = [before, after].map(|at_ms| at_ms.map_or("the end".to_owned(), format_timestamp));
     BackupError::Wanted(format!("a part of the log is missing there: choose {before} or before, or {after} or after"))
 }
 
 /// Returns a warning if the log continues after a gap, at which a restore from this image would stop.
-pub(super) fn describe_gap(catalog: &Catalog, image: &Image) -> Option<String> {
-    let (reached, reached_ms) = catalog.reach(image);
+pub(super) fn describe_log_gap(catalog: &Catalog, image: &Image) -> Option<String> {
+    let (reached, reached_ms) = catalog.last_restorable_entry(image);
     let last = catalog.segments.last().filter(|last| last.last > reached)?;
-    let (from, until) = (moment(reached_ms), moment(last.at_ms));
+    let (from, until) = (format_timestamp(reached_ms), format_timestamp(last.at_ms));
     Some(format!(
         "a part of the log is missing, so the newest state is that of {from}, though writes went on until {until}"
     ))
 }
 
 /// Fetches log segments, several at once, and yields them in order.
-pub(super) fn fetch_all<'a>(
+pub(super) fn fetch_segments<'a>(
     place: &'a Place,
     seal: &'a Seal,
     group: &'a str,
     segments: &'a [Segment],
-) -> impl Stream<Item = Result<Content, BackupError>> + Unpin + Send + 'a {
+) -> impl Stream<Item = Result<SegmentContent, BackupError>> + Unpin + Send + 'a {
     let batches = segments.chunks(SEGMENTS_AHEAD * 16).map(move |batch| {
         let largest = batch.iter().map(|segment| segment.bytes).fold(1, u64::max);
         let ahead = usize::try_from(AHEAD_BYTES / largest).unwrap_or(usize::MAX).clamp(1, SEGMENTS_AHEAD);
-        stream::iter(batch).map(move |segment| fetch(place, seal, group, segment)).buffered(ahead)
+        stream::iter(batch).map(move |segment| fetch_segment(place, seal, group, segment)).buffered(ahead)
     });
     stream::iter(batches).flatten().boxed()
 }
 
-pub(super) async fn fetch(place: &Place, seal: &Seal, group: &str, segment: &Segment) -> Result<Content, BackupError> {
-    let bare = format!("{group}/{}", segment.name());
-    let name = catalog::stored_name(bare, segment.is_sealed);
+pub(super) async fn fetch_segment(
+    place: &Place,
+    seal: &Seal,
+    group: &str,
+    segment: &Segment,
+) -> Result<SegmentContent, BackupError> {
+    let bare = format!("{group}/{}", segment.object_name());
+    let name = catalog::with_encryption_suffix(bare, segment.is_sealed);
     let bytes = place.get(&name).await?.ok_or_else(|| BackupError::Gone(name.clone()))?;
-    open_segment(seal, &name, bytes)
+    decrypt_and_decode_segment(seal, &name, bytes)
 }
 
-pub(super) fn open_segment(seal: &Seal, name: &str, bytes: Bytes) -> Result<Content, BackupError> {
-    if !name.ends_with(catalog::SEALED_SUFFIX) {
-        return Content::decode(name, bytes);
+pub(super) fn decrypt_and_decode_segment(seal: &Seal, name: &str, bytes: Bytes) -> Result<SegmentContent, BackupError> {
+    if !name.ends_with(catalog::ENCRYPTED_SUFFIX) {
+        return SegmentContent::decode(name, bytes);
     }
     let mut opened = Vec::new();
-    seal.opening(name, true, &*bytes)?.read_to_end(&mut opened).map_err(|why| BackupError::damaged(name, why))?;
-    Content::decode(name, Bytes::from(opened))
+    seal.decrypting_reader(name, true, &*bytes)?
+        .read_to_end(&mut opened)
+        .map_err(|why| BackupError::damaged(name, why))?;
+    SegmentContent::decode(name, Bytes::from(opened))
 }
 
-struct Applied {
+struct ReplayOutcome {
     machines: Machines,
     count: u64,
     has_reached_time: bool,
 }
 
 /// Applies the entries that are not in the state yet, up to log time `at_ms`.
-fn apply(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> Result<Applied, Fault> {
+fn replay_entries(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> Result<ReplayOutcome, Fault> {
     let mut count = 0;
     for WalEntry { index, bytes } in entries {
         if machines.applied().is_some_and(|applied| index <= applied.index) {
@@ -221,7 +236,7 @@ fn apply(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> 
         }
         match replay_entry(&mut machines, &bytes, at_ms)? {
             Replayed::Applied => count += 1,
-            Replayed::Later => return Ok(Applied { machines, count, has_reached_time: true }),
+            Replayed::Later => return Ok(ReplayOutcome { machines, count, has_reached_time: true }),
             Replayed::Restores => {
                 let why =
                     "a backup was put in the place of the state then: choose a time before that, or some minutes later";
@@ -229,5 +244,5 @@ fn apply(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<u64>) -> 
             }
         }
     }
-    Ok(Applied { machines, count, has_reached_time: false })
+    Ok(ReplayOutcome { machines, count, has_reached_time: false })
 }

@@ -10,7 +10,7 @@ use self::key_file::Key;
 use super::catalog::{self, Catalog, Image};
 use super::error::BackupError;
 use super::place::Place;
-use crate::env::unhurried;
+use crate::env::block_in_place_if;
 use age::secrecy::{ExposeSecret, SecretString};
 use age::{DecryptError, x25519};
 use bytes::Bytes;
@@ -21,11 +21,11 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-const KEY: &str = "key.age";
+const KEY_OBJECT_NAME: &str = "key.age";
 /// The scrypt work factor, as a power of two. It takes a few tenths of a second and 128 MiB. Key objects that were
-/// written elsewhere may use up to `WORK_MAX`.
-const WORK: u8 = 17;
-const WORK_MAX: u8 = 20;
+/// written elsewhere may use up to `SCRYPT_WORK_FACTOR_MAX`.
+const SCRYPT_WORK_FACTOR: u8 = 17;
+const SCRYPT_WORK_FACTOR_MAX: u8 = 20;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Encrypts and decrypts objects. The default leaves them unencrypted.
@@ -37,14 +37,14 @@ pub struct Seal {
     /// The first identity, encrypted with the passphrase.
     key_object: Option<Bytes>,
     /// A warning that the passphrase is not really secret, with advice on what to do.
-    pub(super) weakness: Option<String>,
+    pub(super) weak_key_warning: Option<String>,
     /// Whether there were encrypted images but no key object, so that a new key was made.
     pub(super) replaces_lost_key: bool,
 }
 
 impl fmt::Debug for Seal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.is_on() { "Seal" } else { "Seal(none)" })
+        f.write_str(if self.is_encryption_enabled() { "Seal" } else { "Seal(none)" })
     }
 }
 
@@ -52,7 +52,7 @@ impl fmt::Debug for Seal {
 /// an alarm later.
 pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), BackupError> {
     let refusal = match key_file::read(file) {
-        Ok(Key::Passphrase { misread: Some(kind), .. }) => key_file::refuse(file, kind),
+        Ok(Key::Passphrase { foreign_file_kind: Some(kind), .. }) => key_file::unusable_key_error(file, kind),
         // Accept a missing or empty file, because a secret may be mounted or filled in after startup.
         Err(error) if crate::env::read_small_file(file).is_ok_and(|bytes| !bytes.is_empty()) => error,
         _ => return Ok(()),
@@ -63,29 +63,29 @@ pub(crate) async fn check_key_file(file: &Path, place: &Place) -> Result<(), Bac
     }
 }
 
-pub(super) fn name_key_object(cluster: &str) -> String {
-    format!("{cluster}/{KEY}")
+pub(super) fn key_object_path(cluster: &str) -> String {
+    format!("{cluster}/{KEY_OBJECT_NAME}")
 }
 
 async fn create_key_object(passphrase: &SecretString, place: &Place, name: &str) -> Result<Bytes, BackupError> {
     let mut recipient = age::scrypt::Recipient::new(passphrase.clone());
-    recipient.set_work_factor(WORK);
+    recipient.set_work_factor(SCRYPT_WORK_FACTOR);
     let text = x25519::Identity::generate().to_string();
-    let object = unhurried(true, || age::encrypt(&recipient, text.expose_secret().as_bytes()));
+    let object = block_in_place_if(true, || age::encrypt(&recipient, text.expose_secret().as_bytes()));
     let object = Bytes::from(object.map_err(|why| BackupError::store(name, why))?);
     // If another member wrote the key object first, use that one.
-    Ok(place.put(name, object.clone()).await?.unwrap_or(object))
+    Ok(place.put_if_absent(name, object.clone()).await?.unwrap_or(object))
 }
 
-fn open_key_object(
+fn decrypt_key_object(
     object: &[u8],
     name: &str,
     passphrase: &SecretString,
     file: &Path,
 ) -> Result<x25519::Identity, BackupError> {
     let mut passphrase = age::scrypt::Identity::new(passphrase.clone());
-    passphrase.set_max_work_factor(WORK_MAX);
-    let opened = unhurried(true, || age::decrypt(&passphrase, object)).map_err(|why| match why {
+    passphrase.set_max_work_factor(SCRYPT_WORK_FACTOR_MAX);
+    let opened = block_in_place_if(true, || age::decrypt(&passphrase, object)).map_err(|why| match why {
         DecryptError::DecryptionFailed | DecryptError::KeyDecryptionFailed => {
             BackupError::Wanted(format!("{}: it is not the passphrase", file.display()))
         }
@@ -101,12 +101,17 @@ impl Seal {
     ///
     /// # Errors
     /// If the file has no key, the passphrase is wrong, or the store does not respond.
-    pub async fn open(file: Option<&Path>, place: &Place, cluster: &str, writes: bool) -> Result<Self, BackupError> {
-        Self::open_for(None, file, place, cluster, writes).await
+    pub async fn load_keys(
+        file: Option<&Path>,
+        place: &Place,
+        cluster: &str,
+        writes: bool,
+    ) -> Result<Self, BackupError> {
+        Self::load_keys_for_image(None, file, place, cluster, writes).await
     }
 
-    /// Like `open`. Besides the key object, it tries this image's copy of it, or else the newest copy.
-    pub(super) async fn open_for(
+    /// Like `load_keys`. Besides the key object, it tries this image's copy of it, or else the newest copy.
+    pub(super) async fn load_keys_for_image(
         image: Option<&Image>,
         file: Option<&Path>,
         place: &Place,
@@ -116,20 +121,24 @@ impl Seal {
         let Some(file) = file else { return Ok(Self::default()) };
         let (passphrase, misread) = match key_file::read(file)? {
             Key::Identity(identity) => return Ok(Self { identities: vec![Arc::new(identity)], ..Self::default() }),
-            Key::Passphrase { text, misread } => (text, misread),
+            Key::Passphrase { text, foreign_file_kind: misread } => (text, misread),
         };
-        let (name, group) = (name_key_object(cluster), catalog::group(cluster));
+        let (name, group) = (key_object_path(cluster), catalog::group_folder(cluster));
         let Catalog { images, mut key_copies, .. } = Catalog::fetch_images(place, &group).await?;
         let mut objects = Vec::from_iter(place.get(&name).await?);
-        if let Some(copy) = image.map(Image::key_name).filter(|own| key_copies.contains(own)).or(key_copies.pop()) {
+        if let Some(copy) =
+            image.map(Image::key_object_name).filter(|own| key_copies.contains(own)).or(key_copies.pop())
+        {
             objects.extend(place.get(&format!("{group}/{copy}")).await?);
             objects.dedup();
         }
-        let mut seal =
-            Self { weakness: misread.map(|kind| key_file::describe_weakness(file, kind)), ..Self::default() };
+        let mut seal = Self {
+            weak_key_warning: misread.map(|kind| key_file::format_weak_key_warning(file, kind)),
+            ..Self::default()
+        };
         if objects.is_empty() {
             if let Some(kind) = misread {
-                return Err(key_file::refuse(file, kind));
+                return Err(key_file::unusable_key_error(file, kind));
             }
             if !writes {
                 let why = "these backups have no passphrase, or the key object and its copies were deleted";
@@ -140,7 +149,7 @@ impl Seal {
         }
         let mut failure = None;
         for object in objects {
-            match open_key_object(&object, &name, &passphrase, file) {
+            match decrypt_key_object(&object, &name, &passphrase, file) {
                 Ok(identity) => {
                     seal.identities.push(Arc::new(identity));
                     seal.key_object.get_or_insert(object);
@@ -148,42 +157,42 @@ impl Seal {
                 Err(error) => failure = failure.or(Some(error)),
             }
         }
-        failure.filter(|_| !seal.is_on()).map_or(Ok(seal), Err)
+        failure.filter(|_| !seal.is_encryption_enabled()).map_or(Ok(seal), Err)
     }
 
     /// Writes the key object under this name if it is missing there. Returns whether it was missing.
     pub(super) async fn ensure_key_object(&self, place: &Place, name: &str) -> Result<bool, BackupError> {
         let Some(object) = &self.key_object else { return Ok(false) };
-        Ok(place.get(name).await?.is_none() && place.put(name, object.clone()).await?.is_none())
+        Ok(place.get(name).await?.is_none() && place.put_if_absent(name, object.clone()).await?.is_none())
     }
 
     /// Whether new objects are encrypted.
-    pub(super) fn is_on(&self) -> bool {
+    pub(super) fn is_encryption_enabled(&self) -> bool {
         !self.identities.is_empty()
     }
 
-    pub(super) fn close(&self, bytes: Vec<u8>) -> Result<Bytes, BackupError> {
+    pub(super) fn encrypt(&self, bytes: Vec<u8>) -> Result<Bytes, BackupError> {
         let Some(identity) = self.identities.first() else { return Ok(bytes.into()) };
         let sealed = age::encrypt(&identity.to_public(), &bytes);
         sealed.map(Bytes::from).map_err(|why| BackupError::store("sealing a backup", why))
     }
 
     /// Wraps `to` in a writer that encrypts, if encryption is on. The caller must call `finish` on it.
-    pub(super) fn closing<W: Write>(&self, to: W) -> io::Result<Closing<W>> {
-        let Some(identity) = self.identities.first() else { return Ok(Closing::Plain(to)) };
+    pub(super) fn encrypting_writer<W: Write>(&self, to: W) -> io::Result<EncryptingWriter<W>> {
+        let Some(identity) = self.identities.first() else { return Ok(EncryptingWriter::Plain(to)) };
         let recipient = identity.to_public();
         let encryptor = age::Encryptor::with_recipients(std::iter::once(&recipient as _)).map_err(io::Error::other)?;
-        Ok(Closing::Sealed(Box::new(encryptor.wrap_output(to)?)))
+        Ok(EncryptingWriter::Encrypted(Box::new(encryptor.wrap_output(to)?)))
     }
 
     /// Returns a reader for an object's contents, which decrypts them if `is_sealed`.
-    pub(super) fn opening<'a>(
+    pub(super) fn decrypting_reader<'a>(
         &self,
         what: &str,
         is_sealed: bool,
         from: impl Read + 'a,
     ) -> Result<Box<dyn Read + 'a>, BackupError> {
-        match (self.is_on(), is_sealed) {
+        match (self.is_encryption_enabled(), is_sealed) {
             (_, false) => Ok(Box::new(from)),
             (false, true) => {
                 Err(BackupError::Wanted(format!("{what} is encrypted: name its key by --backup-key-file")))
@@ -200,32 +209,32 @@ impl Seal {
     }
 }
 
-pub(super) enum Closing<W: Write> {
+pub(super) enum EncryptingWriter<W: Write> {
     Plain(W),
-    Sealed(Box<age::stream::StreamWriter<W>>),
+    Encrypted(Box<age::stream::StreamWriter<W>>),
 }
 
-impl<W: Write> Closing<W> {
+impl<W: Write> EncryptingWriter<W> {
     pub(super) fn finish(self) -> io::Result<W> {
         match self {
             Self::Plain(to) => Ok(to),
-            Self::Sealed(to) => to.finish(),
+            Self::Encrypted(to) => to.finish(),
         }
     }
 }
 
-impl<W: Write> Write for Closing<W> {
+impl<W: Write> Write for EncryptingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
             Self::Plain(to) => to.write(bytes),
-            Self::Sealed(to) => to.write(bytes),
+            Self::Encrypted(to) => to.write(bytes),
         }
     }
 
     fn flush(&mut self) -> io::Result<()> {
         match self {
             Self::Plain(to) => to.flush(),
-            Self::Sealed(to) => to.flush(),
+            Self::Encrypted(to) => to.flush(),
         }
     }
 }

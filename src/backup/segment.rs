@@ -13,36 +13,36 @@ const CHECKSUM_BYTES: usize = 4;
 const REVISION_NOTE: &[u8] = b"revision:";
 
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Content {
+pub(super) struct SegmentContent {
     pub(super) entries: Vec<WalEntry>,
     /// The default namespace's revision after the last entry, if the writer knew it.
     pub(super) revision: Option<Revision>,
 }
 
-impl Content {
+impl SegmentContent {
     pub(super) fn encode(&self) -> Vec<u8> {
         let note = self
             .revision
             .map(|revision| WalEntry { index: 0, bytes: [REVISION_NOTE, &revision.to_le_bytes()].concat().into() });
-        encode(self.entries.iter().chain(&note))
+        encode_entries(self.entries.iter().chain(&note))
     }
 
     pub(super) fn decode(name: &str, bytes: Bytes) -> Result<Self, BackupError> {
-        let mut entries = decode(name, bytes)?;
-        let revision = entries.last().and_then(parse_note);
+        let mut entries = decode_entries(name, bytes)?;
+        let revision = entries.last().and_then(parse_revision_note);
         // Notes can be anywhere, because 0.2.0 keeps those of the segments that it merges.
-        entries.retain(|entry| parse_note(entry).is_none());
+        entries.retain(|entry| parse_revision_note(entry).is_none());
         Ok(Self { entries, revision })
     }
 }
 
-fn parse_note(entry: &WalEntry) -> Option<Revision> {
+fn parse_revision_note(entry: &WalEntry) -> Option<Revision> {
     let number = entry.bytes.strip_prefix(REVISION_NOTE).filter(|_| entry.index == 0)?;
     number.try_into().ok().map(Revision::from_le_bytes)
 }
 
 /// Writes the magic, then each entry's index, length and bytes, then a CRC-32C of all that. Numbers are little-endian.
-fn encode<'a>(entries: impl IntoIterator<Item = &'a WalEntry>) -> Vec<u8> {
+fn encode_entries<'a>(entries: impl IntoIterator<Item = &'a WalEntry>) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     for WalEntry { index, bytes: entry } in entries {
         bytes.extend_from_slice(&index.to_le_bytes());
@@ -54,7 +54,7 @@ fn encode<'a>(entries: impl IntoIterator<Item = &'a WalEntry>) -> Vec<u8> {
     bytes
 }
 
-fn decode(name: &str, mut bytes: Bytes) -> Result<Vec<WalEntry>, BackupError> {
+fn decode_entries(name: &str, mut bytes: Bytes) -> Result<Vec<WalEntry>, BackupError> {
     let damaged = |why: &str| BackupError::damaged(name, why);
     let body = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or_else(|| damaged("it is cut short"))?;
     let told = bytes.split_off(body).get_u32_le();
@@ -81,17 +81,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_damaged_anywhere_is_told() {
+    fn every_bit_flip_and_truncation_is_detected() {
         let entries = [(7, &b"seven"[..]), (8, b""), (9, b"nine")];
         let entries = entries.map(|(index, bytes)| WalEntry { index, bytes: Bytes::from_static(bytes) });
-        let whole = encode(&entries);
-        let read = decode("s", whole.clone().into()).unwrap();
+        let whole = encode_entries(&entries);
+        let read = decode_entries("s", whole.clone().into()).unwrap();
         assert!(read.iter().map(|entry| (entry.index, &entry.bytes)).eq(entries.iter().map(|e| (e.index, &e.bytes))));
         for at in 0..whole.len() {
             let mut flipped = whole.clone();
             flipped[at] ^= 1;
-            assert!(decode("s", flipped.into()).is_err(), "a flip at {at}");
-            assert!(decode("s", whole[..at].to_vec().into()).is_err(), "cut at {at}");
+            assert!(decode_entries("s", flipped.into()).is_err(), "a flip at {at}");
+            assert!(decode_entries("s", whole[..at].to_vec().into()).is_err(), "cut at {at}");
         }
     }
 }

@@ -5,7 +5,7 @@ use crate::client::Problem;
 use std::ffi::OsStr;
 
 /// Returns the problem's summary, with each API parameter replaced by the flag that the user typed for it.
-pub(super) fn told(problem: &Problem, typed: &[impl AsRef<OsStr>]) -> String {
+pub(super) fn reword_problem(problem: &Problem, typed: &[impl AsRef<OsStr>]) -> String {
     let parameter = problem.more.get("parameter").and_then(serde_json::Value::as_str).unwrap_or_default();
     let summary = problem.summary();
     let mut text = String::with_capacity(summary.len());
@@ -14,7 +14,7 @@ pub(super) fn told(problem: &Problem, typed: &[impl AsRef<OsStr>]) -> String {
         let flag = if name == "revision" { "--rev".to_owned() } else { format!("--{}", name.replace('_', "-")) };
         match at % 2 {
             0 => text.push_str(part),
-            _ if is_typed(&flag, typed) => text.push_str(&flag),
+            _ if was_flag_typed(&flag, typed) => text.push_str(&flag),
             // The parameter was given as a positional argument.
             _ if name == parameter => text.push_str(&name.replace(['_', '-'], " ")),
             _ => text.extend(["`", part, "`"]),
@@ -23,7 +23,7 @@ pub(super) fn told(problem: &Problem, typed: &[impl AsRef<OsStr>]) -> String {
     text
 }
 
-fn is_typed(flag: &str, typed: &[impl AsRef<OsStr>]) -> bool {
+fn was_flag_typed(flag: &str, typed: &[impl AsRef<OsStr>]) -> bool {
     typed
         .iter()
         .filter_map(|word| word.as_ref().to_str()?.strip_prefix(flag))
@@ -31,7 +31,7 @@ fn is_typed(flag: &str, typed: &[impl AsRef<OsStr>]) -> bool {
 }
 
 /// Returns the command-line hint for a problem, falling back to the server's hint.
-pub(super) fn hint(problem: &Problem) -> Option<String> {
+pub(super) fn hint_for_problem(problem: &Problem) -> Option<String> {
     let hint = match problem.code.as_str() {
         // The message already says what was wrong.
         "revision-in-future" | "precondition-failed" | "invalid-parameter" => return None,
@@ -65,27 +65,28 @@ pub(super) fn hint(problem: &Problem) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn problem(document: &str) -> Problem {
+    fn parse_problem(document: &str) -> Problem {
         serde_json::from_str(document).unwrap()
     }
 
     #[test]
-    fn a_flag_is_called_by_its_name_where_one_was_used() {
-        let ttl = problem(r#"{"code":"invalid-parameter","parameter":"ttl","detail":"`ttl` is missing, or `x`"}"#);
-        assert_eq!(told(&ttl, &["tenure", "put", "--ttl", "5"]), "--ttl is missing, or `x`");
-        assert_eq!(told(&ttl, &["tenure", "put", "--ttl=5"]), "--ttl is missing, or `x`");
-        assert_eq!(told(&ttl, &["tenure", "lease", "grant", "5"]), "ttl is missing, or `x`");
-        let revision = problem(r#"{"code":"x","detail":"`revision` is 5"}"#);
-        assert_eq!(told(&revision, &["--rev", "5"]), "--rev is 5");
-        let typed = problem(r#"{"code":"x","detail":"`Content-Type` is not"}"#);
-        assert_eq!(told(&typed, &["--content-type=x"]), "--content-type is not");
+    fn error_names_the_flag_that_the_user_typed() {
+        let ttl =
+            parse_problem(r#"{"code":"invalid-parameter","parameter":"ttl","detail":"`ttl` is missing, or `x`"}"#);
+        assert_eq!(reword_problem(&ttl, &["tenure", "put", "--ttl", "5"]), "--ttl is missing, or `x`");
+        assert_eq!(reword_problem(&ttl, &["tenure", "put", "--ttl=5"]), "--ttl is missing, or `x`");
+        assert_eq!(reword_problem(&ttl, &["tenure", "lease", "grant", "5"]), "ttl is missing, or `x`");
+        let revision = parse_problem(r#"{"code":"x","detail":"`revision` is 5"}"#);
+        assert_eq!(reword_problem(&revision, &["--rev", "5"]), "--rev is 5");
+        let typed = parse_problem(r#"{"code":"x","detail":"`Content-Type` is not"}"#);
+        assert_eq!(reword_problem(&typed, &["--content-type=x"]), "--content-type is not");
     }
 
     #[test]
-    fn advice_is_for_who_types() {
-        let refused = problem(r#"{"code":"auth-off","hint":"PUT /v1/auth turns it on"}"#);
-        assert!(hint(&refused).unwrap().contains("tenure auth enable"));
-        let other = problem(r#"{"code":"new","hint":"as told"}"#);
-        assert_eq!(hint(&other).as_deref(), Some("as told"));
+    fn cli_hint_replaces_server_hint_for_known_codes() {
+        let refused = parse_problem(r#"{"code":"auth-off","hint":"PUT /v1/auth turns it on"}"#);
+        assert!(hint_for_problem(&refused).unwrap().contains("tenure auth enable"));
+        let other = parse_problem(r#"{"code":"new","hint":"as told"}"#);
+        assert_eq!(hint_for_problem(&other).as_deref(), Some("as told"));
     }
 }

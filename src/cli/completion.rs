@@ -9,35 +9,36 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::process::{Command, Stdio};
 
 /// The environment variable that names the shell requesting completions.
-const VARIABLE: &str = "TENURE_COMPLETE";
+const COMPLETE_VARIABLE: &str = "TENURE_COMPLETE";
 const KEYS_MAX: usize = 500;
 /// Options that select the members and credentials. They are passed on to the key lookup.
-const PASSED_ON: [&str; 8] = ["--endpoints", "--context", "--ns", "--user", "--token", "--ca", "--cert", "--key"];
+const FORWARDED_OPTIONS: [&str; 8] =
+    ["--endpoints", "--context", "--ns", "--user", "--token", "--ca", "--cert", "--key"];
 
 /// If a shell is requesting completions, prints them and exits.
-pub(super) fn answer(definition: fn() -> clap::Command) {
-    CompleteEnv::with_factory(definition).var(VARIABLE).complete();
+pub(super) fn complete_if_requested(definition: fn() -> clap::Command) {
+    CompleteEnv::with_factory(definition).var(COMPLETE_VARIABLE).complete();
 }
 
 /// Returns the script that registers completion with a shell.
-pub(super) fn script(shell: clap_complete::Shell) -> Result<Vec<u8>, CliError> {
+pub(super) fn registration_script(shell: clap_complete::Shell) -> Result<Vec<u8>, CliError> {
     let (shells, name) = (Shells::builtins(), shell.to_string());
     let shell = shells.completer(&name).ok_or_else(|| CliError::other(format!("{name} is not known")))?;
     let mut script = Vec::new();
-    let written = shell.write_registration(VARIABLE, "tenure", "tenure", "tenure", &mut script);
+    let written = shell.write_registration(COMPLETE_VARIABLE, "tenure", "tenure", "tenure", &mut script);
     written.map_err(|error| CliError::io("the script", &error)).map(|()| script)
 }
 
-pub(super) fn keys() -> ArgValueCompleter {
-    ArgValueCompleter::new(like)
+pub(super) fn key_completer() -> ArgValueCompleter {
+    ArgValueCompleter::new(complete_key)
 }
 
 /// Completes a key to the next level. It runs `tenure ls`, which finds members and logins as every command does.
-fn like(begun: &OsStr) -> Vec<CompletionCandidate> {
+fn complete_key(begun: &OsStr) -> Vec<CompletionCandidate> {
     let Ok(program) = std::env::current_exe() else { return Vec::new() };
     let mut command = Command::new(program);
-    command.env_remove(VARIABLE).args(["ls", "--output", "value", "--timeout", "1s"]);
-    command.args(passed_on(std::env::args_os())).arg("--").arg(begun);
+    command.env_remove(COMPLETE_VARIABLE).args(["ls", "--output", "value", "--timeout", "1s"]);
+    command.args(extract_connection_options(std::env::args_os())).arg("--").arg(begun);
     let Ok(mut listing) = command.stdin(Stdio::null()).stderr(Stdio::null()).stdout(Stdio::piped()).spawn() else {
         return Vec::new();
     };
@@ -50,12 +51,12 @@ fn like(begun: &OsStr) -> Vec<CompletionCandidate> {
     found
 }
 
-fn passed_on(typed: impl Iterator<Item = OsString>) -> Vec<OsString> {
+fn extract_connection_options(typed: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let (mut passed, mut takes_value) = (Vec::new(), false);
     for word in typed {
         let text = word.to_string_lossy();
         let (name, value) = text.split_once('=').map_or((&*text, None), |(name, value)| (name, Some(value)));
-        let is_known = PASSED_ON.contains(&name);
+        let is_known = FORWARDED_OPTIONS.contains(&name);
         if is_known || takes_value {
             passed.push(word.clone());
         }
@@ -69,16 +70,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_and_users_are_passed_on() {
+    fn endpoint_and_credential_options_are_forwarded() {
         let typed = ["tenure", "--", "tenure", "get", "--endpoints", "a:1", "--rev", "5", "--user=ann:x", "app/"];
-        assert_eq!(passed_on(typed.map(OsString::from).into_iter()), ["--endpoints", "a:1", "--user=ann:x"]);
+        assert_eq!(
+            extract_connection_options(typed.map(OsString::from).into_iter()),
+            ["--endpoints", "a:1", "--user=ann:x"]
+        );
     }
 
     #[test]
     fn every_shell_has_its_script() {
         for shell in <clap_complete::Shell as clap::ValueEnum>::value_variants() {
-            let script = String::from_utf8(script(*shell).unwrap()).unwrap();
-            assert!(script.contains(VARIABLE), "{shell}: {script}");
+            let script = String::from_utf8(registration_script(*shell).unwrap()).unwrap();
+            assert!(script.contains(COMPLETE_VARIABLE), "{shell}: {script}");
         }
     }
 }

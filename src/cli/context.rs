@@ -36,24 +36,24 @@ pub(super) struct Context {
 
 /// Loads the named context, falling back to the current one and then to an empty one.
 pub(super) fn load(name: Option<&str>) -> Result<Context, CliError> {
-    let Some(path) = path() else { return chosen(File::default(), name, "the client's file") };
+    let Some(path) = config_file_path() else { return select_context(File::default(), name, "the client's file") };
     let shown = path.display().to_string();
     match crate::env::read_small_text(&path) {
-        Ok(text) => chosen(parse(&text, &shown)?, name, &shown),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => chosen(File::default(), name, &shown),
+        Ok(text) => select_context(parse(&text, &shown)?, name, &shown),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => select_context(File::default(), name, &shown),
         Err(error) => Err(CliError::io(&shown, &error)),
     }
 }
 
-fn path() -> Option<PathBuf> {
+fn config_file_path() -> Option<PathBuf> {
     if let Some(named) = std::env::var_os(FILE_VARIABLE) {
         return Some(named.into());
     }
-    Some(directory()?.join("config.toml"))
+    Some(config_dir()?.join("config.toml"))
 }
 
 /// Returns the client's configuration directory.
-pub(super) fn directory() -> Option<PathBuf> {
+pub(super) fn config_dir() -> Option<PathBuf> {
     let base = match std::env::var_os("XDG_CONFIG_HOME").filter(|dir| !dir.is_empty()) {
         Some(dir) => PathBuf::from(dir),
         None => PathBuf::from(std::env::var_os("HOME")?).join(".config"),
@@ -65,7 +65,7 @@ fn parse(text: &str, shown: &str) -> Result<File, CliError> {
     toml::from_str(text).map_err(|error| CliError::other(format!("{shown}: {}", error.to_string().trim())))
 }
 
-fn chosen(file: File, name: Option<&str>, shown: &str) -> Result<Context, CliError> {
+fn select_context(file: File, name: Option<&str>, shown: &str) -> Result<Context, CliError> {
     let Some(wanted) = name.map(str::to_owned).or(file.current) else { return Ok(Context::default()) };
     let known: Vec<String> = file.contexts.keys().cloned().collect();
     file.contexts.into_iter().find(|(name, _)| *name == wanted).map(|(_, context)| context).ok_or_else(|| {
@@ -80,21 +80,21 @@ mod tests {
 
     const FILE: &str = "current = \"dev\"\n[contexts.dev]\nendpoints = [\"a:1\"]\n[contexts.prod]\nendpoints = [\"b:1\", \"c:1\"]\ntimeout = \"10s\"\noutput = \"json\"\n";
 
-    fn choose(name: Option<&str>) -> Result<Context, CliError> {
-        chosen(parse(FILE, "f").unwrap(), name, "f")
+    fn select_test_context(name: Option<&str>) -> Result<Context, CliError> {
+        select_context(parse(FILE, "f").unwrap(), name, "f")
     }
 
     #[test]
-    fn the_named_context_else_the_current_one() {
-        assert_eq!(choose(None).unwrap().endpoints, Some(vec!["a:1".to_owned()]));
-        let prod = choose(Some("prod")).unwrap();
+    fn named_context_is_used_or_else_the_current_one() {
+        assert_eq!(select_test_context(None).unwrap().endpoints, Some(vec!["a:1".to_owned()]));
+        let prod = select_test_context(Some("prod")).unwrap();
         assert_eq!((prod.timeout.as_deref(), prod.output), (Some("10s"), Some(Mode::Json)));
-        assert_eq!(chosen(File::default(), None, "f").unwrap(), Context::default());
+        assert_eq!(select_context(File::default(), None, "f").unwrap(), Context::default());
     }
 
     #[test]
     fn an_unknown_context_is_a_usage_error_that_lists_the_known_ones() {
-        let error = choose(Some("test")).unwrap_err();
+        let error = select_test_context(Some("test")).unwrap_err();
         assert_eq!(
             (error.exit_code(), error.to_string().as_str()),
             (2, "there is no context \"test\" in f; it has dev, prod")
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_members_are_refused() {
+    fn unknown_fields_are_rejected() {
         assert!(parse("[contexts.x]\nendpoint = \"a\"", "f").unwrap_err().to_string().contains("endpoint"));
     }
 }

@@ -14,15 +14,15 @@ use std::path::{Path, PathBuf};
 /// Input limit for a password. It is more than the server accepts.
 const PASSWORD_BYTES_MAX: u64 = 4 << 10;
 const TERMINAL: &str = "/dev/tty";
-const INTERRUPT: u8 = 0x03;
-const END: u8 = 0x04;
+const CTRL_C: u8 = 0x03;
+const CTRL_D: u8 = 0x04;
 const ERASE_LINE: u8 = 0x15;
 /// The exit code that shells use for SIGINT.
-const INTERRUPTED: u8 = 130;
+const SIGINT_EXIT_CODE: u8 = 130;
 
 /// Returns the credentials from flags and variables, or else from the context. With `--curl` there is no password
 /// prompt, since no password is printed.
-pub(super) fn of(
+pub(super) fn resolve_credentials(
     global: &Global,
     context_user: Option<&str>,
     context_file: Option<PathBuf>,
@@ -32,7 +32,7 @@ pub(super) fn of(
         return match (&global.user, &global.password_file) {
             (Some(_), _) => ambiguous("--user (TENURE_USER) and --token (TENURE_TOKEN)"),
             (None, Some(_)) => ambiguous("--password-file (TENURE_PASSWORD_FILE) and a token"),
-            (None, None) => Ok(Credentials::token(&token.0)?),
+            (None, None) => Ok(Credentials::from_token(&token.0)?),
         };
     }
     let (user, file) = match &global.user {
@@ -49,13 +49,13 @@ pub(super) fn of(
         return ambiguous("--password-file (TENURE_PASSWORD_FILE) and a password");
     }
     if global.curl {
-        return Ok(Credentials::named(name(user)));
+        return Ok(Credentials::from_user_name(user_name_part(user)));
     }
     let Login { name, password, untrimmed } =
         read_login(user, file.as_deref(), "--password-file FILE, or as --user NAME:PASSWORD")?;
-    let credentials = Credentials::password(&name, &password)?;
+    let credentials = Credentials::from_password(&name, &password)?;
     Ok(match untrimmed {
-        Some(untrimmed) => credentials.with_fallback(Credentials::password(&name, &untrimmed)?),
+        Some(untrimmed) => credentials.with_fallback(Credentials::from_password(&name, &untrimmed)?),
         None => credentials,
     })
 }
@@ -78,36 +78,36 @@ fn trim_file_password(text: &str) -> &str {
 
 /// Prompts on the terminal for a user's current password.
 pub(super) fn ask_current_password(user: &str) -> Result<String, CliError> {
-    asked("current password", user, "--user NAME with --password-file FILE")
+    prompt_password("current password", user, "--user NAME with --password-file FILE")
 }
 
-fn name(user: &str) -> &str {
+fn user_name_part(user: &str) -> &str {
     user.split_once(':').map_or(user, |(name, _)| name)
 }
 
 /// Parses `NAME[:PASSWORD]`. A missing password is read from the file, or else asked for at the terminal.
 pub(super) fn read_login(user: &str, file: Option<&Path>, instead: &str) -> Result<Login, CliError> {
-    if name(user).is_empty() {
+    if user_name_part(user).is_empty() {
         return Err(CliError::Usage("a user is NAME or NAME:PASSWORD, and the name is not empty".to_owned()));
     }
     let (password, untrimmed) = match (user.split_once(':'), file) {
         (Some((_, password)), _) => (password.to_owned(), None),
         (None, Some(file)) => {
-            let text = from_file(file)?;
+            let text = read_password_file(file)?;
             let trimmed = trim_file_password(&text).to_owned();
             let untrimmed = (text != trimmed).then_some(text);
             (trimmed, untrimmed)
         }
-        (None, None) => (asked("password", user, instead)?, None),
+        (None, None) => (prompt_password("password", user, instead)?, None),
     };
-    Ok(Login { name: name(user).to_owned(), password, untrimmed })
+    Ok(Login { name: user_name_part(user).to_owned(), password, untrimmed })
 }
 
 /// Like `read_login`, for a new password: the terminal asks for it twice.
 pub(super) fn read_new_login(user: &str, file: Option<&Path>, instead: &str) -> Result<Login, CliError> {
     if file.is_none() && !user.contains(':') && !user.is_empty() {
-        let password = asked("new password", user, instead)?;
-        if asked("repeat the new password", user, instead)? != password {
+        let password = prompt_password("new password", user, instead)?;
+        if prompt_password("repeat the new password", user, instead)? != password {
             return Err(CliError::Usage("the two passwords differ: nothing was changed".to_owned()));
         }
         return Ok(Login { name: user.to_owned(), password, untrimmed: None });
@@ -115,7 +115,7 @@ pub(super) fn read_new_login(user: &str, file: Option<&Path>, instead: &str) -> 
     read_login(user, file, instead)
 }
 
-fn from_file(path: &Path) -> Result<String, CliError> {
+fn read_password_file(path: &Path) -> Result<String, CliError> {
     let shown = path.display().to_string();
     let wrong = |error: std::io::Error| CliError::io(&shown, &error);
     let mut bytes = Vec::new();
@@ -128,7 +128,7 @@ fn from_file(path: &Path) -> Result<String, CliError> {
     Ok(line.strip_suffix('\r').unwrap_or(line).to_owned())
 }
 
-fn asked(what: &str, user: &str, instead: &str) -> Result<String, CliError> {
+fn prompt_password(what: &str, user: &str, instead: &str) -> Result<String, CliError> {
     let Ok(mut terminal) = File::options().read(true).write(true).open(TERMINAL) else {
         return Err(CliError::Usage(format!(
             "there is no terminal to ask for the {what} of {user:?} at: give it by {instead}"
@@ -136,16 +136,16 @@ fn asked(what: &str, user: &str, instead: &str) -> Result<String, CliError> {
     };
     let wrong = |error: std::io::Error| CliError::io(TERMINAL, &error);
     write!(terminal, "{what} of {}: ", user.escape_debug()).map_err(wrong)?;
-    let quiet = Quiet::begin(&terminal).map_err(|error| wrong(error.into()))?;
-    let typed = line(&mut &terminal);
+    let quiet = NoEchoGuard::new(&terminal).map_err(|error| wrong(error.into()))?;
+    let typed = read_edited_line(&mut &terminal);
     drop(quiet);
     terminal.write_all(b"\n").map_err(wrong)?;
-    let typed = typed.map_err(wrong)?.ok_or(CliError::Told(INTERRUPTED))?;
+    let typed = typed.map_err(wrong)?.ok_or(CliError::SilentExit(SIGINT_EXIT_CODE))?;
     String::from_utf8(typed).map_err(|_| CliError::Usage("the password is not UTF-8 text".to_owned()))
 }
 
 /// Reads a line with basic editing. Returns `None` if the user cancels.
-fn line(terminal: &mut impl std::io::Read) -> std::io::Result<Option<Vec<u8>>> {
+fn read_edited_line(terminal: &mut impl std::io::Read) -> std::io::Result<Option<Vec<u8>>> {
     let (mut typed, mut byte) = (Vec::new(), [0]);
     loop {
         if terminal.read(&mut byte)? == 0 {
@@ -153,7 +153,7 @@ fn line(terminal: &mut impl std::io::Read) -> std::io::Result<Option<Vec<u8>>> {
         }
         match byte[0] {
             b'\r' | b'\n' => return Ok(Some(typed)),
-            INTERRUPT | END => return Ok(None),
+            CTRL_C | CTRL_D => return Ok(None),
             ERASE_LINE => typed.clear(),
             0x08 | 0x7f => {
                 // A character may be several bytes.
@@ -166,27 +166,27 @@ fn line(terminal: &mut impl std::io::Read) -> std::io::Result<Option<Vec<u8>>> {
 }
 
 /// Turns off the terminal's echo, line editing and signal keys until dropped, so that it is restored even after Ctrl-C.
-struct Quiet<'a> {
+struct NoEchoGuard<'a> {
     terminal: &'a File,
-    before: Termios,
+    original_settings: Termios,
 }
 
-impl<'a> Quiet<'a> {
-    fn begin(terminal: &'a File) -> rustix::io::Result<Self> {
+impl<'a> NoEchoGuard<'a> {
+    fn new(terminal: &'a File) -> rustix::io::Result<Self> {
         let before = tcgetattr(terminal)?;
         let mut quiet = before.clone();
         quiet.local_modes -= LocalModes::ECHO | LocalModes::ECHONL | LocalModes::ICANON | LocalModes::ISIG;
         quiet.special_codes[SpecialCodeIndex::VMIN] = 1;
         quiet.special_codes[SpecialCodeIndex::VTIME] = 0;
         tcsetattr(terminal, OptionalActions::Flush, &quiet)?;
-        Ok(Self { terminal, before })
+        Ok(Self { terminal, original_settings: before })
     }
 }
 
-impl Drop for Quiet<'_> {
+impl Drop for NoEchoGuard<'_> {
     fn drop(&mut self) {
         // If the terminal is gone, there is nothing to restore.
-        tcsetattr(self.terminal, OptionalActions::Flush, &self.before).ok();
+        tcsetattr(self.terminal, OptionalActions::Flush, &self.original_settings).ok();
     }
 }
 
@@ -195,8 +195,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_edited_as_at_a_terminal() {
-        let read = |bytes: &[u8]| line(&mut &bytes[..]).unwrap().map(|typed| String::from_utf8(typed).unwrap());
+    fn password_prompt_supports_line_editing() {
+        let read =
+            |bytes: &[u8]| read_edited_line(&mut &bytes[..]).unwrap().map(|typed| String::from_utf8(typed).unwrap());
         assert_eq!(read(b"secret\r").as_deref(), Some("secret"));
         assert_eq!(read("sü\u{7f}ecx\u{8}ret\n".as_bytes()).as_deref(), Some("secret"));
         assert_eq!(read(b"wrong\x15right\n").as_deref(), Some("right"));
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_in_the_text_or_in_the_file() {
+    fn password_comes_from_the_argument_or_a_file() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("password");
         std::fs::write(&file, "p:w \r\n").unwrap();

@@ -24,7 +24,7 @@ pub(super) const UNHEALTHY: u8 = 10;
 /// by a signal.
 pub(super) const WRAPPER_FAILED: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
-const NO_COMMAND: u8 = 127;
+const COMMAND_NOT_FOUND: u8 = 127;
 pub(super) const SIGNALLED: u8 = 128;
 
 #[derive(Debug, Error)]
@@ -39,16 +39,16 @@ pub(super) enum CliError {
     Failed { message: String, hint: Option<String>, code: u8 },
     /// An error whose hint is replaced by a better one.
     #[error("{error}")]
-    Advised { error: Box<CliError>, hint: String },
+    WithHint { error: Box<CliError>, hint: String },
     /// An error whose message is reworded to match what the user typed.
     #[error("{message}")]
-    Said { error: Box<CliError>, message: String },
+    Reworded { error: Box<CliError>, message: String },
     /// The reader of our output has closed the pipe.
     #[error("standard output was closed")]
     PipeClosed,
     /// Exit with this code and print nothing more.
     #[error("exit code {0}")]
-    Told(u8),
+    SilentExit(u8),
 }
 
 impl CliError {
@@ -69,32 +69,32 @@ impl CliError {
     }
 
     /// Returns the error for a command that could not be started.
-    pub(super) fn not_started(program: &OsStr, error: &std::io::Error) -> Self {
-        let code = if error.kind() == std::io::ErrorKind::NotFound { NO_COMMAND } else { NOT_EXECUTABLE };
+    pub(super) fn from_spawn_error(program: &OsStr, error: &std::io::Error) -> Self {
+        let code = if error.kind() == std::io::ErrorKind::NotFound { COMMAND_NOT_FOUND } else { NOT_EXECUTABLE };
         Self::new(code, format!("{}: {error}", program.display()))
     }
 
-    pub(super) fn said(self, message: String) -> Self {
-        Self::Said { error: Box::new(self), message }
+    pub(super) fn with_message(self, message: String) -> Self {
+        Self::Reworded { error: Box::new(self), message }
     }
 
     /// Returns the text to print after `error:`.
     pub(super) fn message(&self) -> String {
         match self {
             Self::Client(client::Error::Refused(problem)) => {
-                advice::told(problem, &std::env::args_os().collect::<Vec<_>>())
+                advice::reword_problem(problem, &std::env::args_os().collect::<Vec<_>>())
             }
-            Self::Advised { error, .. } => error.message(),
+            Self::WithHint { error, .. } => error.message(),
             other => other.to_string(),
         }
     }
 
-    pub(super) fn advised(self, hint: String) -> Self {
-        Self::Advised { error: Box::new(self), hint }
+    pub(super) fn with_hint(self, hint: String) -> Self {
+        Self::WithHint { error: Box::new(self), hint }
     }
 
     /// Converts an error from writing to standard output.
-    pub(super) fn output(error: &std::io::Error) -> Self {
+    pub(super) fn from_stdout_error(error: &std::io::Error) -> Self {
         match error.kind() {
             std::io::ErrorKind::BrokenPipe => Self::PipeClosed,
             _ => Self::io("standard output", error),
@@ -116,8 +116,8 @@ impl CliError {
             },
             Self::Usage(_) => USAGE,
             Self::Config(_) => OTHER,
-            Self::Failed { code, .. } | Self::Told(code) => *code,
-            Self::Advised { error, .. } | Self::Said { error, .. } => error.exit_code(),
+            Self::Failed { code, .. } | Self::SilentExit(code) => *code,
+            Self::WithHint { error, .. } | Self::Reworded { error, .. } => error.exit_code(),
             Self::PipeClosed => DONE,
         }
     }
@@ -125,9 +125,9 @@ impl CliError {
     pub(super) fn hint(&self) -> Option<String> {
         match self {
             Self::Failed { hint, .. } => hint.clone(),
-            Self::Advised { hint, .. } => Some(hint.clone()),
+            Self::WithHint { hint, .. } => Some(hint.clone()),
             Self::Client(error) => match (error, error.kind()) {
-                (client::Error::Refused(problem), _) => advice::hint(problem),
+                (client::Error::Refused(problem), _) => advice::hint_for_problem(problem),
                 (client::Error::Insecure { .. }, _) => Some(
                     "--ca or TENURE_CA names whom to trust, --cert and --key or TENURE_CERT and TENURE_KEY_FILE what to show"
                         .to_owned(),
@@ -142,14 +142,14 @@ impl CliError {
                 ),
                 _ => None,
             },
-            Self::Usage(_) | Self::Config(_) | Self::Said { .. } | Self::PipeClosed | Self::Told(_) => None,
+            Self::Usage(_) | Self::Config(_) | Self::Reworded { .. } | Self::PipeClosed | Self::SilentExit(_) => None,
         }
     }
 
     /// Returns the member's problem document, or builds one in the same format for other failures.
-    pub(super) fn document(&self) -> String {
-        if let Self::Advised { error, .. } | Self::Said { error, .. } = self {
-            return error.document();
+    pub(super) fn to_problem_json(&self) -> String {
+        if let Self::WithHint { error, .. } | Self::Reworded { error, .. } = self {
+            return error.to_problem_json();
         }
         if let Self::Client(client::Error::Refused(problem)) = self
             && !problem.code.is_empty()
@@ -158,7 +158,7 @@ impl CliError {
         }
         let (code, applied) = match self {
             Self::Client(error) => match error {
-                client::Error::Refused(_) => ("unexpected-answer", problem_applied(error)),
+                client::Error::Refused(_) => ("unexpected-answer", applied_field_text(error)),
                 client::Error::Unreachable { .. } => ("unreachable", "no"),
                 client::Error::Insecure { .. } => ("insecure", "no"),
                 client::Error::NoAnswer { .. } => ("no-answer", "no"),
@@ -169,9 +169,11 @@ impl CliError {
             },
             Self::Usage(_) => ("usage", "no"),
             Self::Config(_) => ("config", "no"),
-            Self::Failed { .. } | Self::Advised { .. } | Self::Said { .. } | Self::PipeClosed | Self::Told(_) => {
-                ("failed", "no")
-            }
+            Self::Failed { .. }
+            | Self::WithHint { .. }
+            | Self::Reworded { .. }
+            | Self::PipeClosed
+            | Self::SilentExit(_) => ("failed", "no"),
         };
         let mut document = json!({
             "type": format!("urn:tenure:problem:{code}"),
@@ -187,7 +189,7 @@ impl CliError {
     }
 }
 
-fn problem_applied(error: &client::Error) -> &'static str {
+fn applied_field_text(error: &client::Error) -> &'static str {
     match error.problem().and_then(|problem| problem.applied) {
         Some(Applied::Unknown) => "unknown",
         Some(Applied::No) | None => "no",
@@ -195,7 +197,7 @@ fn problem_applied(error: &client::Error) -> &'static str {
 }
 
 /// Converts a command's exit status into an exit code, as shells do.
-pub(super) fn code_of(status: ExitStatus) -> u8 {
+pub(super) fn status_to_exit_code(status: ExitStatus) -> u8 {
     let signalled = status.signal().map(|signal| i32::from(SIGNALLED) + signal);
     status.code().or(signalled).and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
 }
@@ -204,16 +206,16 @@ pub(super) fn code_of(status: ExitStatus) -> u8 {
 mod tests {
     use super::*;
 
-    fn unreachable() -> CliError {
+    fn unreachable_error() -> CliError {
         client::Error::Unreachable { endpoint: "http://h:1".to_owned(), message: "Connection refused".to_owned() }
             .into()
     }
 
     #[test]
-    fn codes_of_failures_without_an_answer() {
+    fn failures_without_a_response_have_their_exit_codes() {
         let at = || ("http://h:1".to_owned(), "timed out".to_owned());
         let (endpoint, message) = at();
-        assert_eq!(unreachable().exit_code(), UNAVAILABLE);
+        assert_eq!(unreachable_error().exit_code(), UNAVAILABLE);
         assert_eq!(CliError::from(client::Error::NoAnswer { endpoint, message }).exit_code(), UNAVAILABLE);
         let (endpoint, message) = at();
         assert_eq!(CliError::from(client::Error::Lost { endpoint, message }).exit_code(), OUTCOME_UNKNOWN);
@@ -224,8 +226,8 @@ mod tests {
     }
 
     #[test]
-    fn documents_keep_the_problem_shape() {
-        let document: serde_json::Value = serde_json::from_str(&unreachable().document()).unwrap();
+    fn local_errors_use_the_problem_document_format() {
+        let document: serde_json::Value = serde_json::from_str(&unreachable_error().to_problem_json()).unwrap();
         assert_eq!((&document["code"], &document["applied"]), (&json!("unreachable"), &json!("no")));
     }
 }

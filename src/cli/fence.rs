@@ -14,12 +14,12 @@ pub(super) struct Fence {
 
 impl Fence {
     /// Returns the claims as typed. An empty value counts as unset, for places where the variable cannot be removed.
-    pub(super) fn text(&self) -> Option<&str> {
+    pub(super) fn header_value(&self) -> Option<&str> {
         self.fence.as_deref().filter(|fence| !fence.trim().is_empty())
     }
 
-    pub(super) fn guard(&self, request: Request) -> Request {
-        match self.text() {
+    pub(super) fn add_to_request(&self, request: Request) -> Request {
+        match self.header_value() {
             Some(fence) => request.header("Tenure-Fence", fence),
             None => request,
         }

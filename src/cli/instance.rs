@@ -9,59 +9,63 @@ use serde_json::{Map, Value};
 use std::str::FromStr;
 
 /// The key prefix of all services.
-pub(super) const SERVICES: &str = "services/";
+pub(super) const SERVICES_PREFIX: &str = "services/";
 const NAME_BYTES_MAX: usize = 200;
 
 /// Checks that the text has no characters with a special meaning in a configuration file.
-pub(super) fn is_word(text: &str) -> bool {
+pub(super) fn is_plain_word(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "-._~:/?[]@+,=%&".contains(c))
 }
 
-fn is_name(text: &str) -> bool {
+fn is_valid_name(text: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-._:".contains(c);
     // `.` and `..` have a special meaning in paths.
     !text.is_empty() && text.len() <= NAME_BYTES_MAX && text.chars().all(plain) && text != "." && text != ".."
 }
 
-const NAMES: &str = "letters, digits and -._:";
+const ALLOWED_NAME_CHARS: &str = "letters, digits and -._:";
 
 /// A service name and an instance name, such as `web/1`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Name {
+pub(super) struct InstanceName {
     pub(super) service: String,
     pub(super) instance: String,
 }
 
-impl Name {
+impl InstanceName {
     /// Parses a service name without an instance: `web` or `web/`.
-    pub(super) fn service(text: &str) -> Result<String, String> {
+    pub(super) fn parse_service(text: &str) -> Result<String, String> {
         let name = text.strip_suffix('/').unwrap_or(text);
-        if is_name(name) { Ok(name.to_owned()) } else { Err(format!("a service is called by {NAMES}, such as web")) }
+        if is_valid_name(name) {
+            Ok(name.to_owned())
+        } else {
+            Err(format!("a service is called by {ALLOWED_NAME_CHARS}, such as web"))
+        }
     }
 
-    pub(super) fn key(&self) -> String {
-        format!("{SERVICES}{self}")
+    pub(super) fn store_key(&self) -> String {
+        format!("{SERVICES_PREFIX}{self}")
     }
 
-    fn of_key(key: &[u8]) -> Option<Self> {
-        std::str::from_utf8(key).ok()?.strip_prefix(SERVICES)?.parse().ok()
+    fn from_key(key: &[u8]) -> Option<Self> {
+        std::str::from_utf8(key).ok()?.strip_prefix(SERVICES_PREFIX)?.parse().ok()
     }
 }
 
-impl FromStr for Name {
+impl FromStr for InstanceName {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once('/') {
-            Some((service, instance)) if is_name(service) && is_name(instance) => {
+            Some((service, instance)) if is_valid_name(service) && is_valid_name(instance) => {
                 Ok(Self { service: service.to_owned(), instance: instance.to_owned() })
             }
-            _ => Err(format!("expected NAME/INSTANCE, such as web/1, each of {NAMES}")),
+            _ => Err(format!("expected NAME/INSTANCE, such as web/1, each of {ALLOWED_NAME_CHARS}")),
         }
     }
 }
 
-impl std::fmt::Display for Name {
+impl std::fmt::Display for InstanceName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}/{}", self.service, self.instance)
     }
@@ -83,7 +87,7 @@ impl FromStr for Address {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if !is_word(text) {
+        if !is_plain_word(text) {
             return Err("expected [SCHEME://]HOST:PORT, without blanks, quotes and the like".to_owned());
         }
         let (scheme, rest) = match text.split_once("://") {
@@ -145,7 +149,7 @@ pub(super) struct Instance {
 
 impl Instance {
     /// Builds the JSON value that `tenure register` stores.
-    pub(super) fn value(address: Option<&Address>, node: &str, meta: &[(String, String)]) -> String {
+    pub(super) fn encode_value(address: Option<&Address>, node: &str, meta: &[(String, String)]) -> String {
         let mut value = Map::new();
         value.extend(address.map(|address| ("address".to_owned(), address.to_string().into())));
         value.insert("node".to_owned(), node.into());
@@ -157,8 +161,9 @@ impl Instance {
     }
 
     /// Parses a stored entry. Other programs may write these keys too, so a bare address is also accepted.
-    pub(super) fn read(key: &[u8], value: &[u8]) -> Result<Self, String> {
-        let name = Name::of_key(key).ok_or(format!("its name is not NAME/INSTANCE, each of {NAMES}"))?;
+    pub(super) fn from_entry(key: &[u8], value: &[u8]) -> Result<Self, String> {
+        let name = InstanceName::from_key(key)
+            .ok_or(format!("its name is not NAME/INSTANCE, each of {ALLOWED_NAME_CHARS}"))?;
         let text = std::str::from_utf8(value).map_err(|_| "its value is no text".to_owned())?.trim();
         let mut value = match serde_json::from_str(text) {
             Ok(Value::Object(value)) => value,
@@ -169,7 +174,8 @@ impl Instance {
             Some(Value::Null) | None => None,
             Some(_) => return Err("its address is no text".to_owned()),
         };
-        let node = value.remove("node").and_then(|node| node.as_str().filter(|node| is_word(node)).map(str::to_owned));
+        let node =
+            value.remove("node").and_then(|node| node.as_str().filter(|node| is_plain_word(node)).map(str::to_owned));
         let meta = match value.remove("meta") {
             Some(Value::Object(meta)) => meta,
             _ => Map::new(),
@@ -185,7 +191,7 @@ impl Instance {
         })
     }
 
-    pub(super) fn shown_meta(&self) -> String {
+    pub(super) fn format_meta(&self) -> String {
         let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         let pairs: Vec<String> = self.meta.iter().map(|(name, value)| format!("{name}={}", text(value))).collect();
         pairs.join(" ")
@@ -198,14 +204,17 @@ mod tests {
 
     #[test]
     fn names_are_a_service_and_an_instance() {
-        let name: Name = "web/10.0.0.7:8080".parse().unwrap();
+        let name: InstanceName = "web/10.0.0.7:8080".parse().unwrap();
         assert_eq!((name.service.as_str(), name.instance.as_str()), ("web", "10.0.0.7:8080"));
-        assert_eq!(name.key(), "services/web/10.0.0.7:8080");
+        assert_eq!(name.store_key(), "services/web/10.0.0.7:8080");
         for wrong in ["web", "web/", "/1", "a/b/c", "web/a b", "web/..", "we;b/1", "web/1\n", ""] {
-            assert!(wrong.parse::<Name>().is_err(), "{wrong:?}");
+            assert!(wrong.parse::<InstanceName>().is_err(), "{wrong:?}");
         }
-        assert_eq!((Name::service("web/"), Name::service("web")), (Ok("web".to_owned()), Ok("web".to_owned())));
-        assert!(Name::service("web/1").is_err() && Name::service("").is_err());
+        assert_eq!(
+            (InstanceName::parse_service("web/"), InstanceName::parse_service("web")),
+            (Ok("web".to_owned()), Ok("web".to_owned()))
+        );
+        assert!(InstanceName::parse_service("web/1").is_err() && InstanceName::parse_service("").is_err());
     }
 
     #[test]
@@ -228,26 +237,26 @@ mod tests {
     }
 
     #[test]
-    fn what_is_stored_is_read_again() {
+    fn stored_instance_round_trips() {
         let meta = [("v".to_owned(), "say \"hi\"; }".to_owned())];
         let address = "http://10.0.0.7:8080".parse().unwrap();
-        let value = Instance::value(Some(&address), "db1", &meta);
+        let value = Instance::encode_value(Some(&address), "db1", &meta);
         assert_eq!(value, r#"{"address":"http://10.0.0.7:8080","meta":{"v":"say \"hi\"; }"},"node":"db1"}"#);
-        let read = Instance::read(b"services/web/1", value.as_bytes()).unwrap();
+        let read = Instance::from_entry(b"services/web/1", value.as_bytes()).unwrap();
         assert_eq!((read.host.as_deref(), read.port), (Some("10.0.0.7"), Some(8080)));
-        assert_eq!((read.shown_meta().as_str(), read.node.as_deref()), ("v=say \"hi\"; }", Some("db1")));
-        assert_eq!(Instance::value(None, "db1", &[]), r#"{"node":"db1"}"#);
+        assert_eq!((read.format_meta().as_str(), read.node.as_deref()), ("v=say \"hi\"; }", Some("db1")));
+        assert_eq!(Instance::encode_value(None, "db1", &[]), r#"{"node":"db1"}"#);
     }
 
     #[test]
-    fn others_values_are_taken_if_they_can_do_no_harm() {
-        let read = |value: &str| Instance::read(b"services/web/1", value.as_bytes());
+    fn values_from_other_writers_are_accepted_only_if_safe() {
+        let read = |value: &str| Instance::from_entry(b"services/web/1", value.as_bytes());
         assert_eq!(read("10.0.0.7:8080\n").unwrap().port, Some(8080));
         assert_eq!(read(r#"{"v":"1.4"}"#).unwrap().address, None);
         for wrong in [r#"{"address":"h:1; } evil"}"#, r#"{"address":5}"#, "h:1\nevil", "online"] {
             assert!(read(wrong).is_err(), "{wrong}");
         }
-        assert!(Instance::read(b"services/web/1/2", b"{}").is_err());
-        assert!(Instance::read(b"services/web/\xff", b"{}").is_err());
+        assert!(Instance::from_entry(b"services/web/1/2", b"{}").is_err());
+        assert!(Instance::from_entry(b"services/web/\xff", b"{}").is_err());
     }
 }

@@ -32,7 +32,7 @@ use args::{
 };
 use clap::FromArgMatches as _;
 use exit::CliError;
-use output::Out;
+use output::Printer;
 use runtime::block_on;
 use session::Session;
 use std::process::ExitCode;
@@ -40,14 +40,15 @@ use std::process::ExitCode;
 /// Parses the process's arguments, runs the command and returns its exit code.
 #[must_use]
 pub fn run() -> ExitCode {
-    if let Some(arguments) = guard::arguments() {
+    if let Some(arguments) = guard::arguments_if_guard() {
         return guard::run(&arguments);
     }
-    completion::answer(Cli::definition);
-    let parsed =
-        Cli::definition().try_get_matches_from(server_flags::two_dashes(std::env::args_os())).and_then(|matches| {
+    completion::complete_if_requested(Cli::build_command);
+    let parsed = Cli::build_command()
+        .try_get_matches_from(server_flags::normalize_single_dash_flags(std::env::args_os()))
+        .and_then(|matches| {
             let mut cli = Cli::from_arg_matches(&matches)?;
-            cli.settle(&matches);
+            cli.apply_precedence_rules(&matches);
             Ok(cli)
         });
     let cli = match parsed {
@@ -61,51 +62,53 @@ pub fn run() -> ExitCode {
     let reporter = reporter::Reporter::new(cli.global.output, cli.global.color);
     match dispatch(cli) {
         Ok(()) => ExitCode::from(exit::DONE),
-        Err(error) => reporter.report(&error),
+        Err(error) => reporter.print_error(&error),
     }
 }
 
 fn dispatch(cli: Cli) -> Result<(), CliError> {
     let Cli { global, command } = cli;
     let mode = global.output.unwrap_or_default();
-    let out = || Out::new(global.color);
+    let out = || Printer::new(global.color);
     match command {
         Command::Serve(flags) => commands::serve::run(flags),
         Command::Dev(dev) => commands::dev::run(&dev, &mut out()),
-        Command::Config(ConfigCommand::Check(check)) => commands::config::check(&check, &mut out()),
+        Command::Config(ConfigCommand::Check(check)) => commands::config::check_file(&check, &mut out()),
         Command::Config(ConfigCommand::Show(show)) if !show.running => {
-            commands::config::show(show.flags, mode, &mut out())
+            commands::config::show_local(show.flags, mode, &mut out())
         }
-        Command::Completion(completion) => commands::about::completion(&completion, &mut out()),
-        Command::Man(man) => commands::about::man(&man),
-        Command::Auth(AuthCommand::ResetRoot(reset)) => commands::auth::reset_root(&reset, &global),
+        Command::Completion(completion) => commands::about::print_completion_script(&completion, &mut out()),
+        Command::Man(man) => commands::about::write_man_pages(&man),
+        Command::Auth(AuthCommand::ResetRoot(reset)) => commands::auth::reset_root_password(&reset, &global),
         Command::Auth(AuthCommand::Enable) => commands::auth::enable(&global),
-        Command::Login(login) => commands::auth::login(&login, &global),
+        Command::Login(login) => commands::auth::run_login(&login, &global),
         Command::Cert(cert) => commands::cert::run(&cert, mode, &mut out()),
-        Command::Version => commands::about::version(mode, &mut out()),
-        Command::Openapi => commands::about::openapi(&mut out()),
-        Command::Snapshot(SnapshotCommand::Inspect(inspect)) => commands::backup::inspect(&inspect, mode, &mut out()),
+        Command::Version => commands::about::print_version(mode, &mut out()),
+        Command::Openapi => commands::about::print_openapi(&mut out()),
+        Command::Snapshot(SnapshotCommand::Inspect(inspect)) => {
+            commands::backup::inspect_snapshot(&inspect, mode, &mut out())
+        }
         Command::Snapshot(SnapshotCommand::Restore(SnapshotRestore {
             file,
             target: ref target @ RestoreTarget { data_dir: Some(ref data_dir), .. },
-        })) => commands::backup::restore(&file, data_dir, target, mode, &mut out()),
+        })) => commands::backup::restore_to_data_dir(&file, data_dir, target, mode, &mut out()),
         Command::Backup(BackupCommand::Status(backups)) => {
-            block_on(commands::restore::status(&backups, mode, &mut out()))
+            block_on(commands::restore::show_backup_status(&backups, mode, &mut out()))
         }
         Command::Restore(restore) if restore.target.data_dir.is_some() => {
-            block_on(commands::restore::restore(&restore, &global, &mut out()))
+            block_on(commands::restore::restore_to_data_dir(&restore, &global, &mut out()))
         }
         Command::Recover(recover) => commands::recover::recover(&recover, mode, &mut out()),
         Command::Bench(bench) => bench::run(&bench, Session::open(&global)?),
         online => {
             let session = Session::open(&global)?;
-            block_on(talk(online, session, &global))
+            block_on(run_client_command(online, session, &global))
         }
     }
 }
 
 /// Runs a command that talks to a member.
-async fn talk(command: Command, mut session: Session, global: &Global) -> Result<(), CliError> {
+async fn run_client_command(command: Command, mut session: Session, global: &Global) -> Result<(), CliError> {
     let outcome = match command {
         Command::Get(get) => commands::read::get(&mut session, &get).await,
         Command::Ls(ls) => commands::read::ls(&mut session, &ls).await,
@@ -113,44 +116,46 @@ async fn talk(command: Command, mut session: Session, global: &Global) -> Result
         Command::Del(del) => commands::write::del(&mut session, &del).await,
         Command::Incr(incr) => commands::write::incr(&mut session, &incr).await,
         Command::Watch(watch) => Box::pin(commands::watch::watch(&mut session, &watch)).await,
-        Command::Ttl(ttl) => commands::lease::ttl(&mut session, &ttl).await,
-        Command::Lease(lease) => commands::lease::lease(&mut session, &lease).await,
-        Command::Lock(lock) => Box::pin(commands::claims::lock(&mut session, lock)).await,
-        Command::Sem(sem) => Box::pin(commands::claims::sem(&mut session, sem)).await,
-        Command::Elect(elect) => Box::pin(commands::claims::elect(&mut session, *elect)).await,
+        Command::Ttl(ttl) => commands::lease::run_ttl_command(&mut session, &ttl).await,
+        Command::Lease(lease) => commands::lease::run_lease_command(&mut session, &lease).await,
+        Command::Lock(lock) => Box::pin(commands::claims::run_lock(&mut session, lock)).await,
+        Command::Sem(sem) => Box::pin(commands::claims::run_semaphore(&mut session, sem)).await,
+        Command::Elect(elect) => Box::pin(commands::claims::run_election(&mut session, *elect)).await,
         Command::Ratelimit(limit) => commands::ratelimit::ratelimit(&mut session, &limit).await,
-        Command::History(history) => commands::history::history(&mut session, &history).await,
-        Command::Log(log) => commands::past::log(&mut session, &log).await,
-        Command::Diff(diff) => commands::past::diff(&mut session, &diff).await,
+        Command::History(history) => commands::history::show_history(&mut session, &history).await,
+        Command::Log(log) => commands::past::show_change_log(&mut session, &log).await,
+        Command::Diff(diff) => commands::past::show_diff(&mut session, &diff).await,
         Command::Revert(revert) => commands::past::revert(&mut session, &revert).await,
         Command::Undelete(undelete) => commands::past::undelete(&mut session, &undelete).await,
         Command::Edit(edit) => Box::pin(commands::edit::edit(&mut session, &edit)).await,
         Command::Txn(txn) => commands::txn::txn(&mut session, &txn).await,
-        Command::Status(status) => commands::status::status(&mut session, &status).await,
+        Command::Status(status) => commands::status::show_status(&mut session, &status).await,
         Command::Doctor(doctor) => commands::doctor::doctor(&mut session, &doctor).await,
         Command::Top(top) => commands::top::top(&mut session, &top).await,
         Command::Register(register) => Box::pin(commands::register::register(&mut session, &register)).await,
         Command::Discover(discover) => Box::pin(commands::discover::discover(&mut session, &discover)).await,
-        Command::Health => commands::status::health(&mut session).await,
-        Command::Member(command) => commands::member::member(&mut session, &command).await,
-        Command::Leader(leader) => commands::member::leader(&mut session, leader.command.as_ref()).await,
-        Command::Auth(AuthCommand::Status) => commands::auth::status(&mut session).await,
+        Command::Health => commands::status::check_health(&mut session).await,
+        Command::Member(command) => commands::member::run_member_command(&mut session, &command).await,
+        Command::Leader(leader) => commands::member::show_or_move_leader(&mut session, leader.command.as_ref()).await,
+        Command::Auth(AuthCommand::Status) => commands::auth::show_status(&mut session).await,
         Command::Auth(AuthCommand::Disable) => commands::auth::disable(&mut session).await,
-        Command::Auth(AuthCommand::CanI(can)) | Command::Can(can) => commands::rights::can(&mut session, &can).await,
-        Command::Namespace(command) => commands::namespaces::namespace(&mut session, &command).await,
-        Command::User(command) => commands::users::user(&mut session, &command).await,
-        Command::Role(command) => commands::roles::role(&mut session, &command).await,
-        Command::Token(command) => commands::accounts::token(&mut session, &command).await,
-        Command::Passwd(passwd) => commands::users::passwd(&mut session, &passwd).await,
+        Command::Auth(AuthCommand::CanI(can)) | Command::Can(can) => {
+            commands::rights::check_permission(&mut session, &can).await
+        }
+        Command::Namespace(command) => commands::namespaces::run_namespace_command(&mut session, &command).await,
+        Command::User(command) => commands::users::run_user_command(&mut session, &command).await,
+        Command::Role(command) => commands::roles::run_role_command(&mut session, &command).await,
+        Command::Token(command) => commands::accounts::run_token_command(&mut session, &command).await,
+        Command::Passwd(passwd) => commands::users::change_own_password(&mut session, &passwd).await,
         Command::Logout => commands::auth::logout(&mut session).await,
         Command::Whoami => commands::rights::whoami(&mut session).await,
-        Command::Compact(compact) => commands::status::compact(&mut session, &compact).await,
-        Command::Hash(hash) => commands::status::hash(&mut session, &hash).await,
+        Command::Compact(compact) => commands::status::compact_history(&mut session, &compact).await,
+        Command::Hash(hash) => commands::status::show_hashes(&mut session, &hash).await,
         Command::Export(export) => commands::transfer::export(&mut session, &export).await,
         Command::Import(import) => commands::import::import(&mut session, &import).await,
-        Command::Snapshot(SnapshotCommand::Save(save)) => commands::backup::save(&mut session, &save).await,
+        Command::Snapshot(SnapshotCommand::Save(save)) => commands::backup::save_snapshot(&mut session, &save).await,
         Command::Snapshot(SnapshotCommand::Restore(restore)) => {
-            commands::backup::restore_running(
+            commands::backup::restore_running_cluster(
                 &mut session,
                 &restore.file,
                 &restore.file.to_string_lossy(),

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 const CONFIG: &str = "config";
 /// A hidden flag that `dev` passes to its members.
-pub(super) const END_WITH: &str = "end-with";
+pub(super) const END_WITH_FLAG: &str = "end-with";
 /// This variable is named like a setting, but it gives the path of the settings file.
 const CONFIG_VARIABLE: &str = "TENURE_CONFIG";
 
@@ -17,30 +17,30 @@ pub(super) struct ServerFlags {
     file: Option<PathBuf>,
     values: BTreeMap<String, String>,
     /// The id of the parent process that this one must exit with.
-    end_with: Option<u32>,
+    parent_pid: Option<u32>,
 }
 
 impl ServerFlags {
-    pub(super) fn end_with(&self) -> Option<u32> {
-        self.end_with
+    pub(super) fn parent_pid(&self) -> Option<u32> {
+        self.parent_pid
     }
 
     /// Builds the configuration. Flags take precedence, then the environment, then the file, then the defaults.
-    pub(super) fn layered(self) -> Result<Config, ConfigError> {
+    pub(super) fn into_config(self) -> Result<Config, ConfigError> {
         let env = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
-        Config::layer(Layers::gather(self.values, env, self.file.as_deref())?)
+        Config::from_layers(Layers::gather(self.values, env, self.file.as_deref())?)
     }
 
     /// Builds the configuration from this file and the defaults alone.
-    pub(super) fn only_file(file: &std::path::Path) -> Result<Config, ConfigError> {
-        Config::layer(Layers::gather(BTreeMap::new(), BTreeMap::new(), Some(file))?)
+    pub(super) fn load_config_file(file: &std::path::Path) -> Result<Config, ConfigError> {
+        Config::from_layers(Layers::gather(BTreeMap::new(), BTreeMap::new(), Some(file))?)
     }
 }
 
 /// Rewrites the server's `-flag` arguments to `--flag`, because scripts that start etcd use either form.
-pub(super) fn two_dashes(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
+pub(super) fn normalize_single_dash_flags(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = arguments.collect();
     if arguments.get(1).is_none_or(|command| command != "serve" && command != CONFIG) {
         return arguments;
@@ -64,7 +64,7 @@ impl FromArgMatches for ServerFlags {
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         self.file = matches.get_one::<PathBuf>(CONFIG).cloned();
-        self.end_with = matches.get_one::<u32>(END_WITH).copied();
+        self.parent_pid = matches.get_one::<u32>(END_WITH_FLAG).copied();
         for key in KEYS {
             if let Some(values) = matches.get_many::<String>(key.name) {
                 let values: Vec<&str> = values.map(String::as_str).collect();
@@ -89,7 +89,7 @@ impl clap::Args for ServerFlags {
             .hide_env_values(true)
             .value_parser(clap::value_parser!(PathBuf))
             .help("TOML file with settings [default: /etc/tenure/tenure.toml if there is one]");
-        let end_with = Arg::new(END_WITH).long(END_WITH).hide(true).value_parser(clap::value_parser!(u32));
+        let end_with = Arg::new(END_WITH_FLAG).long(END_WITH_FLAG).hide(true).value_parser(clap::value_parser!(u32));
         // Accept etcd's flags, so that its start scripts work. They are hidden because new users do not need them.
         let command = etcd_flags().fold(command.arg(file).arg(end_with), |command, name| {
             let arg = Arg::new(name).long(name).hide(true).num_args(0..=1).default_missing_value("true");
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
     use clap::Args as _;
 
-    fn flags(args: &[&str]) -> ServerFlags {
+    fn parse_flags(args: &[&str]) -> ServerFlags {
         let matches = ServerFlags::augment_args(Command::new("t")).try_get_matches_from([&["t"], args].concat());
         ServerFlags::from_arg_matches(&matches.unwrap()).unwrap()
     }
@@ -130,35 +130,35 @@ mod tests {
     #[test]
     fn every_setting_is_a_flag() {
         for key in KEYS {
-            let typed = flags(&[&format!("--{}=x", key.name)]);
+            let typed = parse_flags(&[&format!("--{}=x", key.name)]);
             assert_eq!(typed.values.get(key.name).map(String::as_str), Some("x"));
             assert_eq!(typed.values.len(), 1, "what was not typed must not look typed");
         }
     }
 
     #[test]
-    fn a_repeated_list_is_one_list() {
-        assert_eq!(flags(&["--join", "a", "--join=b,c"]).values["join"], "a,b,c");
+    fn repeated_list_flag_is_merged() {
+        assert_eq!(parse_flags(&["--join", "a", "--join=b,c"]).values["join"], "a,b,c");
     }
 
     #[test]
-    fn of_two_the_last_counts() {
-        assert_eq!(flags(&["--name", "a", "--name=b"]).values["name"], "b");
-        assert_eq!(flags(&["--snapshot-count=1", "--snapshot-count=2"]).values["snapshot-count"], "2");
+    fn last_value_of_a_repeated_flag_wins() {
+        assert_eq!(parse_flags(&["--name", "a", "--name=b"]).values["name"], "b");
+        assert_eq!(parse_flags(&["--snapshot-count=1", "--snapshot-count=2"]).values["snapshot-count"], "2");
     }
 
     #[test]
-    fn one_dash_is_as_good_as_two() {
+    fn server_flags_accept_a_single_dash() {
         let typed = ["tenure", "serve", "-name=a", "-listen-client-urls", "-1", "--name", "-h", "-other"];
         let meant = ["tenure", "serve", "--name=a", "--listen-client-urls", "-1", "--name", "-h", "-other"];
-        assert_eq!(two_dashes(typed.iter().map(OsString::from)), meant.map(OsString::from));
+        assert_eq!(normalize_single_dash_flags(typed.iter().map(OsString::from)), meant.map(OsString::from));
         let of_a_client = ["tenure", "get", "-name"].map(OsString::from);
-        assert_eq!(two_dashes(of_a_client.iter().cloned()), of_a_client);
+        assert_eq!(normalize_single_dash_flags(of_a_client.iter().cloned()), of_a_client);
     }
 
     #[test]
     fn a_switch_needs_no_value() {
-        assert_eq!(flags(&["--etcd-metrics"]).values["etcd-metrics"], "true");
-        assert_eq!(flags(&["--etcd-metrics=false"]).values["etcd-metrics"], "false");
+        assert_eq!(parse_flags(&["--etcd-metrics"]).values["etcd-metrics"], "true");
+        assert_eq!(parse_flags(&["--etcd-metrics=false"]).values["etcd-metrics"], "false");
     }
 }

@@ -5,7 +5,7 @@ use super::context;
 use super::credentials;
 use super::exit::{CliError, DENIED};
 use super::logins;
-use super::output::{Mode, Out, laid_out};
+use super::output::{Mode, Printer, escape_multiline};
 use crate::client::{Answer, Client, Credentials, Endpoint, Options, Request, Stream, curl_line};
 use crate::net::tls::ClientFiles;
 use crate::node::config::parse;
@@ -19,26 +19,26 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct Session {
     pub(super) client: Client,
-    pub(super) out: Out,
+    pub(super) out: Printer,
     pub(super) mode: Mode,
     curl: bool,
     verbose: bool,
     /// The TLS files, for printing curl lines.
-    files: ClientFiles,
+    tls_files: ClientFiles,
 }
 
 impl Session {
     /// Opens a session. Flags take precedence, then the environment, then the context, then the defaults.
     pub(super) fn open(global: &Global) -> Result<Self, CliError> {
-        Self::begin(global, None)
+        Self::build(global, None)
     }
 
     /// Opens a session with these credentials, ignoring any that the options give.
-    pub(super) fn open_as(global: &Global, credentials: Credentials) -> Result<Self, CliError> {
-        Self::begin(global, Some(credentials))
+    pub(super) fn open_with_credentials(global: &Global, credentials: Credentials) -> Result<Self, CliError> {
+        Self::build(global, Some(credentials))
     }
 
-    fn begin(global: &Global, credentials: Option<Credentials>) -> Result<Self, CliError> {
+    fn build(global: &Global, credentials: Option<Credentials>) -> Result<Self, CliError> {
         let context = context::load(global.context.as_deref())?;
         let timeout = match (global.timeout, context.timeout) {
             (Some(timeout), _) => Some(timeout),
@@ -58,14 +58,15 @@ impl Session {
         let namespace = global.namespace.clone().or(context.namespace).filter(|name| !name.is_empty());
         let credentials = match credentials {
             Some(credentials) => credentials,
-            None => match credentials::of(global, context.user.as_deref(), context.password_file)? {
-                nobody if nobody.is_nobody() => {
-                    logins::of(logins::For { endpoints: &endpoints, namespace: namespace.as_deref() })?
-                }
+            None => match credentials::resolve_credentials(global, context.user.as_deref(), context.password_file)? {
+                nobody if nobody.is_anonymous() => logins::load_credentials(logins::LoginScope {
+                    endpoints: &endpoints,
+                    namespace: namespace.as_deref(),
+                })?,
                 somebody => somebody,
             },
         };
-        let credentials = credentials.within(namespace.clone());
+        let credentials = credentials.with_namespace(namespace.clone());
         let options = Options {
             endpoints,
             timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
@@ -75,30 +76,31 @@ impl Session {
         };
         Ok(Self {
             client: Client::new(options)?,
-            out: Out::new(global.color),
+            out: Printer::new(global.color),
             mode: global.output.or(context.output).unwrap_or_default(),
             curl: global.curl,
             verbose: global.verbose,
-            files,
+            tls_files: files,
         })
     }
 
     /// Returns the endpoints and namespace under which this session's login is stored.
-    pub(super) fn login_place(&self) -> logins::For<'_> {
-        logins::For { endpoints: self.client.endpoints(), namespace: self.client.namespace() }
+    pub(super) fn login_scope(&self) -> logins::LoginScope<'_> {
+        logins::LoginScope { endpoints: self.client.endpoints(), namespace: self.client.namespace() }
     }
 
     /// With `--curl`, prints the request as a curl line and returns true. The caller then has nothing left to do.
-    pub(super) fn prints_curl(&mut self, request: &Request) -> Result<bool, CliError> {
+    pub(super) fn print_if_curl(&mut self, request: &Request) -> Result<bool, CliError> {
         if self.curl {
-            let base = self.client.endpoints()[0].base();
-            let line = curl_line(base, &self.files, &self.client.prepared(request), self.client.credentials());
-            self.out.value_line(line)?;
+            let base = self.client.endpoints()[0].base_url();
+            let line =
+                curl_line(base, &self.tls_files, &self.client.prepare_request(request), self.client.credentials());
+            self.out.print_value_line(line)?;
         }
         Ok(self.curl)
     }
 
-    pub(super) fn is_curl(&self) -> bool {
+    pub(super) fn is_curl_mode(&self) -> bool {
         self.curl
     }
 
@@ -108,7 +110,7 @@ impl Session {
     }
 
     /// Rejects `--curl` for a command that needs more than one request.
-    pub(super) fn no_curl(&self, what: &str) -> Result<(), CliError> {
+    pub(super) fn reject_curl(&self, what: &str) -> Result<(), CliError> {
         if self.curl {
             Err(CliError::Usage(format!("{what} is more than one request; --curl cannot print it")))
         } else {
@@ -117,7 +119,7 @@ impl Session {
     }
 
     /// Refuses `--curl` where the line would show a password.
-    pub(super) fn no_curl_with_secrets(&self) -> Result<(), CliError> {
+    pub(super) fn reject_curl_with_secrets(&self) -> Result<(), CliError> {
         let problem = "a line of curl would show the password; --curl cannot print it";
         if self.curl { Err(CliError::Usage(problem.to_owned())) } else { Ok(()) }
     }
@@ -127,26 +129,26 @@ impl Session {
     }
 
     /// Sends the request. With `--curl`, prints it instead and returns `None`.
-    pub(super) async fn send_or_print(&mut self, request: &Request) -> Result<Option<Answer>, CliError> {
-        if self.prints_curl(request)? { Ok(None) } else { self.send(request).await.map(Some) }
+    pub(super) async fn send_or_print_curl(&mut self, request: &Request) -> Result<Option<Answer>, CliError> {
+        if self.print_if_curl(request)? { Ok(None) } else { self.send(request).await.map(Some) }
     }
 
     /// Sends the request and returns its answer, for the caller to show to a person. Returns `None` if everything is
     /// printed already: the curl line, or the answer as JSON.
-    pub(super) async fn fetch_for_human<T: DeserializeOwned>(
+    pub(super) async fn fetch_or_print_json<T: DeserializeOwned>(
         &mut self,
         request: &Request,
     ) -> Result<Option<T>, CliError> {
-        let mode = self.mode.among(Mode::BASIC)?;
-        match self.send_or_print(request).await? {
+        let mode = self.mode.require_one_of(Mode::BASIC)?;
+        match self.send_or_print_curl(request).await? {
             Some(answer) if mode == Mode::Human => Ok(Some(answer.json()?)),
-            Some(answer) => self.out.json_as_sent(&answer.body).map(|()| None),
+            Some(answer) => self.out.print_raw_json(&answer.body).map(|()| None),
             None => Ok(None),
         }
     }
 
     pub(super) async fn open_stream(&mut self, request: &Request) -> Result<Stream, CliError> {
-        Ok(self.client.open(request).await?)
+        Ok(self.client.open_stream(request).await?)
     }
 
     /// Finishes the command: flushes the output and, with `--verbose`, lists the attempts.
@@ -155,19 +157,19 @@ impl Session {
         if self.verbose {
             for attempt in self.client.take_attempts() {
                 let id = attempt.request_id.map(|id| format!(", request id {id}")).unwrap_or_default();
-                note(&format!("{}: {}{id}", attempt.endpoint, attempt.outcome));
+                print_note(&format!("{}: {}{id}", attempt.endpoint, attempt.outcome));
             }
         }
-        outcome.map_err(|error| self.advise_on_namespace(error))
+        outcome.map_err(|error| self.add_namespace_hint(error))
     }
 
     /// Adds a hint to a denial if the user is logged in to a namespace, since that login applies only with `--ns`.
-    fn advise_on_namespace(&self, error: CliError) -> CliError {
-        if error.exit_code() != DENIED || !self.client.credentials().is_nobody() {
+    fn add_namespace_hint(&self, error: CliError) -> CliError {
+        if error.exit_code() != DENIED || !self.client.credentials().is_anonymous() {
             return error;
         }
         match logins::list_namespaces(self.client.endpoints()).first() {
-            Some(name) => error.advised(format!(
+            Some(name) => error.with_hint(format!(
                 "you are logged in to the namespace {name}: add --ns {name}, or set TENURE_NAMESPACE"
             )),
             None => error,
@@ -176,17 +178,17 @@ impl Session {
 }
 
 /// Prints a line on stderr, ignoring write errors.
-pub(super) fn note(text: &str) {
-    writeln!(std::io::stderr(), "{}", laid_out(text)).ok();
+pub(super) fn print_note(text: &str) {
+    writeln!(std::io::stderr(), "{}", escape_multiline(text)).ok();
 }
 
 /// Adds the options that all reads share to the request.
-pub(super) fn reading(request: Request, read: &ReadFrom) -> Request {
-    let request = request.maybe("revision", read.rev.as_ref());
+pub(super) fn with_read_options(request: Request, read: &ReadFrom) -> Request {
+    let request = request.with_optional_param("revision", read.rev.as_ref());
     if read.stale { request.with("consistency", "stale") } else { request }
 }
 
-pub(super) fn repeatable(request: Request, retry: &Retry) -> Request {
+pub(super) fn with_idempotency_key(request: Request, retry: &Retry) -> Request {
     match &retry.idempotency_key {
         Some(key) => request.header("Idempotency-Key", key.clone()),
         None => request,

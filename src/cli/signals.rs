@@ -11,23 +11,25 @@ pub(super) struct Signals {
 
 impl Signals {
     pub(super) fn listen() -> Result<Self, CliError> {
-        Self::listen_to("signal handlers", |_| true)
+        Self::listen_filtered("signal handlers", |_| true)
     }
 
     /// Listens for SIGINT and SIGTERM only, for a command that runs until it is stopped and has no child.
     pub(super) fn listen_for_stop() -> Result<Self, CliError> {
-        Self::listen_to("wait for signals", |signal| signal == Signal::INT || signal == Signal::TERM)
+        Self::listen_filtered("wait for signals", |signal| signal == Signal::INT || signal == Signal::TERM)
     }
 
     /// Like `listen`, but leaves SIGHUP alone if it is ignored (as under `nohup`), or if there is no `/proc` to check.
-    pub(super) fn listen_unless_ignored() -> Result<Self, CliError> {
+    pub(super) fn listen_respecting_nohup() -> Result<Self, CliError> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let ignored =
             status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-        Self::listen_to("signal handlers", |signal| signal != Signal::HUP || ignored.is_some_and(|mask| mask & 1 == 0))
+        Self::listen_filtered("signal handlers", |signal| {
+            signal != Signal::HUP || ignored.is_some_and(|mask| mask & 1 == 0)
+        })
     }
 
-    fn listen_to(context: &str, is_wanted: impl Fn(Signal) -> bool) -> Result<Self, CliError> {
+    fn listen_filtered(context: &str, is_wanted: impl Fn(Signal) -> bool) -> Result<Self, CliError> {
         use tokio::signal::unix::{SignalKind, signal};
         let kinds = [
             (SignalKind::interrupt(), Signal::INT),
@@ -59,11 +61,11 @@ impl Signals {
 }
 
 /// Checks whether the signal may have been typed at the terminal, which then sends it to the command as well.
-pub(super) fn typed(signal: Signal) -> bool {
+pub(super) fn is_from_terminal(signal: Signal) -> bool {
     (signal == Signal::INT || signal == Signal::QUIT) && std::io::stdin().is_terminal()
 }
 
 /// Returns the exit code of a process that this signal killed, as shells report it.
-pub(super) fn exit_code(signal: Signal) -> u8 {
+pub(super) fn signal_exit_code(signal: Signal) -> u8 {
     SIGNALLED + u8::try_from(signal.as_raw()).unwrap_or_default()
 }

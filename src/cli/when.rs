@@ -6,17 +6,17 @@ use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 
-const EXPECTED: &str = "expected a revision, or a time such as 2h (ago), 'yesterday 9:00' or 2026-12-17T09:00Z";
+const SYNTAX_ERROR: &str = "expected a revision, or a time such as 2h (ago), 'yesterday 9:00' or 2026-12-17T09:00Z";
 
 /// A revision number, or a time in RFC 3339.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct When(String);
+pub(super) struct RevisionOrTime(String);
 
-impl When {
+impl RevisionOrTime {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let wall_ms = i64::try_from(SystemClock::new().wall_ms()).unwrap_or(i64::MAX);
-        let now = Timestamp::from_millisecond(wall_ms).map_err(|_| EXPECTED.to_owned())?;
-        resolve(text.trim(), &now.to_zoned(TimeZone::system())).map(Self)
+        let now = Timestamp::from_millisecond(wall_ms).map_err(|_| SYNTAX_ERROR.to_owned())?;
+        resolve_revision_or_time(text.trim(), &now.to_zoned(TimeZone::system())).map(Self)
     }
 
     /// Returns the revision, or `None` if the user typed a time.
@@ -25,37 +25,37 @@ impl When {
     }
 }
 
-impl std::fmt::Display for When {
+impl std::fmt::Display for RevisionOrTime {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-fn resolve(text: &str, now: &Zoned) -> Result<String, String> {
+fn resolve_revision_or_time(text: &str, now: &Zoned) -> Result<String, String> {
     if text.parse::<u64>().is_ok() {
         return Ok(text.to_owned());
     }
-    let at = if let Some(at) = moment(text, now) {
+    let at = if let Some(at) = parse_absolute_time(text, now) {
         at
     } else {
         let age = parse::duration(text.strip_suffix("ago").unwrap_or(text)).map_err(|error| {
             // Keep the more specific errors, such as the one that explains the ambiguity of `5M`.
-            if error.starts_with("expected") { EXPECTED.to_owned() } else { error }
+            if error.starts_with("expected") { SYNTAX_ERROR.to_owned() } else { error }
         })?;
-        now.timestamp().checked_sub(age).map_err(|_| EXPECTED.to_owned())?
+        now.timestamp().checked_sub(age).map_err(|_| SYNTAX_ERROR.to_owned())?
     };
     Ok(format!("{at:.3}"))
 }
 
 /// Parses an absolute time. It is in the local time zone unless it has an offset.
-fn moment(text: &str, now: &Zoned) -> Option<Timestamp> {
+fn parse_absolute_time(text: &str, now: &Zoned) -> Option<Timestamp> {
     if let Ok(at) = text.parse::<Timestamp>() {
         return Some(at);
     }
     let zone = now.time_zone();
     let (day, time) = text.split_once([' ', 'T']).unwrap_or((text, ""));
     let time = time.trim().strip_prefix("at ").unwrap_or(time.trim());
-    if let Some(time) = clock(day).filter(|_| time.is_empty()) {
+    if let Some(time) = parse_time_of_day(day).filter(|_| time.is_empty()) {
         // A time of day means its most recent occurrence.
         let today = now.date().to_datetime(time).to_zoned(zone.clone()).ok()?;
         let last = if today > *now {
@@ -65,20 +65,20 @@ fn moment(text: &str, now: &Zoned) -> Option<Timestamp> {
         };
         return Some(last.timestamp());
     }
-    let time = if time.is_empty() { Time::midnight() } else { clock(time)? };
-    let at: DateTime = date(day, now.date())?.to_datetime(time);
+    let time = if time.is_empty() { Time::midnight() } else { parse_time_of_day(time)? };
+    let at: DateTime = parse_date(day, now.date())?.to_datetime(time);
     Some(at.to_zoned(zone.clone()).ok()?.timestamp())
 }
 
 /// Parses a time of day, such as `9:00` or `09:00:30`.
-fn clock(text: &str) -> Option<Time> {
+fn parse_time_of_day(text: &str) -> Option<Time> {
     let mut parts = text.split(':').map(|part| part.parse::<i8>().ok().filter(|_| part.len() <= 2));
     let (hour, minute) = (parts.next()??, parts.next()??);
     let second = parts.next().map_or(Some(0), |second| second)?;
     parts.next().is_none().then(|| Time::new(hour, minute, second, 0).ok()).flatten()
 }
 
-fn date(text: &str, today: Date) -> Option<Date> {
+fn parse_date(text: &str, today: Date) -> Option<Date> {
     let weekdays = [
         ("monday", Weekday::Monday),
         ("tuesday", Weekday::Tuesday),
@@ -104,13 +104,13 @@ fn date(text: &str, today: Date) -> Option<Date> {
 mod tests {
     use super::*;
 
-    fn at(text: &str) -> Result<String, String> {
+    fn resolve_at_fixed_now(text: &str) -> Result<String, String> {
         // A Thursday, at half past two in the afternoon.
-        resolve(text, &"2026-12-17T14:30:00+01:00[+01:00]".parse().unwrap())
+        resolve_revision_or_time(text, &"2026-12-17T14:30:00+01:00[+01:00]".parse().unwrap())
     }
 
     #[test]
-    fn times_are_understood_as_they_are_said() {
+    fn informal_times_resolve_to_utc() {
         for (text, utc) in [
             ("812", "812"),
             ("2h", "2026-12-17T11:30:00.000Z"),
@@ -130,21 +130,21 @@ mod tests {
             ("2026-12-17T09:00Z", "2026-12-17T09:00:00.000Z"),
             ("2026-12-17T09:00+05:30", "2026-12-17T03:30:00.000Z"),
         ] {
-            assert_eq!(at(text).as_deref(), Ok(utc), "{text}");
+            assert_eq!(resolve_at_fixed_now(text).as_deref(), Ok(utc), "{text}");
         }
     }
 
     #[test]
-    fn what_is_no_time_is_refused_with_what_is() {
+    fn invalid_time_is_rejected_with_examples() {
         for text in
             ["", "-1", "tomorrow", "9", "25:00", "yesterday 9", "2026-13-01", "soon", "1:2:3:4", "yesterday 9:00 x"]
         {
             if text == "9" {
-                assert_eq!(at(text).as_deref(), Ok("9"), "a revision");
+                assert_eq!(resolve_at_fixed_now(text).as_deref(), Ok("9"), "a revision");
             } else {
-                assert_eq!(at(text).unwrap_err(), EXPECTED, "{text:?}");
+                assert_eq!(resolve_at_fixed_now(text).unwrap_err(), SYNTAX_ERROR, "{text:?}");
             }
         }
-        assert!(at("5M").unwrap_err().contains("minutes or months"));
+        assert!(resolve_at_fixed_now("5M").unwrap_err().contains("minutes or months"));
     }
 }

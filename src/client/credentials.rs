@@ -37,18 +37,18 @@ impl fmt::Debug for Credentials {
 impl Credentials {
     /// Creates credentials with only a user name. That is enough to print a request, but not to send it.
     #[must_use]
-    pub fn named(user: impl Into<String>) -> Self {
+    pub fn from_user_name(user: impl Into<String>) -> Self {
         Self { user: Some(user.into()), ..Self::default() }
     }
 
     /// # Errors
     /// The name is empty or contains a colon, which HTTP Basic authentication cannot carry.
-    pub fn password(user: &str, password: &str) -> Result<Self, Error> {
+    pub fn from_password(user: &str, password: &str) -> Result<Self, Error> {
         if user.is_empty() || user.contains(':') {
             return Err(Error::Usage("a user's name is not empty and has no colon".to_owned()));
         }
         let encoded = BASE64_STANDARD.encode(format!("{user}:{password}"));
-        let header = secret(&format!("Basic {encoded}"), "a password")?;
+        let header = sensitive_header(&format!("Basic {encoded}"), "a password")?;
         Ok(Self { user: Some(user.to_owned()), header: Some(header), ..Self::default() })
     }
 
@@ -63,17 +63,17 @@ impl Credentials {
 
     /// # Errors
     /// The token is empty or has characters other than visible ASCII.
-    pub fn token(token: &str) -> Result<Self, Error> {
+    pub fn from_token(token: &str) -> Result<Self, Error> {
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(Error::Usage("a token is not empty and has only visible ASCII characters".to_owned()));
         }
-        let header = secret(&format!("Bearer {token}"), "a token")?;
+        let header = sensitive_header(&format!("Bearer {token}"), "a token")?;
         Ok(Self { header: Some(header), ..Self::default() })
     }
 
     /// Sets the namespace, for requests that have no query to carry it, such as gRPC calls.
     #[must_use]
-    pub fn within(self, namespace: Option<String>) -> Self {
+    pub fn with_namespace(self, namespace: Option<String>) -> Self {
         Self { namespace, ..self }
     }
 
@@ -83,11 +83,11 @@ impl Credentials {
     }
 
     #[must_use]
-    pub fn is_nobody(&self) -> bool {
+    pub fn is_anonymous(&self) -> bool {
         self.user.is_none() && self.header.is_none()
     }
 
-    pub(super) fn header(&self) -> Option<&HeaderValue> {
+    pub(super) fn authorization_header(&self) -> Option<&HeaderValue> {
         let fallback = self.fallback.as_ref().filter(|fallback| fallback.is_needed.get() == Some(&true));
         fallback.map(|fallback| &fallback.header).or(self.header.as_ref())
     }
@@ -95,11 +95,11 @@ impl Credentials {
     /// Returns the value of the `Authorization` header, for callers that build their own requests.
     #[must_use]
     pub fn authorization(&self) -> Option<&str> {
-        self.header().and_then(|header| header.to_str().ok())
+        self.authorization_header().and_then(|header| header.to_str().ok())
     }
 
     /// Returns the `curl` arguments for these credentials.
-    pub(super) fn curl_words(&self) -> String {
+    pub(super) fn to_curl_args(&self) -> String {
         match (&self.user, &self.header) {
             // curl asks for the password.
             (Some(user), _) => format!(" -u {}", quote(user.as_bytes())),
@@ -109,7 +109,7 @@ impl Credentials {
     }
 }
 
-fn secret(text: &str, what: &str) -> Result<HeaderValue, Error> {
+fn sensitive_header(text: &str, what: &str) -> Result<HeaderValue, Error> {
     // Discard the header's own error, which could reveal the secret.
     let mut header = HeaderValue::from_str(text).map_err(|_| Error::Usage(format!("{what} that cannot be sent")))?;
     header.set_sensitive(true);
@@ -121,27 +121,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_sent_and_what_is_shown() {
-        let ann = Credentials::password("ann", "p:w").unwrap();
+    fn secrets_are_sent_in_the_header_but_never_printed() {
+        let ann = Credentials::from_password("ann", "p:w").unwrap();
         assert_eq!(ann.authorization(), Some("Basic YW5uOnA6dw=="));
-        assert_eq!((format!("{ann:?}").as_str(), ann.curl_words().as_str()), ("Password(…)", " -u ann"));
-        let token = Credentials::token("abc.1").unwrap();
+        assert_eq!((format!("{ann:?}").as_str(), ann.to_curl_args().as_str()), ("Password(…)", " -u ann"));
+        let token = Credentials::from_token("abc.1").unwrap();
         assert_eq!(token.authorization(), Some("Bearer abc.1"));
-        assert!(!format!("{token:?}{:?}{}", token.header(), token.curl_words()).contains("abc"));
+        assert!(!format!("{token:?}{:?}{}", token.authorization_header(), token.to_curl_args()).contains("abc"));
         let nobody = Credentials::default();
-        assert_eq!((nobody.authorization(), nobody.curl_words().as_str()), (None, ""));
-        assert_eq!(Credentials::named("a b").curl_words(), " -u 'a b'");
-        assert_eq!(Credentials::named("a b").authorization(), None);
+        assert_eq!((nobody.authorization(), nobody.to_curl_args().as_str()), (None, ""));
+        assert_eq!(Credentials::from_user_name("a b").to_curl_args(), " -u 'a b'");
+        assert_eq!(Credentials::from_user_name("a b").authorization(), None);
     }
 
     #[test]
-    fn what_cannot_be_said_is_refused_without_showing_it() {
-        for wrong in [Credentials::password("", "canary"), Credentials::password("a:b", "canary")] {
+    fn invalid_credentials_are_rejected_without_revealing_them() {
+        for wrong in [Credentials::from_password("", "canary"), Credentials::from_password("a:b", "canary")] {
             assert!(!wrong.unwrap_err().to_string().contains("canary"));
         }
         for wrong in ["", "canary token", "canary\n", "canäry"] {
-            assert!(!Credentials::token(wrong).unwrap_err().to_string().contains("can"));
+            assert!(!Credentials::from_token(wrong).unwrap_err().to_string().contains("can"));
         }
-        assert!(Credentials::password("ann", "ü\n\0").is_ok());
+        assert!(Credentials::from_password("ann", "ü\n\0").is_ok());
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Error;
 use crate::net::tls::{ClientFiles, ClientTls};
-use crate::net::{Patience, Security, Wire};
+use crate::net::{DialTimeouts, Security, Wire};
 use std::fmt::{self, Display};
 use std::io;
 use std::time::Duration;
@@ -10,7 +10,8 @@ use std::time::Duration;
 const DEFAULT_PORT: u16 = 2379;
 
 /// The timeouts for connecting and for unacknowledged data.
-const PATIENCE: Patience = Patience { connect: Duration::from_secs(5), unacknowledged: Duration::from_secs(30) };
+const TIMEOUTS: DialTimeouts =
+    DialTimeouts { connect: Duration::from_secs(5), unacknowledged: Duration::from_secs(30) };
 
 /// A normalised base URL without a trailing slash, and its TLS configuration.
 #[derive(Debug, Clone)]
@@ -23,7 +24,7 @@ pub struct Endpoint {
 impl Endpoint {
     /// Parses a plaintext endpoint. Refuses `https://`.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let parsed = Self::read(text, "http")?;
+        let parsed = Self::parse_with_default_scheme(text, "http")?;
         if parsed.base.starts_with("https://") {
             return Err(Error::Usage(format!("endpoint {parsed}: TLS is not possible here; use http://")));
         }
@@ -36,7 +37,8 @@ impl Endpoint {
     /// An endpoint is invalid, or the files cannot be used.
     pub fn parse_all<'a>(texts: impl Iterator<Item = &'a str>, files: &ClientFiles) -> Result<Vec<Self>, Error> {
         let scheme = if *files == ClientFiles::default() { "http" } else { "https" };
-        let mut endpoints: Vec<Self> = texts.map(|text| Self::read(text, scheme)).collect::<Result<_, _>>()?;
+        let mut endpoints: Vec<Self> =
+            texts.map(|text| Self::parse_with_default_scheme(text, scheme)).collect::<Result<_, _>>()?;
         let mut encrypted = endpoints.iter_mut().filter(|endpoint| endpoint.base.starts_with("https://")).peekable();
         if encrypted.peek().is_some() {
             let tls = ClientTls::load(files).map_err(|error| Error::Usage(error.to_string()))?;
@@ -45,7 +47,7 @@ impl Endpoint {
         Ok(endpoints)
     }
 
-    fn read(text: &str, scheme: &str) -> Result<Self, Error> {
+    fn parse_with_default_scheme(text: &str, scheme: &str) -> Result<Self, Error> {
         // The text before an @ may be a password, so keep it out of error messages.
         let shown = text.rsplit_once('@').map_or_else(|| text.to_owned(), |(_, host)| format!("…@{host}"));
         let wrong = |why: &str| Error::Usage(format!("endpoint {shown:?}: {why}"));
@@ -83,17 +85,17 @@ impl Endpoint {
     /// # Errors
     /// The endpoint is unreachable, or the TLS handshake fails.
     pub async fn dial(&self) -> io::Result<Wire> {
-        let security = self.tls.as_ref().map_or(Security::Plain, |tls| Security::Tls(tls.http1()));
-        security.dial(&self.authority, PATIENCE).await
+        let security = self.tls.as_ref().map_or(Security::Plain, |tls| Security::Tls(tls.to_http1()));
+        security.dial(&self.authority, TIMEOUTS).await
     }
 
     /// Opens a connection for HTTP/2.
     pub(super) async fn dial_http2(self) -> io::Result<Wire> {
-        self.tls.map_or(Security::Plain, Security::Tls).dial(&self.authority, PATIENCE).await
+        self.tls.map_or(Security::Plain, Security::Tls).dial(&self.authority, TIMEOUTS).await
     }
 
     #[must_use]
-    pub fn base(&self) -> &str {
+    pub fn base_url(&self) -> &str {
         &self.base
     }
 
@@ -115,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forms() {
+    fn endpoints_are_normalised_and_invalid_ones_rejected() {
         for (text, base) in [
             ("127.0.0.1:2379", "http://127.0.0.1:2379"),
             ("localhost", "http://localhost:2379"),
@@ -123,15 +125,15 @@ mod tests {
             ("[::1]:2479", "http://[::1]:2479"),
             ("[::1]", "http://[::1]:2379"),
         ] {
-            assert_eq!(Endpoint::parse(text).unwrap().base(), base);
+            assert_eq!(Endpoint::parse(text).unwrap().base_url(), base);
         }
         for text in ["", "https://x", "ftp://x", "http://u@h", "h/path", "h:99999", "a b"] {
             assert!(Endpoint::parse(text).is_err(), "{text}");
         }
         let files = ClientFiles { authorities: Some("none".into()), ..ClientFiles::default() };
         let all = |text: &str, files: &ClientFiles| Endpoint::parse_all([text].into_iter(), files);
-        assert_eq!(all("http://h", &files).unwrap()[0].base(), "http://h:2379");
-        assert_eq!(all("https://h:1", &ClientFiles::default()).unwrap()[0].base(), "https://h:1");
+        assert_eq!(all("http://h", &files).unwrap()[0].base_url(), "http://h:2379");
+        assert_eq!(all("https://h:1", &ClientFiles::default()).unwrap()[0].base_url(), "https://h:1");
         assert!(all("h", &files).unwrap_err().to_string().contains("none"), "with files, it is TLS");
         let wrong = Endpoint::parse("http://ann:canary@h:1").unwrap_err().to_string();
         assert!(wrong.contains("--user") && !wrong.contains("canary"), "{wrong}");

@@ -31,12 +31,12 @@ pub struct Entry {
 impl Entry {
     #[must_use]
     pub fn key_bytes(&self) -> Vec<u8> {
-        BytesForm { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.bytes()
+        TextOrBase64 { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.to_bytes()
     }
 
     #[must_use]
     pub fn value_bytes(&self) -> Vec<u8> {
-        BytesForm { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.bytes()
+        TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes()
     }
 
     /// Returns the value's size in bytes, even if the value itself was not sent.
@@ -48,14 +48,14 @@ impl Entry {
 
 /// Bytes given either as text or as base64.
 #[derive(Debug, Clone, Copy)]
-pub struct BytesForm<'a> {
+pub struct TextOrBase64<'a> {
     pub text: Option<&'a str>,
     pub base64: Option<&'a str>,
 }
 
-impl BytesForm<'_> {
+impl TextOrBase64<'_> {
     #[must_use]
-    pub fn bytes(&self) -> Vec<u8> {
+    pub fn to_bytes(&self) -> Vec<u8> {
         match (self.text, self.base64) {
             (Some(text), _) => text.as_bytes().to_vec(),
             (None, Some(base64)) => STANDARD.decode(base64).unwrap_or_default(),
@@ -64,9 +64,9 @@ impl BytesForm<'_> {
     }
 }
 
-/// Returns the JSON field name and value for `bytes`, such as `("value_base64", "/w==")`.
+/// Returns the JSON field name and value for `to_bytes`, such as `("value_base64", "/w==")`.
 #[must_use]
-pub fn form_of(name: &str, bytes: &[u8]) -> (String, String) {
+pub fn bytes_to_json_field(name: &str, bytes: &[u8]) -> (String, String) {
     match std::str::from_utf8(bytes) {
         Ok(text) => (name.to_owned(), text.to_owned()),
         Err(_) => (format!("{name}_base64"), STANDARD.encode(bytes)),
@@ -78,14 +78,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_spellings() {
+    fn keys_and_values_convert_as_text_or_base64() {
         let entry: Entry =
             serde_json::from_str(r#"{"key":"k","value_base64":"//8=","mod_revision":3,"new_member":1}"#).unwrap();
         assert_eq!(entry.key_bytes(), b"k");
         assert_eq!(entry.value_bytes(), b"\xff\xff");
         assert_eq!((entry.value_len(), entry.mod_revision), (2, 3));
-        assert_eq!(form_of("value", b"\xff\xff"), ("value_base64".to_owned(), "//8=".to_owned()));
-        assert_eq!(form_of("key", b"k"), ("key".to_owned(), "k".to_owned()));
+        assert_eq!(bytes_to_json_field("value", b"\xff\xff"), ("value_base64".to_owned(), "//8=".to_owned()));
+        assert_eq!(bytes_to_json_field("key", b"k"), ("key".to_owned(), "k".to_owned()));
         let listed: Entry = serde_json::from_str(r#"{"key":"k","size":70}"#).unwrap();
         assert_eq!(listed.value_len(), 70);
     }

@@ -104,7 +104,7 @@ impl Error {
     }
 
     /// Returns true if the request may be retried on another endpoint.
-    pub(super) fn may_go_elsewhere(&self, read_only: bool) -> bool {
+    pub(super) fn can_fail_over(&self, read_only: bool) -> bool {
         match self {
             Self::Unreachable { .. } | Self::Insecure { .. } | Self::NoAnswer { .. } => true,
             Self::Refused(problem) => problem.retryable && (read_only || problem.applied == Some(Applied::No)),
@@ -112,7 +112,7 @@ impl Error {
         }
     }
 
-    pub(super) fn local(context: impl Into<String>, error: &(dyn std::error::Error + 'static)) -> Self {
+    pub(super) fn from_local_error(context: impl Into<String>, error: &(dyn std::error::Error + 'static)) -> Self {
         Self::Local { context: context.into(), message: root_cause(error) }
     }
 }
@@ -142,7 +142,7 @@ impl Problem {
     }
 
     /// Parses a line of a stream as a problem, which is how a stream reports an error after its headers.
-    pub(super) fn from_line(line: &[u8]) -> Option<Self> {
+    pub(super) fn from_stream_line(line: &[u8]) -> Option<Self> {
         #[derive(Deserialize)]
         struct Line {
             r#type: String,
@@ -190,12 +190,12 @@ impl Problem {
 mod tests {
     use super::*;
 
-    fn kind(status: u16, body: &str) -> Kind {
+    fn classify_response(status: u16, body: &str) -> Kind {
         Problem::decode(status, body.as_bytes()).kind()
     }
 
     #[test]
-    fn problems_are_sorted_by_what_follows_from_them() {
+    fn problem_documents_map_to_the_right_error_kind() {
         let cases = [
             (404, r#"{"code":"key-not-found"}"#, Kind::NotFound),
             (404, r#"{"code":"no-such-route"}"#, Kind::Other),
@@ -221,36 +221,36 @@ mod tests {
             (404, "not here", Kind::NotFound),
         ];
         for (status, body, wanted) in cases {
-            assert_eq!(kind(status, body), wanted, "{status} {body}");
+            assert_eq!(classify_response(status, body), wanted, "{status} {body}");
         }
     }
 
     #[test]
-    fn only_a_certain_refusal_goes_elsewhere() {
+    fn write_fails_over_only_if_it_was_certainly_not_applied() {
         let refused = |body: &str| Error::Refused(Box::new(Problem::decode(503, body.as_bytes())));
         let no = refused(r#"{"code":"no-leader","applied":"no","retryable":true}"#);
-        assert!(no.may_go_elsewhere(false) && no.may_go_elsewhere(true));
+        assert!(no.can_fail_over(false) && no.can_fail_over(true));
         let final_no = refused(r#"{"code":"precondition-failed","applied":"no","retryable":false}"#);
-        assert!(!final_no.may_go_elsewhere(false) && !final_no.may_go_elsewhere(true));
+        assert!(!final_no.can_fail_over(false) && !final_no.can_fail_over(true));
         let unknown = refused(r#"{"code":"outcome-unknown","applied":"unknown","retryable":true}"#);
-        assert!(!unknown.may_go_elsewhere(false));
+        assert!(!unknown.can_fail_over(false));
         let silent = refused(r#"{"code":"not-ready","retryable":true}"#);
-        assert!(!silent.may_go_elsewhere(false) && silent.may_go_elsewhere(true));
+        assert!(!silent.can_fail_over(false) && silent.can_fail_over(true));
         let lost = Error::Lost { endpoint: String::new(), message: String::new() };
-        assert!(!lost.may_go_elsewhere(false));
+        assert!(!lost.can_fail_over(false));
     }
 
     #[test]
     fn the_last_line_of_a_stream_may_be_a_problem() {
         let line = br#"{"type":"problem","problem":{"code":"compacted","status":410,"detail":"revision 3 is gone"}}"#;
-        let problem = Problem::from_line(line).unwrap();
+        let problem = Problem::from_stream_line(line).unwrap();
         assert_eq!((problem.kind(), problem.summary().as_str()), (Kind::Compacted, "revision 3 is gone"));
-        assert!(Problem::from_line(br#"{"key":"problem","value":"\"type\":\"problem\""}"#).is_none());
-        assert!(Problem::from_line(br#"{"type":"put","key":"k","value":"problem"}"#).is_none());
+        assert!(Problem::from_stream_line(br#"{"key":"problem","value":"\"type\":\"problem\""}"#).is_none());
+        assert!(Problem::from_stream_line(br#"{"type":"put","key":"k","value":"problem"}"#).is_none());
     }
 
     #[test]
-    fn the_document_is_kept() {
+    fn problem_keeps_its_raw_document_and_extra_fields() {
         let body = r#"{"code":"precondition-failed","title":"t","detail":"d","hint":"h","current":{"mod_revision":42},"request_id":"01K"}"#;
         let problem = Problem::decode(412, body.as_bytes());
         assert_eq!((problem.summary().as_str(), problem.hint.as_deref()), ("d", Some("h")));

@@ -27,15 +27,19 @@ pub(super) fn encode_query_value(bytes: &[u8]) -> String {
 /// backslashes into slashes, or refuse control bytes. Such keys are sent as base64url.
 #[must_use]
 pub fn encode_key_path(key: &[u8]) -> (String, bool) {
-    if is_fragile(key) { (URL_SAFE_NO_PAD.encode(key), true) } else { (percent_encode(key, PATH).to_string(), false) }
+    if is_path_unsafe(key) {
+        (URL_SAFE_NO_PAD.encode(key), true)
+    } else {
+        (percent_encode(key, PATH).to_string(), false)
+    }
 }
 
 /// Returns `name` as base64url if it would not survive as one segment of a path.
-pub(super) fn encode_fragile_name(name: &str) -> Option<String> {
-    (name.contains('/') || is_fragile(name.as_bytes())).then(|| URL_SAFE_NO_PAD.encode(name))
+pub(super) fn base64_if_path_unsafe(name: &str) -> Option<String> {
+    (name.contains('/') || is_path_unsafe(name.as_bytes())).then(|| URL_SAFE_NO_PAD.encode(name))
 }
 
-fn is_fragile(key: &[u8]) -> bool {
+fn is_path_unsafe(key: &[u8]) -> bool {
     key.iter().any(|byte| byte.is_ascii_control() || *byte == b'\\')
         || key.starts_with(b"/")
         || key.windows(2).any(|pair| pair == b"//")
@@ -56,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn fragile_keys_go_as_base64url() {
+    fn path_unsafe_keys_are_sent_as_base64url() {
         for key in [&b"/registry/../x"[..], b".", b"a/./b", b"/a", b"a//b", b"a\\b", b"nul\0", b"tab\t"] {
             let (path, base64url) = encode_key_path(key);
             assert!(base64url);

@@ -12,52 +12,52 @@ const LINE_BYTES_MAX: usize = 385 << 20;
 pub struct Lines {
     stream: Stream,
     buffer: BytesMut,
-    searched: usize,
+    searched_bytes: usize,
     ended: bool,
     /// Lines that the member announced and that have not arrived yet.
-    missing: u64,
+    remaining_lines: u64,
 }
 
 impl Lines {
     #[must_use]
     pub fn new(stream: Stream) -> Self {
         let missing = stream.header("tenure-count").and_then(|count| count.parse().ok()).unwrap_or(0);
-        Self { stream, buffer: BytesMut::new(), searched: 0, ended: false, missing }
+        Self { stream, buffer: BytesMut::new(), searched_bytes: 0, ended: false, remaining_lines: missing }
     }
 
     /// Returns the next non-empty line without its newline, or `None` at a clean end. A stream that is truncated or
     /// ends with a problem is an error, so a partial listing is never mistaken for a complete one.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
-        let line = self.next_line().await?;
+        let line = self.read_raw_line().await?;
         // A proxy that speaks HTTP/1.0 to the member, as nginx does by default, makes a truncated stream look complete.
         let is_cut = match &line {
             Some(line) => self.ended && serde_json::from_slice::<IgnoredAny>(line).is_err(),
-            None => self.missing > 0,
+            None => self.remaining_lines > 0,
         };
         if is_cut {
-            return Err(self.stream.broken("the answer broke off before its end".to_owned()));
+            return Err(self.stream.broken_stream_error("the answer broke off before its end".to_owned()));
         }
-        self.missing = self.missing.saturating_sub(1);
-        match line.as_deref().and_then(Problem::from_line) {
+        self.remaining_lines = self.remaining_lines.saturating_sub(1);
+        match line.as_deref().and_then(Problem::from_stream_line) {
             Some(problem) => Err(Error::Refused(Box::new(problem))),
             None => Ok(line),
         }
     }
 
-    async fn next_line(&mut self) -> Result<Option<Bytes>, Error> {
+    async fn read_raw_line(&mut self) -> Result<Option<Bytes>, Error> {
         loop {
-            if let Some(at) = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n') {
-                let end = self.searched + at;
-                self.searched = 0;
+            if let Some(at) = self.buffer[self.searched_bytes..].iter().position(|byte| *byte == b'\n') {
+                let end = self.searched_bytes + at;
+                self.searched_bytes = 0;
                 let line = self.buffer.split_to(end + 1).freeze().slice(..end);
                 if !line.is_empty() {
                     return Ok(Some(line));
                 }
                 continue;
             }
-            self.searched = self.buffer.len();
+            self.searched_bytes = self.buffer.len();
             if self.ended {
-                self.searched = 0;
+                self.searched_bytes = 0;
                 let rest = self.buffer.split().freeze();
                 return Ok((!rest.is_empty()).then_some(rest));
             }
@@ -67,7 +67,7 @@ impl Lines {
                     message: format!("a line of more than {LINE_BYTES_MAX} bytes"),
                 });
             }
-            match self.stream.chunk().await? {
+            match self.stream.next_chunk().await? {
                 Some(chunk) => self.buffer.extend_from_slice(&chunk),
                 None => self.ended = true,
             }

@@ -8,6 +8,7 @@
 //! the backup's bucket connections may use reqwest (`tests/tidy.rs` checks this). It must not know the service, the
 //! state machine, terminals or exit codes.
 
+mod compat;
 mod credentials;
 mod curl;
 mod endpoint;
@@ -21,15 +22,17 @@ mod request;
 mod transport;
 mod watch;
 
+#[doc(hidden)]
+pub use crate::client::compat::client::*;
 pub use crate::model::quote;
 pub use credentials::Credentials;
 pub use curl::curl_line;
 pub use endpoint::Endpoint;
-pub use entry::{BytesForm, Entry, form_of};
+pub use entry::{Entry, TextOrBase64, bytes_to_json_field};
 pub use error::{Applied, Error, Kind, Problem};
 pub use key::{encode_component, encode_key_path};
 pub use lines::Lines;
 pub use request::{Body, Method, Request};
-pub(crate) use transport::duration_text;
+pub(crate) use transport::format_api_duration;
 pub use transport::{Answer, Attempt, Client, Options, Stream, Upload};
-pub use watch::{Follow, Followed, WatchEvent};
+pub use watch::{ReconnectingWatch, WatchEvent, WatchUpdate};

@@ -1,6 +1,6 @@
 //! A request as plain data, which can be sent, retried or printed.
 
-use super::key::{encode_component, encode_fragile_name, encode_key_path, encode_query_value};
+use super::key::{base64_if_path_unsafe, encode_component, encode_key_path, encode_query_value};
 use bytes::Bytes;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,7 +28,7 @@ impl Method {
 }
 
 /// The first segments of the paths under `/v1/` that are scoped to a namespace.
-const IN_A_NAMESPACE: [&str; 23] = [
+const NAMESPACED_ROUTES: [&str; 23] = [
     "kv",
     "txn",
     "import",
@@ -107,22 +107,22 @@ impl Request {
 
     /// Creates a request for a key under `root`, such as `app/db` under `/v1/kv/`.
     #[must_use]
-    pub fn on_key(method: Method, root: &str, key: &[u8]) -> Self {
+    pub fn for_key(method: Method, root: &str, key: &[u8]) -> Self {
         let (rest, base64url) = encode_key_path(key);
         let request = Self::new(method, format!("{root}{rest}"));
         if base64url { request.with("key_encoding", "base64url") } else { request }
     }
 
     /// Creates a request for `ROOT/NAME` followed by `rest`. The name is that of a claim, user, role or member.
-    pub(crate) fn on_name(method: Method, root: &str, name: &str, rest: &str) -> Self {
+    pub(crate) fn for_named_resource(method: Method, root: &str, name: &str, rest: &str) -> Self {
         let path = format!("{root}/{}{rest}", encode_component(name.as_bytes()));
-        let Some(encoded) = encode_fragile_name(name) else { return Self::new(method, path) };
+        let Some(encoded) = base64_if_path_unsafe(name) else { return Self::new(method, path) };
         let request = Self::new(method, format!("{root}/{encoded}{rest}")).with(NAME_ENCODING, "base64url");
         Self { legacy_path: (!matches!(name, "." | "..")).then_some(path), ..request }
     }
 
     /// Returns the request to send instead, if `error` shows that the member is too old for this one.
-    pub(super) fn fallback_after(&self, error: &super::Error) -> Option<Self> {
+    pub(super) fn fallback_for_old_member(&self, error: &super::Error) -> Option<Self> {
         error.problem()?.more.get("parameter").filter(|parameter| *parameter == NAME_ENCODING)?;
         let mut request = Self { path: self.legacy_path.clone()?, legacy_path: None, ..self.clone() };
         request.query.retain(|(name, _)| *name != NAME_ENCODING);
@@ -130,36 +130,36 @@ impl Request {
     }
 
     /// Whether this write has the same effect when it arrives twice.
-    pub(super) fn is_repeatable(&self) -> bool {
+    pub(super) fn is_idempotent(&self) -> bool {
         let is_renewal = self.path.starts_with("/v1/leases/") && self.path.ends_with("/keepalive");
         is_renewal || self.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("idempotency-key"))
     }
 
-    pub(crate) fn json(self, body: &serde_json::Value) -> Self {
+    pub(crate) fn with_json_body(self, body: &serde_json::Value) -> Self {
         self.header("Content-Type", "application/json").body(Body::Inline(body.to_string().into()))
     }
 
     #[must_use]
     pub fn with(self, name: &'static str, value: impl AsRef<[u8]>) -> Self {
         let value = encode_query_value(value.as_ref());
-        self.push(name, Some(value))
+        self.replace_param(name, Some(value))
     }
 
     /// Like `with`, but keeps earlier values of the same parameter.
     #[must_use]
-    pub fn also(mut self, name: &'static str, value: impl AsRef<[u8]>) -> Self {
+    pub fn append_param(mut self, name: &'static str, value: impl AsRef<[u8]>) -> Self {
         self.query.push((name, Some(encode_query_value(value.as_ref()))));
         self
     }
 
     #[must_use]
-    pub fn has(&self, name: &str) -> bool {
+    pub fn has_param(&self, name: &str) -> bool {
         self.query.iter().any(|(known, _)| *known == name)
     }
 
     /// Adds the parameter only if there is a value.
     #[must_use]
-    pub fn maybe(self, name: &'static str, value: Option<impl ToString>) -> Self {
+    pub fn with_optional_param(self, name: &'static str, value: Option<impl ToString>) -> Self {
         match value {
             Some(value) => self.with(name, value.to_string()),
             None => self,
@@ -169,10 +169,10 @@ impl Request {
     /// Adds a parameter without a value if `on` is true.
     #[must_use]
     pub fn flag(self, name: &'static str, on: bool) -> Self {
-        if on { self.push(name, None) } else { self }
+        if on { self.replace_param(name, None) } else { self }
     }
 
-    fn push(mut self, name: &'static str, value: Option<String>) -> Self {
+    fn replace_param(mut self, name: &'static str, value: Option<String>) -> Self {
         self.query.retain(|(known, _)| *known != name);
         self.query.push((name, value));
         self
@@ -191,7 +191,7 @@ impl Request {
     }
 
     #[must_use]
-    pub fn waiting(mut self, wait: Duration) -> Self {
+    pub fn with_wait(mut self, wait: Duration) -> Self {
         self.wait = wait;
         self
     }
@@ -204,17 +204,17 @@ impl Request {
 
     /// Adds `ns` if the path is scoped to a namespace.
     #[must_use]
-    pub fn within(self, namespace: &str) -> Self {
+    pub fn with_namespace(self, namespace: &str) -> Self {
         let root = self.path.strip_prefix("/v1/").map(|rest| rest.split('/').next().unwrap_or(rest));
         match root {
-            Some(root) if IN_A_NAMESPACE.contains(&root) => self.with("ns", namespace),
+            Some(root) if NAMESPACED_ROUTES.contains(&root) => self.with("ns", namespace),
             _ => self,
         }
     }
 
     /// Returns the path and query.
     #[must_use]
-    pub fn target(&self) -> String {
+    pub fn path_and_query(&self) -> String {
         let mut target = self.path.clone();
         for (index, (name, value)) in self.query.iter().enumerate() {
             target.push(if index == 0 { '?' } else { '&' });
@@ -233,18 +233,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn targets() {
+    fn path_and_query_are_encoded() {
         let list =
             Request::new(Method::Get, "/v1/kv").with("prefix", "app/ü&").flag("keys_only", true).flag("x", false);
-        assert_eq!(list.target(), "/v1/kv?prefix=app/%C3%BC%26&keys_only");
-        let key = Request::on_key(Method::Put, "/v1/kv/", b"a/../b").maybe("cas", Some(3)).maybe("ttl", None::<u8>);
-        assert_eq!(key.target(), "/v1/kv/YS8uLi9i?key_encoding=base64url&cas=3");
+        assert_eq!(list.path_and_query(), "/v1/kv?prefix=app/%C3%BC%26&keys_only");
+        let key = Request::for_key(Method::Put, "/v1/kv/", b"a/../b")
+            .with_optional_param("cas", Some(3))
+            .with_optional_param("ttl", None::<u8>);
+        assert_eq!(key.path_and_query(), "/v1/kv/YS8uLi9i?key_encoding=base64url&cas=3");
         assert!(!key.read_only && list.read_only);
     }
 
     #[test]
-    fn what_is_in_a_namespace_is_asked_for_there() {
-        let target = |path, namespace| Request::new(Method::Get, path).within(namespace).target();
+    fn namespace_is_added_only_to_namespaced_routes() {
+        let target = |path, namespace| Request::new(Method::Get, path).with_namespace(namespace).path_and_query();
         assert_eq!(target("/v1/kv/a", "team-a"), "/v1/kv/a?ns=team-a");
         assert_eq!(target("/v1/cluster/members", "team-a"), "/v1/cluster/members");
     }
@@ -252,6 +254,6 @@ mod tests {
     #[test]
     fn a_parameter_given_again_replaces_the_first() {
         let page = Request::new(Method::Get, "/v1/kv").with("cursor", "a").with("cursor", "b");
-        assert_eq!(page.target(), "/v1/kv?cursor=b");
+        assert_eq!(page.path_and_query(), "/v1/kv?cursor=b");
     }
 }

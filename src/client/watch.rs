@@ -3,7 +3,7 @@
 //! Invariants: each revision is delivered exactly once and whole, however often the connection breaks. If revisions
 //! were compacted in the meantime, the result is an error or an explicit `Reset`, never a silent gap.
 
-use super::{BytesForm, Client, Entry, Error, Kind, Lines, Request};
+use super::{Client, Entry, Error, Kind, Lines, Request, TextOrBase64};
 use bytes::Bytes;
 use serde::Deserialize;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use std::time::Duration;
 /// A stream sends something every five seconds. One that is silent for this long is abandoned.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// The timeout for the response headers.
-const OPEN_MAX: Duration = Duration::from_secs(10);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
@@ -32,7 +32,7 @@ pub struct WatchEvent {
 
 /// The next item of a followed watch.
 #[derive(Debug, Clone)]
-pub enum Followed {
+pub enum WatchUpdate {
     /// All events of one revision, or one entry of the initial listing.
     Events(Vec<WatchEvent>),
     /// The listing of the state at this revision is complete.
@@ -64,8 +64,8 @@ impl Line {
             line,
             is_put: self.r#type == "put",
             revision: self.revision,
-            key: BytesForm { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.bytes(),
-            value: BytesForm { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.bytes(),
+            key: TextOrBase64 { text: self.key.as_deref(), base64: self.key_base64.as_deref() }.to_bytes(),
+            value: TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes(),
             reason: self.reason,
             previous: self.previous,
             initial: self.initial,
@@ -75,7 +75,7 @@ impl Line {
 
 /// A watch that reconnects after every interruption.
 #[derive(Debug)]
-pub struct Follow<'a> {
+pub struct ReconnectingWatch<'a> {
     client: &'a Client,
     /// The `GET /v1/watch` request, without `after`.
     request: Request,
@@ -86,11 +86,11 @@ pub struct Follow<'a> {
     partial: Vec<WatchEvent>,
     pause: Duration,
     /// The watch has connected once. From then on it retries forever.
-    was_open: bool,
-    broken: Option<Error>,
+    has_connected: bool,
+    disconnect_error: Option<Error>,
 }
 
-impl<'a> Follow<'a> {
+impl<'a> ReconnectingWatch<'a> {
     /// Creates a watch that resumes after the revision `after`, if one is given.
     #[must_use]
     pub fn new(client: &'a Client, request: Request, after: Option<i64>) -> Self {
@@ -101,93 +101,93 @@ impl<'a> Follow<'a> {
             lines: None,
             partial: Vec::new(),
             pause: PAUSE_FIRST,
-            was_open: false,
-            broken: None,
+            has_connected: false,
+            disconnect_error: None,
         }
     }
 
     /// Returns the request for the next connection.
     #[must_use]
-    pub fn request(&self) -> Request {
-        self.request.clone().maybe("after", self.after)
+    pub fn reconnect_request(&self) -> Request {
+        self.request.clone().with_optional_param("after", self.after)
     }
 
     /// Returns the revision after which a new watch can resume.
     #[must_use]
-    pub fn position(&self) -> Option<i64> {
+    pub fn resume_revision(&self) -> Option<i64> {
         self.after
     }
 
     /// Takes the error that broke the connection. Each error is returned once.
-    pub fn take_broken(&mut self) -> Option<Error> {
-        self.broken.take()
+    pub fn take_disconnect_error(&mut self) -> Option<Error> {
+        self.disconnect_error.take()
     }
 
     /// Returns the next item, reconnecting as often as necessary. It is cancel-safe.
     ///
     /// # Errors
     /// The first connection fails, or the watch is refused with an error that a retry cannot fix.
-    pub async fn next(&mut self) -> Result<Followed, Error> {
+    pub async fn next(&mut self) -> Result<WatchUpdate, Error> {
         loop {
             let Some(lines) = &mut self.lines else {
-                self.open().await?;
+                self.connect().await?;
                 continue;
             };
             let line = match tokio::time::timeout(SILENCE_MAX, lines.next()).await {
                 Ok(Ok(Some(line))) => line,
                 // A member ends its streams when it shuts down, so reconnect.
                 Ok(Ok(None)) => {
-                    self.lost();
+                    self.reset_connection();
                     continue;
                 }
                 Ok(Err(error)) => {
-                    self.failed(error)?;
+                    self.handle_error(error)?;
                     continue;
                 }
                 Err(_) => {
-                    self.lost();
-                    self.client.prefer_next();
+                    self.reset_connection();
+                    self.client.switch_to_next_endpoint();
                     continue;
                 }
             };
             self.pause = PAUSE_FIRST;
-            if let Some(followed) = self.read(line)? {
+            if let Some(followed) = self.process_line(line)? {
                 return Ok(followed);
             }
         }
     }
 
-    async fn open(&mut self) -> Result<(), Error> {
-        if self.was_open {
+    async fn connect(&mut self) -> Result<(), Error> {
+        if self.has_connected {
             tokio::time::sleep(self.pause).await;
             self.pause = (self.pause * 2).min(PAUSE_MAX);
         }
-        let request = self.request();
-        match tokio::time::timeout(OPEN_MAX, self.client.open(&request)).await {
+        let request = self.reconnect_request();
+        match tokio::time::timeout(OPEN_TIMEOUT, self.client.open_stream(&request)).await {
             Ok(Ok(stream)) => {
                 let start = stream.header("tenure-revision").and_then(|revision| revision.parse().ok());
                 // Without an initial listing, resume from where the first stream started, even if that stream breaks
                 // before it sends anything.
-                if !self.request.has("initial") {
+                if !self.request.has_param("initial") {
                     self.after = self.after.or(start);
                 }
                 self.lines = Some(Lines::new(stream));
-                self.was_open = true;
+                self.has_connected = true;
             }
-            Ok(Err(error)) if !self.was_open => return Err(error),
-            Ok(Err(error)) => self.failed(error)?,
-            Err(_) => self.client.prefer_next(),
+            Ok(Err(error)) if !self.has_connected => return Err(error),
+            Ok(Err(error)) => self.handle_error(error)?,
+            Err(_) => self.client.switch_to_next_endpoint(),
         }
         Ok(())
     }
 
-    fn lost(&mut self) {
+    fn reset_connection(&mut self) {
         self.lines = None;
         self.partial.clear();
     }
 
-    fn failed(&mut self, error: Error) -> Result<(), Error> {
-        self.lost();
+    fn handle_error(&mut self, error: Error) -> Result<(), Error> {
+        self.reset_connection();
         let passing = match (&error, error.kind()) {
             (Error::Refused(problem), _) if problem.retryable => true,
             (_, kind) => kind == Kind::Unavailable,
@@ -195,39 +195,39 @@ impl<'a> Follow<'a> {
         if !passing {
             return Err(error);
         }
-        self.broken = Some(error);
+        self.disconnect_error = Some(error);
         Ok(())
     }
 
-    fn read(&mut self, text: Bytes) -> Result<Option<Followed>, Error> {
+    fn process_line(&mut self, text: Bytes) -> Result<Option<WatchUpdate>, Error> {
         let line: Line = serde_json::from_slice(&text).map_err(|error| Error::NotTenure {
             endpoint: "the watched member".to_owned(),
             message: format!("a line is not the expected JSON: {error}"),
         })?;
         let revision = line.revision;
         Ok(match line.r#type.as_str() {
-            "put" | "delete" if line.initial => Some(Followed::Events(vec![line.into_event(text)])),
+            "put" | "delete" if line.initial => Some(WatchUpdate::Events(vec![line.into_event(text)])),
             "put" | "delete" => {
                 let whole = !line.partial;
                 self.partial.push(line.into_event(text));
                 whole.then(|| {
                     self.after = Some(revision);
-                    Followed::Events(std::mem::take(&mut self.partial))
+                    WatchUpdate::Events(std::mem::take(&mut self.partial))
                 })
             }
             "synced" => {
                 self.after = Some(revision);
-                Some(Followed::Synced(revision))
+                Some(WatchUpdate::Synced(revision))
             }
             "bookmark" => {
                 self.after = Some(revision);
-                Some(Followed::Bookmark(revision))
+                Some(WatchUpdate::Bookmark(revision))
             }
             "reset" => {
                 // There is no revision to resume from until the listing is complete.
                 self.after = None;
                 self.request = self.request.clone().flag("initial", true);
-                Some(Followed::Reset(revision))
+                Some(WatchUpdate::Reset(revision))
             }
             // Ignore line types from later versions.
             _ => None,

@@ -1,5 +1,7 @@
 //! Two clocks: a monotonic one for durations, and a wall clock for timestamps that people read.
 
+#[doc(hidden)]
+pub use crate::compat::renamed::env_clock::*;
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use std::fmt::Debug;
@@ -85,7 +87,7 @@ impl Clock for ManualClock {
 
 /// Formats a wall-clock time, given in milliseconds since 1970, as an RFC 3339 timestamp.
 #[must_use]
-pub fn moment(ms: u64) -> String {
+pub fn format_timestamp(ms: u64) -> String {
     match UNIX_EPOCH.checked_add(Duration::from_millis(ms)) {
         Some(at) => humantime::format_rfc3339_millis(at).to_string(),
         None => "9999-12-31T23:59:59.999Z".to_owned(),
@@ -95,7 +97,7 @@ pub fn moment(ms: u64) -> String {
 /// Parses an RFC 3339 timestamp into milliseconds since 1970. It may omit the seconds or have an offset. A date without
 /// a time means midnight UTC.
 #[must_use]
-pub fn parse_moment(text: &str) -> Option<u64> {
+pub fn parse_timestamp(text: &str) -> Option<u64> {
     let at = text.parse::<jiff::Timestamp>().ok().or_else(|| {
         let day: jiff::civil::Date = text.parse().ok().filter(|_| text.len() == "2026-12-17".len())?;
         Some(day.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp())
@@ -108,16 +110,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_read_as_people_write_them() {
+    fn timestamps_parse_in_common_formats() {
         let nine = 1_765_962_000_000;
-        assert_eq!(moment(nine), "2025-12-17T09:00:00.000Z");
+        assert_eq!(format_timestamp(nine), "2025-12-17T09:00:00.000Z");
         for text in ["2025-12-17T09:00:00.000Z", "2025-12-17T09:00Z", "2025-12-17 09:00:00Z", "2025-12-17T10:00+01:00"]
         {
-            assert_eq!(parse_moment(text), Some(nine), "{text}");
+            assert_eq!(parse_timestamp(text), Some(nine), "{text}");
         }
-        assert_eq!(parse_moment("2025-12-17"), Some(nine - 9 * 3_600_000));
+        assert_eq!(parse_timestamp("2025-12-17"), Some(nine - 9 * 3_600_000));
         for text in ["", "2025-12-17T09:00", "2025-13-17", "1969-01-01T00:00Z", "9h", "now"] {
-            assert_eq!(parse_moment(text), None, "{text}");
+            assert_eq!(parse_timestamp(text), None, "{text}");
         }
     }
 }

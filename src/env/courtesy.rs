@@ -3,6 +3,8 @@
 //! A low priority alone is not enough. Once scheduled, a low-priority thread still keeps the CPU for a time slice of
 //! several milliseconds, and a request that crosses several members can hit more than one such slice.
 
+#[doc(hidden)]
+pub use crate::compat::renamed::env_courtesy::*;
 use std::cell::Cell;
 use std::io;
 use std::time::{Duration, Instant};
@@ -14,12 +16,12 @@ pub(super) const BACKGROUND_NICE: i32 = 10;
 
 /// Other threads get at most this many parts of CPU time for each part that a yielding thread gets, which matches its
 /// priority. The bound lets background work finish on a machine that is never idle.
-const PARTS: u32 = 9;
+const CPU_YIELD_RATIO: u32 = 9;
 
 /// After a sync, the disk is left idle for this many times as long as the sync took. Factors 0, 1, 3 and 9 were
 /// measured with 1 MiB syncs of about 1.5 ms. Both 3 and 9 cut the p99 write latency during a member's join from 9 to 7
 /// ms, and made the join a second longer.
-const DISK_PARTS: u32 = 3;
+const DISK_PAUSE_FACTOR: u32 = 3;
 /// The longest pause after a sync, so that a large file still gets finished on a slow disk.
 const DISK_PAUSE_MAX: Duration = Duration::from_millis(20);
 
@@ -30,7 +32,7 @@ thread_local! {
 
 /// Runs blocking `work` inside a task. If `is_long`, the other tasks of this worker, which may be the only worker,
 /// first move to another thread. Doing that for every call would cost a thread switch each time.
-pub fn unhurried<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
+pub fn block_in_place_if<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
     let has_workers = || Handle::try_current().is_ok_and(|on| on.runtime_flavor() == RuntimeFlavor::MultiThread);
     if is_long && has_workers() { tokio::task::block_in_place(work) } else { work() }
 }
@@ -61,36 +63,36 @@ const fn is_background() -> bool {
 
 /// Yields the CPU to waiting threads if this is a low-priority thread, and does nothing otherwise. Work that may run in
 /// the background should call this often.
-pub fn give_way() {
+pub fn yield_if_background() {
     NEXT.with(|next| {
         let Some(due) = next.get() else { return };
         let begun = now();
         if begun >= due {
             std::thread::yield_now();
             let back = now();
-            next.set(Some(back + own_part(back - begun)));
+            next.set(Some(back + run_time_after_yield(back - begun)));
         }
     });
 }
 
 /// Returns how long to keep working after other threads had the CPU for `others`.
-fn own_part(others: Duration) -> Duration {
-    others / PARTS
+fn run_time_after_yield(others: Duration) -> Duration {
+    others / CPU_YIELD_RATIO
 }
 
 /// Calls `sync` for part of a large file, then sleeps so that others can use the disk. Blocks the thread.
 ///
 /// # Errors
 /// Returns the error of `sync`.
-pub fn take_turns(sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
+pub fn sync_then_pause(sync: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
     let begun = now();
     let synced = sync();
-    std::thread::sleep(disk_pause(now() - begun));
+    std::thread::sleep(pause_after_sync(now() - begun));
     synced
 }
 
-fn disk_pause(busy: Duration) -> Duration {
-    (busy * DISK_PARTS).min(DISK_PAUSE_MAX)
+fn pause_after_sync(busy: Duration) -> Duration {
+    (busy * DISK_PAUSE_FACTOR).min(DISK_PAUSE_MAX)
 }
 
 #[cfg(test)]
@@ -99,54 +101,54 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_thread_of_a_low_priority_gives_way() {
+    fn only_low_priority_threads_yield() {
         let next = || NEXT.with(Cell::get);
-        give_way();
+        yield_if_background();
         assert_eq!(next(), None);
         let low = move || {
             lower_priority();
             let before = next();
-            give_way();
+            yield_if_background();
             (before, std::thread::spawn(next).join().unwrap(), next())
         };
         let (before, started, after) = std::thread::spawn(low).join().unwrap();
-        assert_eq!((before.is_some(), started.is_some()), (is_background_known(), is_background_known()));
-        assert!(!is_background_known() || after > before);
+        assert_eq!((before.is_some(), started.is_some()), (supports_thread_priority(), supports_thread_priority()));
+        assert!(!supports_thread_priority() || after > before);
     }
 
-    const fn is_background_known() -> bool {
+    const fn supports_thread_priority() -> bool {
         cfg!(target_os = "linux")
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn other_tasks_of_the_only_worker_run_beside_long_work() {
+    async fn long_work_does_not_block_other_tasks_on_a_single_worker() {
         let tasks = TaskSet::new();
         let (other_ran, ran) = std::sync::mpsc::channel();
         let (finished, result) = tokio::sync::oneshot::channel();
         let others = tasks.clone();
         tasks.spawn("long work", async move {
             others.spawn("another", async move { other_ran.send(()).unwrap() });
-            finished.send(unhurried(true, || ran.recv_timeout(Duration::from_secs(10)).is_ok())).unwrap();
+            finished.send(block_in_place_if(true, || ran.recv_timeout(Duration::from_secs(10)).is_ok())).unwrap();
         });
         assert!(result.await.unwrap());
-        assert_eq!(unhurried(false, || std::thread::current().id()), std::thread::current().id());
+        assert_eq!(block_in_place_if(false, || std::thread::current().id()), std::thread::current().id());
     }
 
     #[test]
-    fn others_get_nine_tenths_of_the_time() {
-        assert_eq!(own_part(Duration::from_millis(27)), Duration::from_millis(3));
+    fn background_thread_keeps_a_tenth_of_the_cpu() {
+        assert_eq!(run_time_after_yield(Duration::from_millis(27)), Duration::from_millis(3));
     }
 
     #[test]
-    fn others_get_three_quarters_of_the_disk_and_of_a_slow_one_less() {
-        let pause = |millis| disk_pause(Duration::from_millis(millis)).as_millis();
+    fn pause_is_three_times_the_sync_time_up_to_a_limit() {
+        let pause = |millis| pause_after_sync(Duration::from_millis(millis)).as_millis();
         assert_eq!([0, 2, 500].map(pause), [0, 6, 20]);
         let begun = now();
         let slow = || {
             std::thread::sleep(Duration::from_millis(2));
             Err(io::ErrorKind::StorageFull.into())
         };
-        assert!(take_turns(&slow).is_err());
+        assert!(sync_then_pause(&slow).is_err());
         assert!(begun.elapsed() >= Duration::from_millis(8));
     }
 }

@@ -9,8 +9,10 @@ mod files;
 pub mod signal;
 pub mod tasks;
 
-pub use clock::{Clock, ManualClock, SystemClock, host_time, moment, parse_moment};
-pub use courtesy::{give_way, take_turns, unhurried};
+#[doc(hidden)]
+pub use crate::compat::renamed::env::*;
+pub use clock::{Clock, ManualClock, SystemClock, format_timestamp, host_time, parse_timestamp};
+pub use courtesy::{block_in_place_if, sync_then_pause, yield_if_background};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use files::{read_small_file, read_small_text};
 pub use signal::Signal;

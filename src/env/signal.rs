@@ -12,32 +12,32 @@ use std::task::Poll;
 /// at a time: a second would replace the first.
 #[derive(Debug, Default)]
 pub struct Signal {
-    given: AtomicBool,
+    is_notified: AtomicBool,
     waiter: AtomicWaker,
 }
 
 impl Signal {
-    pub fn give(&self) {
+    pub fn notify(&self) {
         // A plain store would hide an earlier notifier's writes from the waiter.
-        self.given.swap(true, Ordering::Release);
+        self.is_notified.swap(true, Ordering::Release);
         self.waiter.wake();
     }
 
     /// Waits for the signal. Cancel-safe: dropping the future does not lose a notification.
-    pub async fn heard(&self) {
+    pub async fn wait(&self) {
         poll_fn(|cx| {
-            if self.take() {
+            if self.take_notification() {
                 return Poll::Ready(());
             }
             self.waiter.register(cx.waker());
             // The signal may have been given before the waker was registered.
-            if self.take() { Poll::Ready(()) } else { Poll::Pending }
+            if self.take_notification() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
     }
 
-    fn take(&self) -> bool {
-        self.given.load(Ordering::Relaxed) && self.given.swap(false, Ordering::Acquire)
+    fn take_notification(&self) -> bool {
+        self.is_notified.load(Ordering::Relaxed) && self.is_notified.swap(false, Ordering::Acquire)
     }
 }
 
@@ -48,13 +48,13 @@ mod tests {
     use std::sync::Arc;
 
     #[tokio::test]
-    async fn what_was_given_before_is_heard_once() {
+    async fn earlier_notifications_merge_into_one_wakeup() {
         let signal = Signal::default();
-        assert_eq!(signal.heard().now_or_never(), None);
-        signal.give();
-        signal.give();
-        assert_eq!(signal.heard().now_or_never(), Some(()));
-        assert_eq!(signal.heard().now_or_never(), None);
+        assert_eq!(signal.wait().now_or_never(), None);
+        signal.notify();
+        signal.notify();
+        assert_eq!(signal.wait().now_or_never(), Some(()));
+        assert_eq!(signal.wait().now_or_never(), None);
     }
 
     #[test]
@@ -63,18 +63,18 @@ mod tests {
         let wait = |signal: &Signal| {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
             runtime.block_on(async {
-                tokio::time::timeout(std::time::Duration::from_secs(10), signal.heard()).await.unwrap();
+                tokio::time::timeout(std::time::Duration::from_secs(10), signal.wait()).await.unwrap();
             });
         };
         let (theirs, ours) = (signal.clone(), back.clone());
         let other = std::thread::spawn(move || {
             for _ in 0..20_000 {
                 wait(&theirs);
-                ours.give();
+                ours.notify();
             }
         });
         for _ in 0..20_000 {
-            signal.give();
+            signal.notify();
             wait(&back);
         }
         other.join().unwrap();

@@ -56,7 +56,7 @@ impl TaskSet {
     }
 
     /// Runs blocking work on the blocking pool and waits for it; `None` if it panicked.
-    pub async fn blocking<T, F>(&self, work: F) -> Option<T>
+    pub async fn run_blocking<T, F>(&self, work: F) -> Option<T>
     where
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
@@ -67,15 +67,15 @@ impl TaskSet {
         result.downcast().ok().map(|result| *result)
     }
 
-    /// Like `blocking`, but runs `work` on a new low-priority thread. Threads that it starts keep that priority for
+    /// Like `run_blocking`, but runs `work` on a new low-priority thread. Threads that it starts keep that priority for
     /// life. `work` should call `give_way` often.
-    pub async fn background<T, F>(&self, name: &'static str, work: F) -> Option<T>
+    pub async fn run_low_priority<T, F>(&self, name: &'static str, work: F) -> Option<T>
     where
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
         // Join the thread on the blocking pool, so that simulated time pauses as it does for all blocking work.
-        let outcome = self.blocking(move || {
+        let outcome = self.run_blocking(move || {
             let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
                 lower_priority();
                 work()
@@ -106,17 +106,18 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn background_work_gives_way_and_is_waited_for() {
+    async fn background_work_has_low_priority_and_stop_waits_for_it() {
         let tasks = TaskSet::new();
         let nice = || rustix::process::getpriority_process(None).unwrap();
         let before = nice();
-        let within = tasks.background("low", nice).await;
+        let within = tasks.run_low_priority("low", nice).await;
         #[cfg(target_os = "linux")]
         assert_eq!(within, Some(before.max(BACKGROUND_NICE)));
         assert_eq!((nice(), within.is_some()), (before, true), "nobody else does");
-        assert_eq!(tasks.background("panics", || panic!("for the test")).await, None::<()>);
+        assert_eq!(tasks.run_low_priority("panics", || panic!("for the test")).await, None::<()>);
         let (go, wait) = std::sync::mpsc::channel::<()>();
-        let given_up = tokio::time::timeout(Duration::from_millis(20), tasks.background("slow", move || wait.recv()));
+        let given_up =
+            tokio::time::timeout(Duration::from_millis(20), tasks.run_low_priority("slow", move || wait.recv()));
         assert!(given_up.await.is_err());
         assert!(!tasks.stop(Duration::from_millis(50)).await, "it is still at work");
         go.send(()).unwrap();

@@ -30,18 +30,23 @@ mod trim;
 mod writer;
 
 pub use crate::compat::machine::*;
+#[doc(hidden)]
+pub use crate::compat::renamed::machine::*;
 pub use apply::{Applied, Outcome, validate};
+pub(crate) use image::Image;
 pub(crate) use image::restore::verify::{Spill, Verified};
-pub use namespaces::{AppliedEntry, Away, Back, Changes, Images, Machines, Readers, concerns};
-pub(crate) use read::{AccountChange, Coverage, Demand, Holdings, QueueOrder, Queued, RoleCoverage};
+pub use namespaces::{
+    AppliedEntry, Changes, DetachedEntry, DetachedResult, Images, Machines, Readers, affects_namespace,
+};
+pub(crate) use read::{AccountChange, Coverage, QueueOrder, QueuedKey, RequiredRights, RoleCoverage, UserResources};
 pub use read::{
-    Authorized, Credentials, KeyInfo, LeaseInfo, NarrowRight, Reader, Request, Stats, TokenInfo, TokenLife, UserInfo,
-    View,
+    Authorized, Credentials, LeaseInfo, NamedTokenInfo, NarrowRight, Reader, Request, Stats, TokenInfo, TokenLife,
+    UserInfo, View,
 };
 pub(crate) use renew::LeasePolicy;
 pub use renew::LeftOut;
 pub(crate) use state::numbers::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_MAX};
 pub use state::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
-pub use trial::Trial;
+pub use trial::DryRunResult;
 pub use trim::{TrimStep, Trimmed};
 pub use writer::{LeaseChange, Machine, Options};

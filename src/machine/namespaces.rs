@@ -5,25 +5,25 @@
 //! when an entry has a command for them. While `default` is the only namespace, snapshots and hashes equal those of a
 //! standalone store.
 
-mod away;
 mod backup;
+mod detached;
 mod entry;
 mod readers;
 
-pub use away::{Away, Back, concerns};
+pub use detached::{DetachedEntry, DetachedResult, affects_namespace};
 pub use entry::{AppliedEntry, Changes};
 pub use readers::Readers;
 
-use super::image::restore::Restored;
+use super::image::restore::RestoredMachines;
 use super::image::restore::verify::{Spill, Verified};
-use super::image::{Image, NAMESPACE, block};
+use super::image::{Image, NAMESPACE, encode_image_block};
 use super::read::Reader;
 use super::renew::LeasePolicy;
-use super::state::cluster::Cluster;
-use super::state::hash::{Kind, Part};
+use super::state::cluster::ClusterState;
+use super::state::hash::{ItemHasher, ItemKind};
 use super::state::numbers::FEATURE_LEVEL_0_3;
 use super::state::root::Root;
-use super::trim::{Compacted, Trimmed};
+use super::trim::{TrimCandidates, Trimmed};
 use super::writer::{Machine, Options};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LogPosition, NamespaceId, Revision};
@@ -35,8 +35,8 @@ use std::fmt;
 use std::sync::Arc;
 
 pub struct Machines {
-    cluster: Arc<Cluster>,
-    /// The stores by namespace, except one that is detached and runs on another thread (see `Away`).
+    cluster: Arc<ClusterState>,
+    /// The stores by namespace, except one that is detached and runs on another thread (see `DetachedEntry`).
     stores: BTreeMap<NamespaceId, Store>,
     /// The sum of the stores' hashes.
     hash: u128,
@@ -68,10 +68,10 @@ fn hash_store(namespace: NamespaceId, machine: &Machine) -> u128 {
     if namespace == DEFAULT_ID {
         return hash;
     }
-    Part::new(Kind::Whole).number(namespace.cast_signed()).field(&hash.to_le_bytes()).finish()
+    ItemHasher::new(ItemKind::Whole).add_number(namespace.cast_signed()).add_bytes(&hash.to_le_bytes()).finish()
 }
 
-fn default_is_away() -> Fault {
+fn default_detached_error() -> Fault {
     Fault::Invariant("the default namespace is needed while it is away".into())
 }
 
@@ -83,10 +83,10 @@ impl Machines {
     }
 
     fn from_default(machine: Machine) -> Self {
-        let cluster = Cluster::from_default_store(&machine.root);
+        let cluster = ClusterState::from_default_store(&machine.root);
         let readers = Readers::new(machine.reader(), Arc::clone(&cluster));
         let mut all = Self { cluster, stores: BTreeMap::new(), hash: 0, missed_terms: Vec::new(), readers };
-        all.put(DEFAULT_ID, machine);
+        all.insert_store(DEFAULT_ID, machine);
         all
     }
 
@@ -99,20 +99,20 @@ impl Machines {
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
-        Self::from_restored(Restored::from(None, store, options, blocks)?)
+        Self::from_restored(RestoredMachines::load(None, store, options, blocks)?)
     }
 
     /// Like `restore`, but history stays in `file` and is read from there. The block store must be new.
     ///
     /// # Errors
     /// As `restore`.
-    pub fn restore_over(
+    pub fn restore_from_file(
         file: SnapshotBytes,
         store: Arc<BlockStore>,
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
-        Self::from_restored(Restored::from(Some(file), store, options, blocks)?)
+        Self::from_restored(RestoredMachines::load(Some(file), store, options, blocks)?)
     }
 
     /// Fails where `restore` would, but keeps no keys in memory. The store stays empty.
@@ -122,16 +122,16 @@ impl Machines {
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
         spill: &mut dyn Spill,
     ) -> Result<Verified, Fault> {
-        let (restored, keys) = Restored::verify(store, options, blocks, spill)?;
+        let (restored, keys) = RestoredMachines::verify(store, options, blocks, spill)?;
         let without_keys = Self::from_restored(restored)?;
         Ok(Verified { applied: without_keys.applied(), state_hash: without_keys.state_hash(), keys })
     }
 
-    fn from_restored(Restored { machines }: Restored) -> Result<Self, Fault> {
+    fn from_restored(RestoredMachines { machines }: RestoredMachines) -> Result<Self, Fault> {
         let mut machines = machines.into_iter();
         let (_, default) = machines.next().ok_or_else(|| Fault::corrupt("the image", "there is nothing in it"))?;
         let mut all = Self::from_default(default);
-        machines.for_each(|(id, machine)| all.put(id, machine));
+        machines.for_each(|(id, machine)| all.insert_store(id, machine));
         let mut listed: Vec<_> = all.cluster.namespaces.iter().map(|(_, id)| id).chain([DEFAULT_ID]).collect();
         listed.sort_unstable();
         if !listed.iter().eq(all.stores.keys()) {
@@ -149,7 +149,11 @@ impl Machines {
 
     /// Runs `change` on a store and updates the combined hash. Returns `None` if the namespace does not exist or is
     /// detached.
-    pub(super) fn update<T>(&mut self, namespace: NamespaceId, change: impl FnOnce(&mut Machine) -> T) -> Option<T> {
+    pub(super) fn update_store<T>(
+        &mut self,
+        namespace: NamespaceId,
+        change: impl FnOnce(&mut Machine) -> T,
+    ) -> Option<T> {
         let store = self.stores.get_mut(&namespace)?;
         let result = change(&mut store.machine);
         let former = std::mem::replace(&mut store.hash, hash_store(namespace, &store.machine));
@@ -157,12 +161,12 @@ impl Machines {
         Some(result)
     }
 
-    fn put(&mut self, namespace: NamespaceId, machine: Machine) {
+    fn insert_store(&mut self, namespace: NamespaceId, machine: Machine) {
         self.stores.insert(namespace, Store { machine, hash: 0 });
-        self.update(namespace, |_| ());
+        self.update_store(namespace, |_| ());
     }
 
-    fn take(&mut self, namespace: NamespaceId) -> Option<Machine> {
+    fn remove_store(&mut self, namespace: NamespaceId) -> Option<Machine> {
         let Store { machine, hash } = self.stores.remove(&namespace)?;
         self.hash = self.hash.wrapping_sub(hash);
         Some(machine)
@@ -176,12 +180,12 @@ impl Machines {
     /// The reader of `default`.
     #[must_use]
     pub fn reader(&self) -> Reader {
-        self.readers.root().clone()
+        self.readers.default_reader().clone()
     }
 
     /// The number of keys in all namespaces.
     #[must_use]
-    pub fn keys(&self) -> u64 {
+    pub fn count_keys(&self) -> u64 {
         self.readers.all().values().map(|reader| reader.view().stats().keys).sum()
     }
 
@@ -207,38 +211,38 @@ impl Machines {
     }
 
     /// Copies the cluster's state from `default`, unless it is detached.
-    fn reload_cluster(&mut self) {
+    fn reload_cluster_state(&mut self) {
         if let Some(default) = self.get(DEFAULT_ID) {
-            self.cluster = Cluster::from_default_store(&default.root);
+            self.cluster = ClusterState::from_default_store(&default.root);
         }
     }
 
-    fn publish_cluster(&mut self) {
-        self.reload_cluster();
+    fn publish_cluster_state(&mut self) {
+        self.reload_cluster_state();
         self.readers.set_cluster(Arc::clone(&self.cluster));
     }
 
     fn publish_readers(&self) {
-        self.readers.set_all(self.stores.iter().map(|(id, store)| (*id, store.machine.reader())));
+        self.readers.replace_all(self.stores.iter().map(|(id, store)| (*id, store.machine.reader())));
     }
 
     /// Creates an empty store that shares the storage engines and the value cache with the others.
     fn create_store(&self) -> Result<Machine, Fault> {
         let Root { values, numbers, idempotency, namespaces, .. } =
-            &self.get(DEFAULT_ID).ok_or_else(default_is_away)?.root;
-        let mut root = Root::empty(Arc::new(values.beside()), numbers.quota_bytes, idempotency.max());
+            &self.get(DEFAULT_ID).ok_or_else(default_detached_error)?.root;
+        let mut root = Root::empty(Arc::new(values.new_sibling()), numbers.quota_bytes, idempotency.max_records());
         // Nothing counts as compacted: a watch from revision 1 must still get the whole history.
         root.numbers.revision = namespaces.revision_floor().saturating_add(1);
         Ok(Machine::from_root(root))
     }
 
     /// Keeps namespaces that are created from now on from using revisions up to this one.
-    fn retire_revisions(&mut self, highest: Revision) {
+    fn raise_revision_floor(&mut self, highest: Revision) {
         if self.cluster.feature_level >= FEATURE_LEVEL_0_3 {
-            self.update(DEFAULT_ID, |Machine { root, .. }| {
+            self.update_store(DEFAULT_ID, |Machine { root, .. }| {
                 root.namespaces.raise_revision_floor(highest, &mut root.sum)
             });
-            self.reload_cluster();
+            self.reload_cluster_state();
         }
     }
 
@@ -246,7 +250,7 @@ impl Machines {
     pub fn install(&mut self, restored: Self) {
         let mut former = std::mem::replace(&mut self.stores, restored.stores);
         self.hash = restored.hash;
-        self.publish_cluster();
+        self.publish_cluster_state();
         for (id, store) in &mut self.stores {
             if let Some(former) = former.remove(id) {
                 store.machine.take_over_readers(&former.machine);
@@ -256,19 +260,19 @@ impl Machines {
     }
 
     /// Removes unreadable versions from a namespace's index.
-    pub fn trim_index(&mut self, namespace: NamespaceId, compacted: &Compacted) -> Option<Trimmed> {
-        self.update(namespace, |machine| machine.trim_index(compacted))
+    pub fn trim_index(&mut self, namespace: NamespaceId, compacted: &TrimCandidates) -> Option<Trimmed> {
+        self.update_store(namespace, |machine| machine.trim_index(compacted))
     }
 
-    /// Calls `Machine::renew` on every store, and returns the revision of `default`.
+    /// Calls `Machine::start_new_history` on every store, and returns the revision of `default`.
     ///
     /// # Errors
-    /// As `Machine::renew`.
-    pub fn renew(&mut self, bump: Revision, at: LogPosition, membership: Bytes) -> Result<Revision, Fault> {
-        self.renew_with(LeasePolicy::Drop, bump, at, membership)
+    /// As `Machine::start_new_history`.
+    pub fn start_new_history(&mut self, bump: Revision, at: LogPosition, membership: Bytes) -> Result<Revision, Fault> {
+        self.start_new_history_with_policy(LeasePolicy::Drop, bump, at, membership)
     }
 
-    pub(crate) fn renew_with(
+    pub(crate) fn start_new_history_with_policy(
         &mut self,
         policy: LeasePolicy,
         bump: Revision,
@@ -276,14 +280,15 @@ impl Machines {
         mut membership: Bytes,
     ) -> Result<Revision, Fault> {
         // The lost history may have had namespaces that the backup lacks.
-        self.retire_revisions(self.cluster.namespaces.revision_floor().saturating_add(bump));
+        self.raise_revision_floor(self.cluster.namespaces.revision_floor().saturating_add(bump));
         for id in self.readers.ids() {
             // Only the first store, `default`, records the membership.
             let membership = std::mem::take(&mut membership);
-            self.update(id, |machine| machine.renew_with(policy, bump, at, membership)).transpose()?;
+            self.update_store(id, |machine| machine.start_new_history_with_policy(policy, bump, at, membership))
+                .transpose()?;
         }
-        self.publish_cluster();
-        Ok(self.readers.root().view().revision())
+        self.publish_cluster_state();
+        Ok(self.readers.default_reader().view().revision())
     }
 
     /// Returns images of all stores as of the last applied entry. No namespace may be detached.
@@ -295,9 +300,9 @@ impl Machines {
 
 impl Machine {
     /// Copies the cluster-wide settings into this store.
-    fn follow(&mut self, cluster: &Cluster) {
+    fn copy_cluster_settings(&mut self, cluster: &ClusterState) {
         self.root.numbers.feature_level = cluster.feature_level;
-        self.root.limit_values(cluster.value_bytes_max);
+        self.root.set_max_value_size(cluster.value_bytes_max);
     }
 }
 
@@ -323,7 +328,7 @@ impl Images {
     ) -> Result<(), Fault> {
         for (id, image) in &self.0 {
             if *id != DEFAULT_ID {
-                emit(&block(NAMESPACE, id)?)?;
+                emit(&encode_image_block(NAMESPACE, id)?)?;
             }
             image.write_to(go_on, emit)?;
         }

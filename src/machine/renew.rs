@@ -27,12 +27,12 @@ impl LeasePolicy {
     /// it means all leases. `Command` is a released type, so it cannot get a field for this.
     pub(crate) const KEEP_COMMAND: Command = Command::LeaseRenew { id: 0 };
 
-    pub(crate) fn from_flag(keep_leases: bool) -> Self {
+    pub(crate) fn from_keep_flag(keep_leases: bool) -> Self {
         if keep_leases { Self::Keep } else { Self::Drop }
     }
 
     pub(crate) fn from_batch(batch: &Batch) -> Self {
-        Self::from_flag(matches!(&batch.proposals[..], [_, second] if second.command == Self::KEEP_COMMAND))
+        Self::from_keep_flag(matches!(&batch.proposals[..], [_, second] if second.command == Self::KEEP_COMMAND))
     }
 }
 
@@ -48,8 +48,9 @@ pub struct LeftOut {
 }
 
 impl Machine {
-    pub(super) fn add_left_out(&self, policy: LeasePolicy, total: &mut LeftOut) {
-        let (claim_prefixes, dropped) = (CLAIM_KINDS.map(ClaimKind::root), u64::from(policy == LeasePolicy::Drop));
+    pub(super) fn count_dropped_by_restore(&self, policy: LeasePolicy, total: &mut LeftOut) {
+        let (claim_prefixes, dropped) =
+            (CLAIM_KINDS.map(ClaimKind::key_prefix), u64::from(policy == LeasePolicy::Drop));
         for id in self.root.leases.ids() {
             total.leases += dropped;
             for key in self.root.attached.keys(id) {
@@ -68,26 +69,26 @@ impl Machine {
     ///
     /// # Errors
     /// A fault of the block store, or if the revision would exceed its maximum.
-    pub fn renew(&mut self, bump: Revision, at: LogPosition, membership: Bytes) -> Result<Revision, Fault> {
-        self.renew_with(LeasePolicy::Drop, bump, at, membership)
+    pub fn start_new_history(&mut self, bump: Revision, at: LogPosition, membership: Bytes) -> Result<Revision, Fault> {
+        self.start_new_history_with_policy(LeasePolicy::Drop, bump, at, membership)
     }
 
-    pub(super) fn renew_with(
+    pub(super) fn start_new_history_with_policy(
         &mut self,
         policy: LeasePolicy,
         bump: Revision,
         at: LogPosition,
         membership: Bytes,
     ) -> Result<Revision, Fault> {
-        self.settle_leases(policy)?;
+        self.apply_lease_policy(policy)?;
         let root = &mut self.root;
         root.idempotency.clear(&mut root.sum);
-        root.auth.drop_tokens(&mut root.sum);
+        root.auth.revoke_all_login_tokens(&mut root.sum);
         let revision = root.numbers.revision.checked_add(bump).filter(|revision| *revision <= limits::REVISION_MAX);
         let revision = revision.ok_or_else(|| Fault::Invariant("the revision cannot be raised any further".into()))?;
         root.numbers.revision = revision;
         root.numbers.compacted = revision;
-        root.timeline.release(revision, revision);
+        root.timeline.release_compacted(revision, revision);
         root.applied = Some(at);
         root.membership = Some((Some(at), membership));
         self.publish();
@@ -99,8 +100,8 @@ impl Machine {
     /// backup's leases are kept.
     ///
     /// # Errors
-    /// As `renew`.
-    pub fn succeed(&mut self, mut backup: Self, at: LogPosition, batch: &Batch) -> Result<Applied, Fault> {
+    /// As `start_new_history`.
+    pub fn replace_with_backup(&mut self, mut backup: Self, at: LogPosition, batch: &Batch) -> Result<Applied, Fault> {
         let former = &self.root;
         let (now_ms, quota_bytes) = (former.numbers.now_ms.max(batch.proposed_at_ms), former.numbers.quota_bytes);
         let (feature_level, lease_starts) = (former.numbers.feature_level, former.lease_starts);
@@ -111,29 +112,30 @@ impl Machine {
         // Kept leases restart with new generations, so an expiry that is still in the log cannot match them.
         backup.root.lease_starts = backup.root.lease_starts.max(lease_starts);
         let bump = above - backup.root.numbers.revision;
-        let revision = backup.renew_with(LeasePolicy::from_batch(batch), bump, at, Bytes::new())?;
+        let revision = backup.start_new_history_with_policy(LeasePolicy::from_batch(batch), bump, at, Bytes::new())?;
         let root = &mut backup.root;
         let started = |id| Some(LeaseChange::Started { id, ttl_ms: root.leases.get(id)?.ttl_ms });
         leases.extend(root.leases.ids().filter_map(started));
         root.membership = membership;
-        root.auth.succeed(auth_revision, &mut root.sum);
+        root.auth.invalidate_sessions_after_restore(auth_revision, &mut root.sum);
         root.numbers.now_ms = root.numbers.now_ms.max(now_ms);
         root.numbers.quota_bytes = quota_bytes;
-        root.limit_values(value_bytes_max);
+        root.set_max_value_size(value_bytes_max);
         root.numbers.feature_level = root.numbers.feature_level.max(feature_level);
         self.install(backup);
         let outcome = Outcome { result: Ok(Reply::Restored { revision }), replayed: false };
         Ok(Applied { outcomes: vec![outcome], events: Vec::new(), leases, revision })
     }
 
-    fn settle_leases(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
+    fn apply_lease_policy(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
         if policy == LeasePolicy::Keep {
-            let deletes = CLAIM_KINDS.map(|kind| Op::Delete { range: KeyRange::prefix(kind.root()), prev_kv: false });
-            self.apply_unlogged([Command::Txn(Txn { success: deletes.into(), ..Txn::default() })])?;
+            let deletes =
+                CLAIM_KINDS.map(|kind| Op::Delete { range: KeyRange::prefix(kind.key_prefix()), prev_kv: false });
+            self.apply_without_log([Command::Txn(Txn { success: deletes.into(), ..Txn::default() })])?;
         }
         let ids: Vec<_> = self.root.leases.ids().collect();
         for ids in ids.chunks(limits::BATCH_PROPOSALS_MAX) {
-            self.apply_unlogged(ids.iter().map(|&id| match policy {
+            self.apply_without_log(ids.iter().map(|&id| match policy {
                 LeasePolicy::Drop => Command::LeaseRevoke { id, reason: DeleteReason::LeaseRevoked },
                 // This also drops the lease's checkpoint.
                 LeasePolicy::Keep => Command::LeaseRenew { id },
@@ -142,7 +144,7 @@ impl Machine {
         Ok(())
     }
 
-    fn apply_unlogged(&mut self, commands: impl IntoIterator<Item = Command>) -> Result<(), Fault> {
+    fn apply_without_log(&mut self, commands: impl IntoIterator<Item = Command>) -> Result<(), Fault> {
         let propose = |command| Proposal { caller: Caller::System, idempotency: None, command };
         let proposals = commands.into_iter().map(propose).collect();
         let next = self.root.applied.map_or(1, |applied| applied.index + 1);

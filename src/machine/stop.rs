@@ -4,34 +4,34 @@ use crate::model::{Failure, Fault, Rejection};
 
 /// The reason why a command or a read failed.
 #[derive(Debug)]
-pub(crate) enum Stop {
+pub(crate) enum MachineError {
     Rejected(Rejection),
     Fault(Fault),
 }
 
-impl Stop {
+impl MachineError {
     pub(crate) fn invariant(message: &str) -> Self {
         Self::Fault(Fault::Invariant(message.into()))
     }
 }
 
-impl From<Rejection> for Stop {
+impl From<Rejection> for MachineError {
     fn from(rejection: Rejection) -> Self {
         Self::Rejected(rejection)
     }
 }
 
-impl From<Fault> for Stop {
+impl From<Fault> for MachineError {
     fn from(fault: Fault) -> Self {
         Self::Fault(fault)
     }
 }
 
-impl From<Stop> for Failure {
-    fn from(stop: Stop) -> Self {
+impl From<MachineError> for Failure {
+    fn from(stop: MachineError) -> Self {
         match stop {
-            Stop::Rejected(rejection) => rejection.into(),
-            Stop::Fault(fault) => fault.into(),
+            MachineError::Rejected(rejection) => rejection.into(),
+            MachineError::Fault(fault) => fault.into(),
         }
     }
 }

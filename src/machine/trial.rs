@@ -1,18 +1,18 @@
 //! Dry runs: applies a proposal to a private copy of the state to see what it would do.
 //!
 //! Invariant: a dry run leaves no trace. The copy shares its keys with the live state, whose value cache accounting
-//! must not change, so it gets a `Values` that does no accounting.
+//! must not change, so it gets a `ValueCache` that does no accounting.
 
 use crate::machine::apply::Outcome;
 use crate::machine::read::View;
-use crate::machine::state::values::Values;
+use crate::machine::state::values::ValueCache;
 use crate::machine::writer::Machine;
 use crate::model::{Fault, Proposal, RevisionEvents};
 use std::sync::Arc;
 
 /// The result of a dry run.
 #[derive(Debug)]
-pub struct Trial {
+pub struct DryRunResult {
     pub outcome: Outcome,
     /// The events that the proposal would produce.
     pub events: Vec<RevisionEvents>,
@@ -23,16 +23,16 @@ impl View {
     ///
     /// # Errors
     /// A fault of the block store.
-    pub fn try_out(&self, proposal: &Proposal, wall_ms: u64) -> Result<Trial, Fault> {
+    pub fn dry_run(&self, proposal: &Proposal, wall_ms: u64) -> Result<DryRunResult, Fault> {
         let mut root = (*self.root).clone();
         root.numbers.now_ms = root.numbers.now_ms.max(wall_ms);
-        root.values = Arc::new(Values::apart(Arc::clone(&root.values.store)));
+        root.values = Arc::new(ValueCache::new_untracked(Arc::clone(&root.values.store)));
         let mut machine = Machine::from_root(root);
         let mut events = Vec::new();
         if let Some(scope) = &self.scope {
             machine.root.numbers.feature_level = scope.cluster.feature_level;
         }
         let outcome = machine.apply_proposal(self.scope.as_ref(), proposal, &mut events)?;
-        Ok(Trial { outcome, events })
+        Ok(DryRunResult { outcome, events })
     }
 }

@@ -11,7 +11,7 @@
 use crate::machine::read::Reader;
 use crate::machine::state::index::Place;
 use crate::machine::state::root::Root;
-use crate::machine::state::values::Values;
+use crate::machine::state::values::ValueCache;
 use crate::machine::writer::Machine;
 use crate::model::{Fault, Revision};
 use crate::storage::record::Record;
@@ -23,7 +23,7 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub enum TrimStep {
     /// Pass this to `Machine::trim_index`.
-    Index(Compacted),
+    Index(TrimCandidates),
     /// More work is ready now.
     More,
     /// There is nothing to do, or a reader or an image still holds the data to remove.
@@ -31,14 +31,14 @@ pub enum TrimStep {
 }
 
 /// Keys that may lose versions: those written after `above` and up to `upto`, which is at most the compacted revision.
-pub struct Compacted {
-    values: Arc<Values>,
+pub struct TrimCandidates {
+    values: Arc<ValueCache>,
     above: Revision,
     upto: Revision,
     keys: Vec<(Bytes, Revision)>,
 }
 
-impl fmt::Debug for Compacted {
+impl fmt::Debug for TrimCandidates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Compacted").field("above", &self.above).field("upto", &self.upto).finish_non_exhaustive()
     }
@@ -48,11 +48,11 @@ impl fmt::Debug for Compacted {
 #[must_use]
 #[derive(Debug)]
 pub struct Trimmed {
-    values: Arc<Values>,
+    values: Arc<ValueCache>,
     /// Versions that are no longer indexed: those that this step removed, and those that earlier writes removed.
     dead: [Vec<Place>; 2],
     /// The previous root. Data that only it refers to is freed when this struct is dropped.
-    _former: Option<Arc<Root>>,
+    _previous_root: Option<Arc<Root>>,
 }
 
 impl Trimmed {
@@ -60,7 +60,7 @@ impl Trimmed {
     pub fn finish(self) {
         for place in self.dead.iter().flatten() {
             self.values.store.note_dead(place.main, place.sub);
-            self.values.forget_former(*place);
+            self.values.remove_superseded(*place);
         }
     }
 }
@@ -73,26 +73,27 @@ impl Reader {
     /// A fault of the block store.
     pub fn trim(&self, budget: usize) -> Result<TrimStep, Fault> {
         let root = self.published.newest();
-        if root.trimmed < root.numbers.compacted {
-            return root.compacted(budget.max(1)).map(TrimStep::Index);
+        if root.trimmed_revision < root.numbers.compacted {
+            return root.find_trim_candidates(budget.max(1)).map(TrimStep::Index);
         }
-        let upto = root.trimmed;
-        if root.values.trimmed() >= upto || self.published.oldest_trimmed(&root.values) < upto {
+        let upto = root.trimmed_revision;
+        if root.values.trimmed_revision() >= upto || self.published.min_trimmed_revision(&root.values) < upto {
             return Ok(TrimStep::Rest);
         }
         // If this root does not need a record of those revisions, no later root does.
-        let needed = |main, sub, record: &Record| root.index.get(&record.key).is_some_and(|key| key.has(main, sub));
+        let needed =
+            |main, sub, record: &Record| root.index.get(&record.key).is_some_and(|key| key.has_version(main, sub));
         let progress = root.values.store.trim(upto, &needed, budget.max(1))?;
         if !progress.more && !progress.pinned {
-            root.values.set_trimmed(upto);
+            root.values.set_trimmed_revision(upto);
         }
         Ok(if progress.more { TrimStep::More } else { TrimStep::Rest })
     }
 }
 
 impl Root {
-    fn compacted(&self, budget: usize) -> Result<Compacted, Fault> {
-        let (above, compacted) = (self.trimmed, self.numbers.compacted);
+    fn find_trim_candidates(&self, budget: usize) -> Result<TrimCandidates, Fault> {
+        let (above, compacted) = (self.trimmed_revision, self.numbers.compacted);
         let store = &self.values.store;
         // The deletes at the previous compacted revision were kept for that revision's events.
         let before = store.walk(above, 1)?.into_iter().filter(|record| record.main == above);
@@ -102,32 +103,32 @@ impl Root {
         // Looking the keys up here first shortens the machine's own lookups.
         let loses = |record: &Record| {
             let key = self.index.get(&record.key);
-            key.is_some_and(|key| key.losses(record.main, compacted) != (0, false))
+            key.is_some_and(|key| key.plan_trim(record.main, compacted) != (0, false))
         };
         let losing = before.chain(records.into_iter().take(within)).filter(loses);
         let keys = losing.map(|record| (record.key.clone(), record.main)).collect();
-        Ok(Compacted { values: Arc::clone(&self.values), above, upto: reached.unwrap_or(compacted), keys })
+        Ok(TrimCandidates { values: Arc::clone(&self.values), above, upto: reached.unwrap_or(compacted), keys })
     }
 }
 
 impl Machine {
     /// Removes unreadable versions from the index.
-    pub fn trim_index(&mut self, compacted: &Compacted) -> Trimmed {
+    pub fn trim_index(&mut self, compacted: &TrimCandidates) -> Trimmed {
         let mut dead = Vec::with_capacity(compacted.keys.len());
         let (mut outlived, mut former) = (Vec::new(), None);
         // Skip the step if an image was installed in the meantime.
-        if Arc::ptr_eq(&self.values, &compacted.values) && self.root.trimmed == compacted.above {
+        if Arc::ptr_eq(&self.values, &compacted.values) && self.root.trimmed_revision == compacted.above {
             for (key, main) in &compacted.keys {
                 self.trim_key(key, *main, &mut dead);
             }
-            self.root.trimmed = compacted.upto;
-            if self.root.trimmed == self.root.numbers.compacted {
+            self.root.trimmed_revision = compacted.upto;
+            if self.root.trimmed_revision == self.root.numbers.compacted {
                 // Release these only now: a root trimmed up to the previous compaction may still have readers.
-                outlived = std::mem::take(&mut self.outlived);
+                outlived = std::mem::take(&mut self.dead_versions);
             }
             former = Some(self.published.publish(self.root.clone()));
         }
-        Trimmed { values: Arc::clone(&compacted.values), dead: [dead, outlived], _former: former }
+        Trimmed { values: Arc::clone(&compacted.values), dead: [dead, outlived], _previous_root: former }
     }
 
     /// Removes the versions that a key's write at `main` superseded, now that it is compacted. That is usually one
@@ -136,16 +137,16 @@ impl Machine {
         let compacted = self.root.numbers.compacted;
         let index = &mut self.root.index;
         let Some(record) = index.get(key).cloned() else { return };
-        let (gone, whole) = record.losses(main, compacted);
+        let (gone, whole) = record.plan_trim(main, compacted);
         dead.extend((0..gone).map(|at| record.history.get(at)));
         if whole {
             dead.push(record.head.place());
             index.remove(key);
         } else if gone > 0 {
             let trimmed = Arc::new(record.with_history(record.history.without_oldest(gone)));
-            self.values.adopt(&trimmed);
+            self.values.start_tracking(&trimmed);
             index.insert(trimmed);
-            self.values.release(&record);
+            self.values.stop_tracking(&record);
         }
     }
 }

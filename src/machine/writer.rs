@@ -2,8 +2,8 @@
 
 use crate::machine::read::Reader;
 use crate::machine::state::index::Place;
-use crate::machine::state::root::{Published, Root};
-use crate::machine::state::values::{Hand, Values};
+use crate::machine::state::root::{PublishedRoot, Root};
+use crate::machine::state::values::{EvictionCursor, ValueCache};
 use crate::model::{Fault, LeaseId, LogPosition, limits};
 use crate::storage::blocks::BlockStore;
 use crate::storage::record::Record;
@@ -50,10 +50,10 @@ pub enum LeaseChange {
 
 pub struct Machine {
     pub(super) root: Root,
-    pub(super) published: Arc<Published>,
-    pub(super) values: Arc<Values>,
+    pub(super) published: Arc<PublishedRoot>,
+    pub(super) values: Arc<ValueCache>,
     /// Records of the current batch that are not in the block store yet.
-    pub(super) pending: Vec<Arc<Record>>,
+    pub(super) pending_records: Vec<Arc<Record>>,
     /// The current batch's lease changes, in order.
     pub(super) lease_changes: Vec<LeaseChange>,
     /// The term of the entry being applied.
@@ -61,13 +61,13 @@ pub struct Machine {
     /// The user that made the current proposal, if authors are recorded.
     pub(super) author: Option<Arc<str>>,
     /// Whether the cluster has authentication enabled. Set only in namespaces other than `default`.
-    pub(super) is_guarded: bool,
+    pub(super) is_cluster_auth_enabled: bool,
     /// The total usage, in bytes, that the quota most recently refused.
-    pub(super) wanted_bytes: u64,
-    pub(super) hand: Hand,
+    pub(super) rejected_usage_bytes: u64,
+    pub(super) eviction_cursor: EvictionCursor,
     pub(super) content_types: ContentTypes,
     /// Versions that writes removed from the index, and that are not yet marked dead in the block store.
-    pub(super) outlived: Vec<Place>,
+    pub(super) dead_versions: Vec<Place>,
 }
 
 impl fmt::Debug for Machine {
@@ -80,24 +80,24 @@ impl Machine {
     /// Creates an empty store. The block store must be empty.
     #[must_use]
     pub fn new(store: Arc<BlockStore>, options: &Options) -> Self {
-        let values = Arc::new(Values::new(store, options.value_cache_bytes));
+        let values = Arc::new(ValueCache::new(store, options.value_cache_bytes));
         Self::from_root(Root::empty(values, options.quota_bytes, options.idempotency_records_max))
     }
 
     pub(super) fn from_root(root: Root) -> Self {
-        root.values.set_trimmed(root.trimmed);
+        root.values.set_trimmed_revision(root.trimmed_revision);
         Self {
-            published: Arc::new(Published::new(root.clone())),
+            published: Arc::new(PublishedRoot::new(root.clone())),
             values: root.values.clone(),
-            pending: Vec::new(),
+            pending_records: Vec::new(),
             lease_changes: Vec::new(),
             term: 0,
             author: None,
-            is_guarded: false,
-            wanted_bytes: 0,
-            hand: Hand::default(),
+            is_cluster_auth_enabled: false,
+            rejected_usage_bytes: 0,
+            eviction_cursor: EvictionCursor::default(),
             content_types: ContentTypes::default(),
-            outlived: Vec::new(),
+            dead_versions: Vec::new(),
             root,
         }
     }
@@ -106,15 +106,15 @@ impl Machine {
     ///
     /// # Errors
     /// A fault if the log went backwards.
-    pub fn note(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
+    pub fn apply_empty_entry(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
         if let Some(membership) = membership {
             self.root.membership = Some((Some(at), membership));
         }
-        self.advance(at)
+        self.set_applied_and_publish(at)
     }
 
-    pub(super) fn advance(&mut self, at: LogPosition) -> Result<(), Fault> {
-        ensure_in_order(self.root.applied, at)?;
+    pub(super) fn set_applied_and_publish(&mut self, at: LogPosition) -> Result<(), Fault> {
+        require_increasing_index(self.root.applied, at)?;
         self.root.applied = Some(at);
         self.publish();
         Ok(())
@@ -157,7 +157,7 @@ impl Machine {
     }
 }
 
-pub(super) fn ensure_in_order(last: Option<LogPosition>, at: LogPosition) -> Result<(), Fault> {
+pub(super) fn require_increasing_index(last: Option<LogPosition>, at: LogPosition) -> Result<(), Fault> {
     match last.filter(|last| last.index >= at.index) {
         Some(last) => Err(Fault::Invariant(format!("log entry {} was applied after {}", at.index, last.index))),
         None => Ok(()),
@@ -173,7 +173,7 @@ pub(super) struct ContentTypes {
 const CONTENT_TYPES_SHARED: usize = 16;
 
 impl ContentTypes {
-    pub(super) fn shared(&mut self, declared: &str) -> Arc<str> {
+    pub(super) fn intern(&mut self, declared: &str) -> Arc<str> {
         if let Some(known) = self.recent.iter().find(|known| &***known == declared) {
             return known.clone();
         }

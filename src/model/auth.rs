@@ -6,6 +6,8 @@
 //! - Keys and permissions use the same range type.
 
 use super::{KeyRange, LeaseId, NamespaceId};
+#[doc(hidden)]
+pub use crate::compat::renamed::model_auth::*;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use thiserror::Error;
@@ -17,7 +19,7 @@ pub(crate) const ON_CALL: &str = "on-call";
 
 /// Built-in roles. Each exists from its feature level on, unless a role with that name had already been created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ReadyRole {
+pub enum BuiltinRole {
     /// May read everything, including hidden keys.
     Reader,
     /// May take backups, which contain all data.
@@ -26,7 +28,7 @@ pub enum ReadyRole {
     Operator,
 }
 
-impl ReadyRole {
+impl BuiltinRole {
     pub const ALL: &[Self] = &[Self::Reader, Self::Backup, Self::Operator];
 
     #[must_use]
@@ -39,7 +41,7 @@ impl ReadyRole {
     }
 
     #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|role| role.name() == name)
     }
 
@@ -98,14 +100,14 @@ impl TokenHash {
     }
 
     #[must_use]
-    pub fn id(&self) -> KeyId {
+    pub fn id(&self) -> NamedTokenId {
         let (first, _) = self.0.split_at(8);
-        first.iter().fold(0, |id, byte| id << 8 | KeyId::from(*byte))
+        first.iter().fold(0, |id, byte| id << 8 | NamedTokenId::from(*byte))
     }
 
     /// Returns the smallest hash that has this id.
     #[must_use]
-    pub fn first_of(id: KeyId) -> Self {
+    pub fn min_with_id(id: NamedTokenId) -> Self {
         let mut hash = [0; 32];
         hash[..8].copy_from_slice(&id.to_be_bytes());
         Self(hash)
@@ -127,12 +129,12 @@ pub enum Access {
 
 impl Access {
     #[must_use]
-    pub fn reads(self) -> bool {
+    pub fn allows_read(self) -> bool {
         matches!(self, Self::Read | Self::ReadWrite)
     }
 
     #[must_use]
-    pub fn writes(self) -> bool {
+    pub fn allows_write(self) -> bool {
         matches!(self, Self::Write | Self::ReadWrite)
     }
 }
@@ -211,7 +213,7 @@ pub enum AuthCommand {
         ttl_ms: Option<u64>,
     },
     KeyDelete {
-        id: KeyId,
+        id: NamedTokenId,
     },
     /// Revokes a token at the request of its holder.
     TokenEnd {
@@ -227,7 +229,7 @@ impl AuthCommand {
 }
 
 /// The id by which a named token is revoked: the first eight bytes of its hash.
-pub type KeyId = u64;
+pub type NamedTokenId = u64;
 
 /// One right that a request needs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -313,7 +315,7 @@ pub enum AuthRefusal {
     #[error("there is no user {0:?}, whom the client's certificate names")]
     NobodyCertified(String),
     #[error("there is no token {0:016x}")]
-    KeyNotFound(KeyId),
+    KeyNotFound(NamedTokenId),
     #[error("{0} is the name of a role that is always there")]
     ReadyRole(String),
     #[error("the token is not accepted: {0}")]

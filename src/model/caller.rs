@@ -11,7 +11,7 @@ pub enum Caller {
     Anonymous,
     /// The cluster itself: lease expiry, automatic compaction.
     System,
-    /// A user of `default`. The log encodes it differently from `Tenant`. Use `Caller::user` and `Caller::account`,
+    /// A user of `default`. The log encodes it differently from `Tenant`. Use `Caller::from_user` and `Caller::account`,
     /// which hide the difference.
     User { name: String, auth_revision: i64 },
     /// A user authenticated by an identity provider, with the roles that this gives them. Only used from the feature
@@ -32,7 +32,7 @@ pub(crate) struct Account<'a> {
 }
 
 impl Caller {
-    pub(crate) fn user(namespace: NamespaceId, name: String, auth_revision: i64) -> Self {
+    pub(crate) fn from_user(namespace: NamespaceId, name: String, auth_revision: i64) -> Self {
         match namespace {
             DEFAULT_ID => Self::User { name, auth_revision },
             _ => Self::Tenant { namespace, name, auth_revision },

@@ -5,6 +5,8 @@
 //! Invariant: one name's claims never fall under another name's prefix, because `/` is escaped in names.
 
 use super::{HIDDEN_PREFIX, KeyRange, KeyValue, LeaseId, Revision};
+#[doc(hidden)]
+pub use crate::compat::renamed::model_claim::*;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -38,7 +40,7 @@ impl ClaimKind {
 
     /// Returns the key prefix shared by all names of this kind.
     #[must_use]
-    pub fn root(self) -> Vec<u8> {
+    pub fn key_prefix(self) -> Vec<u8> {
         [HIDDEN_PREFIX, self.plural().as_bytes(), b"/"].concat()
     }
 }
@@ -64,38 +66,38 @@ impl ClaimName {
 
     /// Returns this name's key without a claim suffix. A semaphore's limit is stored there.
     #[must_use]
-    pub fn base(&self) -> Bytes {
-        let mut key = self.kind.root();
+    pub fn base_key(&self) -> Bytes {
+        let mut key = self.kind.key_prefix();
         escape(&self.name, &mut key);
         key.into()
     }
 
-    fn prefix(&self) -> Vec<u8> {
-        let mut prefix = self.base().to_vec();
+    fn claims_prefix(&self) -> Vec<u8> {
+        let mut prefix = self.base_key().to_vec();
         prefix.push(b'/');
         prefix
     }
 
     /// Returns the key range of all claims on this name.
     #[must_use]
-    pub fn claims(&self) -> KeyRange {
-        KeyRange::prefix(self.prefix())
+    pub fn claims_range(&self) -> KeyRange {
+        KeyRange::prefix(self.claims_prefix())
     }
 
     /// Returns the key of a lease's claim. The lease id is hexadecimal without leading zeros, as etcd's clients write
     /// it.
     #[must_use]
-    pub fn claim(&self, lease: LeaseId) -> Bytes {
-        let mut key = self.prefix();
+    pub fn claim_key(&self, lease: LeaseId) -> Bytes {
+        let mut key = self.claims_prefix();
         key.extend_from_slice(format!("{lease:x}").as_bytes());
         key.into()
     }
 
     /// Splits a key under the kind's root into its name and the part after the slash. That part is `None` for the
-    /// `base` key. Returns `None` for keys that do not follow this layout.
+    /// `base_key` key. Returns `None` for keys that do not follow this layout.
     #[must_use]
-    pub fn of_key(kind: ClaimKind, key: &[u8]) -> Option<(Self, Option<&[u8]>)> {
-        let rest = key.strip_prefix(&kind.root()[..])?;
+    pub fn parse_key(kind: ClaimKind, key: &[u8]) -> Option<(Self, Option<&[u8]>)> {
+        let rest = key.strip_prefix(&kind.key_prefix()[..])?;
         let (name, claim) = match rest.iter().position(|byte| *byte == b'/') {
             Some(at) => (&rest[..at], Some(&rest[at + 1..])),
             None => (rest, None),
@@ -131,7 +133,7 @@ pub struct Fence {
 /// Returns how many semaphore permits a claim asks for, which its value holds as decimal text. Any other value, such as
 /// the empty one of a third-party client, asks for one permit.
 #[must_use]
-pub fn permits(value: &[u8]) -> u64 {
+pub fn parse_permits(value: &[u8]) -> u64 {
     let number = std::str::from_utf8(value).ok().and_then(|text| text.parse().ok());
     number.filter(|permits| *permits > 0).unwrap_or(1)
 }
@@ -139,12 +141,12 @@ pub fn permits(value: &[u8]) -> u64 {
 /// Returns how many claims at the front of the queue are holders. `sorted` must be in token order. A waiting claim is
 /// never overtaken, so later small claims cannot starve one that needs many permits.
 #[must_use]
-pub fn holders(of: &ClaimName, limit: u64, sorted: &[KeyValue]) -> usize {
-    holders_by_permits(of, limit, sorted.iter().map(|claim| permits(&claim.value)))
+pub fn count_holders(of: &ClaimName, limit: u64, sorted: &[KeyValue]) -> usize {
+    count_holders_by_permits(of, limit, sorted.iter().map(|claim| parse_permits(&claim.value)))
 }
 
-/// Like `holders`, given the permits that each claim asks for.
-pub(crate) fn holders_by_permits(of: &ClaimName, limit: u64, wanted: impl Iterator<Item = u64>) -> usize {
+/// Like `count_holders`, given the permits that each claim asks for.
+pub(crate) fn count_holders_by_permits(of: &ClaimName, limit: u64, wanted: impl Iterator<Item = u64>) -> usize {
     if of.kind != ClaimKind::Semaphore {
         return wanted.take(1).count();
     }
@@ -162,21 +164,21 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn name(text: &str) -> ClaimName {
+    fn lock_name(text: &str) -> ClaimName {
         ClaimName::new(ClaimKind::Lock, text)
     }
 
     #[test]
-    fn a_lock_does_not_see_the_claims_of_another_whose_name_it_begins() {
-        assert_eq!(name("deploy").claim(0x3f9a), "_tenure/locks/deploy/3f9a");
-        assert!(!name("a").claims().contains(&name("a/b").claim(1)));
-        assert!(!name("a").claims().contains(&name("ab").claim(1)));
-        assert!(!name("a").claims().contains(&name("a").base()));
-        assert_ne!(name("a/b").base(), name("a%2Fb").base());
+    fn claim_range_excludes_locks_with_longer_names() {
+        assert_eq!(lock_name("deploy").claim_key(0x3f9a), "_tenure/locks/deploy/3f9a");
+        assert!(!lock_name("a").claims_range().contains(&lock_name("a/b").claim_key(1)));
+        assert!(!lock_name("a").claims_range().contains(&lock_name("ab").claim_key(1)));
+        assert!(!lock_name("a").claims_range().contains(&lock_name("a").base_key()));
+        assert_ne!(lock_name("a/b").base_key(), lock_name("a%2Fb").base_key());
     }
 
     #[test]
-    fn a_waiting_claim_for_many_permits_is_not_passed_by() {
+    fn waiting_claim_for_many_permits_is_not_overtaken() {
         let semaphore = ClaimName::new(ClaimKind::Semaphore, "s");
         let claim = |permits: &'static str| KeyValue {
             key: "k".into(),
@@ -189,22 +191,22 @@ mod tests {
             lease: 1,
         };
         let claims = [claim("2"), claim("3"), claim("1"), claim("")];
-        let held = |limit| holders(&semaphore, limit, &claims);
+        let held = |limit| count_holders(&semaphore, limit, &claims);
         assert_eq!([held(1), held(2), held(4), held(5), held(6), held(7)], [0, 1, 1, 2, 3, 4]);
-        assert_eq!(holders(&name("l"), 7, &claims), 1);
-        assert_eq!(holders(&name("l"), 7, &[]), 0);
+        assert_eq!(count_holders(&lock_name("l"), 7, &claims), 1);
+        assert_eq!(count_holders(&lock_name("l"), 7, &[]), 0);
     }
 
     proptest! {
         #[test]
-        fn any_name_comes_back_from_its_keys(text in "[a-z/%2F5\u{e4}]{1,8}", lease in 1..i64::MAX) {
-            let of = name(&text);
-            let claim = of.claim(lease);
+        fn claim_name_round_trips_through_its_keys(text in "[a-z/%2F5\u{e4}]{1,8}", lease in 1..i64::MAX) {
+            let of = lock_name(&text);
+            let claim = of.claim_key(lease);
             let hex = format!("{lease:x}");
-            let (found, rest) = ClaimName::of_key(ClaimKind::Lock, &claim).unwrap();
+            let (found, rest) = ClaimName::parse_key(ClaimKind::Lock, &claim).unwrap();
             prop_assert_eq!((&found, rest), (&of, Some(hex.as_bytes())));
-            let base = of.base();
-            prop_assert_eq!(ClaimName::of_key(ClaimKind::Lock, &base), Some((of, None)));
+            let base = of.base_key();
+            prop_assert_eq!(ClaimName::parse_key(ClaimKind::Lock, &base), Some((of, None)));
         }
     }
 }

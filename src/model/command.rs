@@ -140,7 +140,7 @@ pub struct Reverted {
 impl Command {
     /// Addresses the command to a namespace. Commands for `default` are not wrapped.
     #[must_use]
-    pub fn within(self, namespace: NamespaceId) -> Self {
+    pub fn in_namespace(self, namespace: NamespaceId) -> Self {
         if namespace == DEFAULT_ID { self } else { Self::In { namespace, command: Box::new(self) } }
     }
 
@@ -152,10 +152,10 @@ impl Command {
 
     /// Returns whether the command touches only the keys that it names individually.
     #[must_use]
-    pub fn is_brief(&self) -> bool {
+    pub fn touches_only_single_keys(&self) -> bool {
         match self {
-            Self::Txn(txn) => txn.is_brief(),
-            Self::Fenced { command, .. } | Self::In { command, .. } => command.is_brief(),
+            Self::Txn(txn) => txn.touches_only_single_keys(),
+            Self::Fenced { command, .. } | Self::In { command, .. } => command.touches_only_single_keys(),
             Self::LeaseRevoke { .. }
             | Self::LeaseExpire { .. }
             | Self::Restore { .. }
@@ -178,11 +178,11 @@ impl Command {
 }
 
 impl Txn {
-    fn is_brief(&self) -> bool {
+    fn touches_only_single_keys(&self) -> bool {
         self.compares.iter().all(|compare| compare.range.single_key().is_some())
             && self.success.iter().chain(&self.failure).all(|op| match op {
                 Op::Delete { range, .. } | Op::Range(RangeOp { range, .. }) => range.single_key().is_some(),
-                Op::Txn(txn) => txn.is_brief(),
+                Op::Txn(txn) => txn.touches_only_single_keys(),
                 Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,
             })
     }
@@ -229,8 +229,8 @@ pub struct Compare {
 impl Compare {
     /// Returns a compare that checks that the fence's claim is held.
     #[must_use]
-    pub fn holder(fence: Fence) -> Self {
-        Self { range: fence.of.claims(), op: CompareOp::Equal, target: CompareTarget::Holder(fence) }
+    pub fn from_fence(fence: Fence) -> Self {
+        Self { range: fence.of.claims_range(), op: CompareOp::Equal, target: CompareTarget::Holder(fence) }
     }
 }
 
@@ -348,7 +348,7 @@ pub struct RangeOp {
 impl RangeOp {
     /// Returns a read of all of `range` at the newest revision, in key order.
     #[must_use]
-    pub fn newest(range: KeyRange) -> Self {
+    pub fn at_latest_revision(range: KeyRange) -> Self {
         Self {
             range,
             revision: 0,
@@ -388,20 +388,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_may_concern_any_number_of_keys_is_not_brief() {
+    fn range_commands_do_not_count_as_single_key_commands() {
         let one = |op| Command::Txn(Txn { success: vec![op], ..Txn::default() });
         let delete = |range| Op::Delete { range, prev_kv: false };
         let nested = |op| Op::Txn(Box::new(Txn { failure: vec![op], ..Txn::default() }));
-        assert!(one(nested(delete(KeyRange::key("a")))).is_brief());
+        assert!(one(nested(delete(KeyRange::key("a")))).touches_only_single_keys());
         let long = [
             one(delete(KeyRange::prefix("a"))),
             one(nested(delete(KeyRange::prefix("a")))),
-            one(Op::Range(RangeOp::newest(KeyRange::all()))),
+            one(Op::Range(RangeOp::at_latest_revision(KeyRange::all()))),
             Command::LeaseExpire { term: 1, leases: Vec::new() },
         ];
         for command in long {
             let fenced = Command::Fenced { fences: Vec::new(), command: Box::new(command.clone()) };
-            assert!(!command.is_brief() && !fenced.is_brief(), "{command:?}");
+            assert!(!command.touches_only_single_keys() && !fenced.touches_only_single_keys(), "{command:?}");
         }
     }
 }

@@ -148,7 +148,7 @@ pub enum Rejection {
     MemberExists(String),
     #[error("another change of the membership is being made")]
     ChangeInProgress,
-    #[error("the learner is {lag_entries} entries behind{}", silence(.reachable))]
+    #[error("the learner is {lag_entries} entries behind{}", unreachable_hint(.reachable))]
     LearnerBehind { lag_entries: u64, reachable: bool },
     #[error("{in_reach} of the {voters} remaining voters are in reach: no majority")]
     WouldLoseQuorum { voters: u64, in_reach: u64 },
@@ -170,7 +170,7 @@ pub enum Rejection {
     NamespaceStopped,
 }
 
-fn silence(reachable: &bool) -> &'static str {
+fn unreachable_hint(reachable: &bool) -> &'static str {
     if *reachable { "" } else { " and cannot be reached: is it running, and is its peer URL right?" }
 }
 

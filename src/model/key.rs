@@ -85,7 +85,7 @@ impl KeyRange {
 
     /// Returns whether `key` is in the range and is not cut out as a hidden key.
     #[must_use]
-    pub fn shows(&self, key: &[u8]) -> bool {
+    pub fn contains_visible(&self, key: &[u8]) -> bool {
         self.contains(key) && (!key.starts_with(HIDDEN_PREFIX) || self.start.starts_with(HIDDEN_PREFIX))
     }
 }
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_of_ff_has_no_end() {
+    fn prefix_of_only_ff_bytes_has_no_upper_bound() {
         assert_eq!(prefix_end(b""), None);
         assert_eq!(prefix_end(b"\xff\xff"), None);
         assert_eq!(prefix_end(b"a\xff").as_deref(), Some(&b"b"[..]));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_union_shows_what_its_parts_show_once() {
+    fn union_contains_each_visible_key_exactly_once() {
         let range = |start: &'static str, end: &'static str| KeyRange { start: start.into(), end: Some(end.into()) };
         let ranges = [
             KeyRange::all(),
@@ -167,26 +167,26 @@ mod tests {
             let union = union(&picked);
             assert!(union.is_sorted());
             for key in keys {
-                let wanted = usize::from(picked.iter().any(|range| range.shows(key)));
-                let shown = union.iter().filter(|range| range.shows(key)).count();
+                let wanted = usize::from(picked.iter().any(|range| range.contains_visible(key)));
+                let shown = union.iter().filter(|range| range.contains_visible(key)).count();
                 assert_eq!(shown, wanted, "{key:?} in {picked:?}: {union:?}");
             }
         }
     }
 
     #[test]
-    fn hidden_keys_need_a_start_below_their_prefix() {
+    fn hidden_keys_are_visible_only_to_ranges_starting_in_their_prefix() {
         let all = KeyRange::all();
-        assert!(!all.shows(b"_tenure/locks/a"));
-        assert!(all.shows(b"_tenure"));
-        assert!(all.shows(b"_tenure0"));
-        assert!(KeyRange::prefix("_tenure/").shows(b"_tenure/locks/a"));
-        assert!(KeyRange::key("_tenure/x").shows(b"_tenure/x"));
-        assert!(!KeyRange::prefix("_").shows(b"_tenure/x"));
+        assert!(!all.contains_visible(b"_tenure/locks/a"));
+        assert!(all.contains_visible(b"_tenure"));
+        assert!(all.contains_visible(b"_tenure0"));
+        assert!(KeyRange::prefix("_tenure/").contains_visible(b"_tenure/locks/a"));
+        assert!(KeyRange::key("_tenure/x").contains_visible(b"_tenure/x"));
+        assert!(!KeyRange::prefix("_").contains_visible(b"_tenure/x"));
         for key in [&b""[..], b"_", b"_tenure", b"_tenure/", b"_tenure/z", b"_tenure0", b"z"] {
             for range in [KeyRange::all(), KeyRange::prefix("_"), KeyRange::prefix("_tenure/a"), KeyRange::key("z")] {
                 let by_parts = range.visible_parts().iter().any(|part| part.contains(key));
-                assert_eq!(by_parts, range.shows(key), "{key:?} in {range:?}");
+                assert_eq!(by_parts, range.contains_visible(key), "{key:?} in {range:?}");
             }
         }
     }

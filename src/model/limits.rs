@@ -1,5 +1,7 @@
 //! All limits in one place. Each says what it bounds and what happens when it is reached.
 
+#[doc(hidden)]
+pub use crate::compat::renamed::model_limits::*;
 /// Revisions stay below 2^53 so that JSON parsers keep them exact. A larger one in a request is refused.
 pub const REVISION_MAX: i64 = (1 << 53) - 1;
 /// How far an import or a restore may raise the revision. It leaves room for more writes than a store will ever see.
@@ -25,8 +27,8 @@ pub const WATCHES_PER_STREAM_MAX: usize = 20_000;
 /// Maximum responses queued on one etcd watch stream, and maximum bytes of their keys and values. When the queue is
 /// full, the stream's watches wait. An oversized response is queued alone. The queue should fit one response for each
 /// watch of the same key on a stream, so that they are sent together.
-pub const WATCH_ANSWERS_AHEAD: usize = 1024;
-pub const WATCH_ANSWERS_AHEAD_BYTES: usize = 1 << 20;
+pub const WATCH_RESPONSES_QUEUED_MAX: usize = 1024;
+pub const WATCH_RESPONSES_QUEUED_BYTES_MAX: usize = 1 << 20;
 /// Maximum nesting depth of transactions. Deeper ones are refused.
 pub const TXN_DEPTH_MAX: usize = 32;
 /// Default and maximum number of entries in a list page.
@@ -79,8 +81,8 @@ pub const BLOCK_CACHE_BLOCK_BYTES_MAX: usize = 2 * BLOCK_BYTES_TARGET;
 pub const WALK_BYTES_MAX: usize = 4 << 20;
 /// A step that filters by key also ends after the revision at which it has scanned this many records or bytes. Other
 /// waiting work then gets a turn before the scan continues.
-pub const WALK_PASSED_RECORDS_MAX: usize = 16_384;
-pub const WALK_PASSED_BYTES_MAX: usize = 16 << 20;
+pub const WALK_SCANNED_RECORDS_MAX: usize = 16_384;
+pub const WALK_SCANNED_BYTES_MAX: usize = 16 << 20;
 /// Maximum size of a snapshot block and of the metadata in a snapshot's header. Larger ones are neither written nor
 /// read. A block's length field has four bytes, and a huge value gets a block of its own.
 pub const SNAPSHOT_BLOCK_BYTES_MAX: usize = 0xffff_ffff;
@@ -141,8 +143,8 @@ pub const WATCH_POLL_BYTES_MAX: usize = 4 << 20;
 /// Size of the ring buffer that keeps recent events in memory for watchers that lag a little.
 pub const WATCH_RING_BYTES_MAX: usize = 32 << 20;
 /// The ring buffer size and the maximum streams of each watched namespace other than `default`.
-pub const WATCH_RING_BYTES_BESIDE: usize = 256 << 10;
-pub const WATCH_STREAMS_BESIDE: usize = WATCH_STREAMS_MAX / 4;
+pub const NAMESPACE_WATCH_RING_BYTES: usize = 256 << 10;
+pub const NAMESPACE_WATCH_STREAMS_MAX: usize = WATCH_STREAMS_MAX / 4;
 /// Maximum concurrent history reads for lagging watchers. Further reads wait.
 pub const WATCH_CATCH_UPS_MAX: usize = 8;
 /// Maximum targets of one watch stream, and maximum streams on one member. More are refused.
@@ -155,7 +157,7 @@ pub const LEASE_TTL_MAX_MS: u64 = 365 * 24 * 3_600_000;
 pub const LEASE_NAME_BYTES_MAX: usize = 256;
 pub const LEASE_METADATA_BYTES_MAX: usize = 4096;
 /// Maximum lease renewals in one request to the leader.
-pub const RENEWALS_TOGETHER_MAX: usize = 4096;
+pub const RENEWALS_PER_REQUEST_MAX: usize = 4096;
 /// Maximum leases, and attached keys, that the lessor expires or checkpoints in one proposal. The rest go into the next
 /// one. A single lease may have more keys.
 pub const LEASE_BATCH_MAX: usize = 1000;
@@ -181,7 +183,7 @@ pub const HOLD_TIMEOUT_S: u64 = 15;
 /// Maximum client connections on one member. Beyond that, idle ones are closed. A low open-file limit reduces it.
 pub const CONNECTIONS_MAX: usize = 16_000;
 /// File descriptors reserved for the store and for other members. Client connections cannot use them.
-pub const OPEN_FILES_KEPT: usize = 384;
+pub const OPEN_FILES_RESERVED: usize = 384;
 /// Default free disk space below which growth is refused. The rest is reserved for the log.
 pub const DISK_RESERVE_BYTES_DEFAULT: u64 = 256 << 20;
 /// How long shutdown may take before the remaining work is aborted.
@@ -193,11 +195,11 @@ pub const STREAMS_MAX: u32 = 256;
 /// Maximum calls handled concurrently on one peer connection. Further calls wait at the caller.
 pub const PEER_CALLS_MAX: usize = 256;
 /// The number of log entries whose state hash is kept for comparison with other members. Older hashes are dropped.
-pub const STATE_MARKS_MAX: usize = 4096;
+pub const STATE_HASHES_KEPT_MAX: usize = 4096;
 /// Maximum connections on the peer port, where each peer has three. Beyond that, idle ones are closed.
 pub const PEER_CONNECTIONS_MAX: usize = 256;
 /// Maximum distinct refusals of unknown callers that a port logs in five minutes. Further ones are not logged.
-pub const REFUSALS_REMEMBERED: usize = 16;
+pub const REJECTIONS_LOGGED_MAX: usize = 16;
 /// Maximum length of a member name. Longer ones are refused.
 pub const MEMBER_NAME_BYTES_MAX: usize = 256;
 /// Maximum users, roles, and roles per user. More are refused.
@@ -214,7 +216,7 @@ pub const AUTH_NAME_BYTES_MAX: usize = 256;
 pub const AUTH_USER_TOKENS_MAX: usize = 10_000;
 pub const AUTH_TOKENS_MAX: usize = 100_000;
 /// Maximum named tokens, which need not expire, and maximum user and role changes in one atomic command.
-pub const AUTH_KEYS_MAX: usize = 10_000;
+pub const AUTH_NAMED_TOKENS_MAX: usize = 10_000;
 pub const AUTH_CHANGES_MAX: usize = 8_192;
 /// Minimum and maximum TTL of a token.
 pub const AUTH_TOKEN_TTL_MIN_S: u64 = 1;
@@ -227,15 +229,15 @@ pub const AUTH_HASHES_AT_ONCE: usize = 1;
 pub const AUTH_HASHES_WAITING_MAX: usize = 64;
 /// The share of that queue for one user name, whether or not the user exists, and for one address. One user at one
 /// address gets half. More are refused, so that password guessing cannot crowd out other logins.
-pub const AUTH_HASHES_OF_ONE_MAX: usize = 32;
+pub const AUTH_HASHES_PER_SOURCE_MAX: usize = 32;
 /// Maximum length of a password in bytes. Longer ones are refused.
 pub const AUTH_PASSWORD_BYTES_MAX: usize = 1_024;
 /// How many password check results, right or wrong, one member caches, and for how long. This helps clients that send a
 /// password with every request. Older ones are hashed again.
-pub const AUTH_REMEMBERED_MAX: usize = 1_024;
-pub const AUTH_REMEMBERED_S: u64 = 60;
+pub const AUTH_PASSWORD_CACHE_MAX: usize = 1_024;
+pub const AUTH_PASSWORD_CACHE_TTL_S: u64 = 60;
 /// Maximum compacted versions that writes have removed from the index but that are not yet reported to the block store.
 /// Further ones wait for the trimmer. Each takes 24 bytes.
-pub const OUTLIVED_MAX: usize = 1 << 20;
+pub const DEAD_VERSIONS_MAX: usize = 1 << 20;
 /// Maximum concurrent `top` requests on one member. More are refused.
 pub(crate) const TOP_REQUESTS_MAX: usize = 8;

@@ -24,7 +24,11 @@ pub(crate) mod reserved;
 pub(crate) mod rule;
 mod shell;
 
-pub use auth::{Access, AuthCommand, AuthRefusal, KeyId, Need, PasswordHash, Permission, ROOT, ReadyRole, TokenHash};
+#[doc(hidden)]
+pub use crate::compat::renamed::model::*;
+pub use auth::{
+    Access, AuthCommand, AuthRefusal, BuiltinRole, NamedTokenId, Need, PasswordHash, Permission, ROOT, TokenHash,
+};
 pub(crate) use caller::Account;
 pub use caller::Caller;
 pub use claim::{ClaimKind, ClaimName, Fence};

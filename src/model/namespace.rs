@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_a_label_of_a_host_name() {
+    fn namespace_name_must_be_a_dns_label() {
         for good in ["a", "team-a", "0", "a--b", &"a".repeat(63)] {
             assert_eq!(check_name(good), Ok(()), "{good}");
         }
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_name_has_no_port_and_no_capitals() {
+    fn host_name_must_be_lower_case_without_a_port() {
         let check = |host: &str| check_hosts(&[host.to_owned()]);
         for good in ["etcd", "etcd.team-a.svc.cluster.local", "10.0.0.7", "_a.b"] {
             assert_eq!(check(good), Ok(()), "{good}");

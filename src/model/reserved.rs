@@ -15,7 +15,7 @@ pub(crate) fn qualify_name(name: &str, namespace: &str) -> String {
 }
 
 /// Returns the owner name that a removed user's leases get, so that a later user of that name does not inherit them.
-pub(crate) fn name_former_owner(user: &str) -> String {
+pub(crate) fn format_deleted_owner(user: &str) -> String {
     qualify_name(user, "")
 }
 
@@ -24,34 +24,34 @@ pub(crate) fn name_former_owner(user: &str) -> String {
 pub(crate) struct Author<'a> {
     pub(crate) name: &'a str,
     /// The user belongs to the cluster, and acted in a namespace other than `default`.
-    pub(crate) is_visitor: bool,
+    pub(crate) is_cluster_user: bool,
 }
 
 impl<'a> Author<'a> {
     pub(crate) fn parse(stored: &'a str) -> Self {
         match stored.rsplit_once(SEPARATOR) {
-            Some((name, home @ ("" | DEFAULT_NAME))) => Self { name, is_visitor: !home.is_empty() },
-            _ => Self { name: stored, is_visitor: false },
+            Some((name, home @ ("" | DEFAULT_NAME))) => Self { name, is_cluster_user: !home.is_empty() },
+            _ => Self { name: stored, is_cluster_user: false },
         }
     }
 }
 
 impl TokenHash {
     /// Returns whether a `TokenIssue` with this hash only records a login.
-    pub(crate) fn is_blank(&self) -> bool {
-        *self == Self::first_of(0)
+    pub(crate) fn is_login_marker(&self) -> bool {
+        *self == Self::min_with_id(0)
     }
 }
 
 impl AuthCommand {
     /// Records that a user has authenticated, without issuing a token.
     pub(crate) fn record_login(user: String) -> Self {
-        Self::TokenIssue { hash: TokenHash::first_of(0), user, since: 0, ttl_ms: 1_000 }
+        Self::TokenIssue { hash: TokenHash::min_with_id(0), user, since: 0, ttl_ms: 1_000 }
     }
 
     /// Returns a guard to put first in an `All`. The `All` then fails with `OldRevision` if users or roles have changed
     /// since `revision`.
-    pub(crate) fn expect_revision(revision: i64) -> Self {
+    pub(crate) fn new_revision_guard(revision: i64) -> Self {
         Self::RoleRevoke { role: REVISION_GUARD.to_owned(), range: KeyRange::key(revision.to_string()) }
     }
 

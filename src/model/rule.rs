@@ -46,17 +46,17 @@ impl Target {
             Self::Claims { kind, pattern } => (*kind, pattern),
         };
         if let Some(beginning) = pattern.strip_suffix('*') {
-            return vec![KeyRange::prefix(ClaimName::new(kind, beginning).base())];
+            return vec![KeyRange::prefix(ClaimName::new(kind, beginning).base_key())];
         }
         let name = ClaimName::new(kind, pattern);
         // A semaphore's limit has a key of its own.
-        let limit = (kind == ClaimKind::Semaphore).then(|| KeyRange::key(name.base()));
-        limit.into_iter().chain([name.claims()]).collect()
+        let limit = (kind == ClaimKind::Semaphore).then(|| KeyRange::key(name.base_key()));
+        limit.into_iter().chain([name.claims_range()]).collect()
     }
 
     /// Returns a claims target if the range starts among claim keys, or else the range itself.
     pub(crate) fn from_range(range: &KeyRange) -> Self {
-        let found = CLAIM_KINDS.into_iter().find_map(|kind| ClaimName::of_key(kind, &range.start));
+        let found = CLAIM_KINDS.into_iter().find_map(|kind| ClaimName::parse_key(kind, &range.start));
         let Some((ClaimName { kind, name }, claim)) = found else { return Self::Keys(range.clone()) };
         let is_one = claim.is_some() || range.single_key().is_some();
         Self::Claims { kind, pattern: if is_one { name } else { format!("{name}*") } }
@@ -107,7 +107,7 @@ pub(crate) fn list_rules(permissions: &[Permission]) -> Vec<Rule> {
 }
 
 impl Rule {
-    pub(crate) fn name_actions(&self) -> &[&'static str] {
+    pub(crate) fn action_names(&self) -> &[&'static str] {
         match self {
             Self::Global(action) => std::slice::from_ref(action),
             Self::On { action: Action::Take, .. } => &["take"],
@@ -121,7 +121,7 @@ impl Rule {
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name_actions().join(" and "))?;
+        f.write_str(&self.action_names().join(" and "))?;
         match self {
             Self::Global(_) => Ok(()),
             Self::On { target, .. } => write!(f, " {target}"),
@@ -133,16 +133,16 @@ impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let range = match self {
             Self::Claims { kind, pattern } => {
-                return write!(f, "the {} {}", kind.singular(), show_key(pattern.as_bytes()));
+                return write!(f, "the {} {}", kind.singular(), format_key(pattern.as_bytes()));
             }
             Self::Keys(range) => range,
         };
-        let start = show_key(&range.start);
+        let start = format_key(&range.start);
         match &range.end {
             _ if range.single_key().is_some() => f.write_str(&start),
             None if range.start[..] <= b"\0"[..] => f.write_str("every key"),
             _ if KeyRange::prefix(range.start.clone()) == *range => write!(f, "every key that begins with {start}"),
-            Some(end) => write!(f, "the keys from {start} to before {}", show_key(end)),
+            Some(end) => write!(f, "the keys from {start} to before {}", format_key(end)),
             None => write!(f, "the keys from {start} on"),
         }
     }
@@ -151,8 +151,8 @@ impl fmt::Display for Target {
 impl fmt::Display for Need {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Read(keys) => write_right(f, "read", keys),
-            Self::Write(keys) => write_right(f, "write", keys),
+            Self::Read(keys) => describe_right(f, "read", keys),
+            Self::Write(keys) => describe_right(f, "write", keys),
             Self::Lease(id) => {
                 write!(f, "the lease {id:x} to be one's own, or the right to write every key that is attached to it")
             }
@@ -172,9 +172,9 @@ impl fmt::Display for Need {
 }
 
 /// Describes the right to some keys in the terms that `tenure role` uses to grant it.
-fn write_right(f: &mut fmt::Formatter<'_>, action: &str, keys: &KeyRange) -> fmt::Result {
+fn describe_right(f: &mut fmt::Formatter<'_>, action: &str, keys: &KeyRange) -> fmt::Result {
     if let Some(name) = keys.single_key().and_then(|key| key.strip_prefix(RATE_LIMIT_PREFIX.as_bytes())) {
-        return write!(f, "the right to use the rate limit {} (--ratelimit)", show_key(name));
+        return write!(f, "the right to use the rate limit {} (--ratelimit)", format_key(name));
     }
     match Target::from_range(keys) {
         target @ Target::Keys(_) => write!(f, "the right to {action} {target}"),
@@ -184,7 +184,7 @@ fn write_right(f: &mut fmt::Formatter<'_>, action: &str, keys: &KeyRange) -> fmt
     }
 }
 
-fn show_key(key: &[u8]) -> String {
+fn format_key(key: &[u8]) -> String {
     match std::str::from_utf8(key) {
         Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
         _ => key.escape_ascii().to_string(),

@@ -4,9 +4,9 @@
 //! the socket records activity in flags. The connection's task checks them once per tick, and starts a short timer only
 //! for a request head that did not arrive in one piece.
 
-use super::authority::Authority;
-use super::share::Share;
-use super::wire::{HANDSHAKE, Noticing};
+use super::authority::AuthorityRewriter;
+use super::share::Counters;
+use super::wire::{SetAckTimeout, TLS_HANDSHAKE_BYTE};
 use hyper::body::{Body, Frame, SizeHint};
 use std::io;
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ const H2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n";
 /// A response extension that closes the connection once sent data has gone unacknowledged for this long. It is for
 /// responses where a lost connection must be noticed, and applies for the rest of the connection.
 #[derive(Debug, Clone, Copy)]
-pub struct Vanishing(pub Duration);
+pub struct AckTimeout(pub Duration);
 
 /// A request extension: the client's IP address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,41 +32,41 @@ pub struct Client(pub IpAddr);
 /// A request extension that marks a request as over the port's limits on busy connections or open requests. Only
 /// requests that are answered immediately may be served.
 #[derive(Debug, Clone, Copy)]
-pub struct NoPlace;
+pub struct OverCapacity;
 
 /// State shared by a connection's socket, its requests and its task.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     /// Bytes arrived while no request was being served, and no request has begun since.
-    head_open: AtomicBool,
+    is_reading_head: AtomicBool,
     /// The peer speaks HTTP/2, where frames between requests are normal.
-    multiplexed: AtomicBool,
+    is_http2: AtomicBool,
     /// A write is waiting for the peer to take bytes.
     write_blocked: AtomicBool,
-    /// The `Vanishing` timeout in milliseconds, until the socket has applied it. 0 means none.
-    vanishing_ms: AtomicU32,
-    leaving: AtomicBool,
+    /// The `AckTimeout` timeout in milliseconds, until the socket has applied it. 0 means none.
+    ack_timeout_ms: AtomicU32,
+    is_closing: AtomicBool,
     /// The number of requests whose response has not been handed over completely.
     in_flight: AtomicU32,
     /// The limit on busy connections was already reached when this one became busy.
-    crowded: AtomicBool,
+    is_over_limit: AtomicBool,
     /// Increases with every read and write that moved bytes.
-    moved: AtomicU64,
-    share: Share,
+    io_count: AtomicU64,
+    counters: Counters,
     /// The port's count of arrivals when this connection was last used.
     idle_since: AtomicU64,
     /// The first byte looked like a TLS handshake, on a port without TLS.
-    speaks_tls: AtomicBool,
+    saw_tls_handshake: AtomicBool,
 }
 
 impl Activity {
-    pub(super) fn new(share: Share) -> Self {
-        let idle_since = AtomicU64::new(share.arrivals());
-        Self { share, idle_since, ..Self::default() }
+    pub(super) fn new(share: Counters) -> Self {
+        let idle_since = AtomicU64::new(share.arrival_count());
+        Self { counters: share, idle_since, ..Self::default() }
     }
 
-    fn used(&self) {
-        self.idle_since.store(self.share.arrivals(), Relaxed);
+    fn mark_used(&self) {
+        self.idle_since.store(self.counters.arrival_count(), Relaxed);
     }
 
     /// Returns a logical timestamp of the last use. Smaller is earlier.
@@ -79,97 +79,97 @@ impl Activity {
         self.in_flight.load(Relaxed) == 0
     }
 
-    /// Whether the connection may serve long-running requests; see `NoPlace`.
-    pub(super) fn has_place(&self) -> bool {
-        !self.crowded.load(Relaxed)
+    /// Whether the connection may serve long-running requests; see `OverCapacity`.
+    pub(super) fn is_within_limit(&self) -> bool {
+        !self.is_over_limit.load(Relaxed)
     }
 
-    pub(super) fn head_is_open(&self) -> bool {
-        self.head_open.load(Relaxed) && self.is_http1()
+    pub(super) fn has_partial_head(&self) -> bool {
+        self.is_reading_head.load(Relaxed) && self.is_http1()
     }
 
-    pub(super) fn speaks_tls(&self) -> bool {
-        self.speaks_tls.load(Relaxed)
+    pub(super) fn saw_tls_handshake(&self) -> bool {
+        self.saw_tls_handshake.load(Relaxed)
     }
 
     fn is_http1(&self) -> bool {
-        !self.multiplexed.load(Relaxed)
+        !self.is_http2.load(Relaxed)
     }
 
     /// Marks the connection as about to close.
-    pub(super) fn leave(&self) {
-        self.leaving.store(true, Relaxed);
+    pub(super) fn mark_closing(&self) {
+        self.is_closing.store(true, Relaxed);
     }
 
     /// Whether the response must carry `Connection: close`. HTTP/2 has a frame for that instead.
-    pub(super) fn answers_last(&self) -> bool {
-        self.leaving.load(Relaxed) && self.is_http1()
+    pub(super) fn needs_close_header(&self) -> bool {
+        self.is_closing.load(Relaxed) && self.is_http1()
     }
 
     /// Whether this is an idle HTTP/1 connection. Its next request may be on the way, and HTTP/1 cannot refuse it
     /// cleanly.
-    pub(super) fn awaits_request(&self) -> bool {
+    pub(super) fn is_idle_http1(&self) -> bool {
         self.is_http1() && self.is_idle()
     }
 
     /// Sets the timeout for unacknowledged data. It takes effect with the next write.
-    pub(super) fn notice_within(&self, Vanishing(within): Vanishing) {
-        self.vanishing_ms.store(u32::try_from(within.as_millis()).unwrap_or(u32::MAX), Relaxed);
+    pub(super) fn set_ack_timeout(&self, AckTimeout(within): AckTimeout) {
+        self.ack_timeout_ms.store(u32::try_from(within.as_millis()).unwrap_or(u32::MAX), Relaxed);
     }
 
     /// Counts a request as in flight until the guard is dropped.
     pub(super) fn begin_request(self: &Arc<Self>) -> InFlight {
-        self.head_open.store(false, Relaxed);
+        self.is_reading_head.store(false, Relaxed);
         if self.in_flight.fetch_add(1, Relaxed) == 0 {
-            self.crowded.store(!self.share.begin(), Relaxed);
+            self.is_over_limit.store(!self.counters.mark_busy(), Relaxed);
         }
-        InFlight { has_place: self.share.open(), activity: Arc::clone(self) }
+        InFlight { is_within_limit: self.counters.begin_request(), activity: Arc::clone(self) }
     }
 }
 
 #[derive(Debug)]
 pub(super) struct InFlight {
     activity: Arc<Activity>,
-    has_place: bool,
+    is_within_limit: bool,
 }
 
 impl InFlight {
     /// Whether this request is within the port's limit on open requests, counted across all clients.
-    pub(super) fn has_place(&self) -> bool {
-        self.has_place
+    pub(super) fn is_within_limit(&self) -> bool {
+        self.is_within_limit
     }
 }
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        self.activity.used();
-        self.activity.share.close();
+        self.activity.mark_used();
+        self.activity.counters.end_request();
         if self.activity.in_flight.fetch_sub(1, Relaxed) == 1 {
-            self.activity.share.end();
+            self.activity.counters.mark_idle();
         }
     }
 }
 
 /// Counts the ticks for which a connection has moved no bytes.
 #[derive(Debug, Default)]
-pub(super) struct Silence {
-    seen: u64,
+pub(super) struct SilenceTracker {
+    last_io_count: u64,
     ticks: u32,
 }
 
 /// How many ticks without a byte are allowed.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Patience {
+pub(super) struct TickLimits {
     pub(super) idle_ticks: u32,
     pub(super) stalled_ticks: u32,
 }
 
-impl Silence {
+impl SilenceTracker {
     /// Records a tick. Returns true if the connection has been silent for too long.
-    pub(super) fn tick(&mut self, activity: &Activity, patience: Patience) -> bool {
-        let moved = activity.moved.load(Relaxed);
-        if moved != self.seen {
-            self.seen = moved;
+    pub(super) fn tick(&mut self, activity: &Activity, patience: TickLimits) -> bool {
+        let moved = activity.io_count.load(Relaxed);
+        if moved != self.last_io_count {
+            self.last_io_count = moved;
             self.ticks = 0;
             return false;
         }
@@ -191,55 +191,55 @@ pub(super) struct Socket<S> {
     /// How many bytes of the HTTP/2 preface have matched so far; `None` once it is decided.
     preface: Option<usize>,
     /// Rewrites a URL in `:authority`. `None` after the first HEADERS frame, or if the peer does not speak HTTP/2.
-    authority: Option<Authority>,
-    written: bool,
+    authority: Option<AuthorityRewriter>,
+    has_written: bool,
 }
 
 impl<S> Socket<S> {
     pub(super) fn new(inner: S, activity: Arc<Activity>) -> Self {
-        Self { inner, activity, preface: Some(0), authority: Some(Authority::new()), written: false }
+        Self { inner, activity, preface: Some(0), authority: Some(AuthorityRewriter::new()), has_written: false }
     }
 
-    fn note_read(&mut self, bytes: &[u8]) {
+    fn record_read(&mut self, bytes: &[u8]) {
         if let Some(matched) = self.preface {
-            if matched == 0 && bytes[0] == HANDSHAKE {
-                self.activity.speaks_tls.store(true, Relaxed);
+            if matched == 0 && bytes[0] == TLS_HANDSHAKE_BYTE {
+                self.activity.saw_tls_handshake.store(true, Relaxed);
             }
             let expected = &H2_PREFACE[matched..];
             let common = expected.len().min(bytes.len());
             self.preface = if expected[..common] != bytes[..common] {
                 None
             } else if common == expected.len() {
-                self.activity.multiplexed.store(true, Relaxed);
+                self.activity.is_http2.store(true, Relaxed);
                 None
             } else {
                 Some(matched + common)
             };
         }
-        self.activity.moved.fetch_add(1, Relaxed);
+        self.activity.io_count.fetch_add(1, Relaxed);
         if self.activity.is_idle() {
-            self.activity.used();
-            self.activity.head_open.store(true, Relaxed);
+            self.activity.mark_used();
+            self.activity.is_reading_head.store(true, Relaxed);
         }
     }
 
-    /// Applies a pending `Vanishing` timeout before a write, so that it covers the bytes written.
-    fn before_write(&self) -> io::Result<()>
+    /// Applies a pending `AckTimeout` timeout before a write, so that it covers the bytes written.
+    fn apply_ack_timeout(&self) -> io::Result<()>
     where
-        S: Noticing,
+        S: SetAckTimeout,
     {
-        if self.activity.vanishing_ms.load(Relaxed) == 0 {
+        if self.activity.ack_timeout_ms.load(Relaxed) == 0 {
             return Ok(());
         }
-        let within = self.activity.vanishing_ms.swap(0, Relaxed);
-        self.inner.notice_within(Duration::from_millis(within.into()))
+        let within = self.activity.ack_timeout_ms.swap(0, Relaxed);
+        self.inner.set_ack_timeout(Duration::from_millis(within.into()))
     }
 
-    fn note_write<T>(&mut self, result: &Poll<io::Result<T>>) {
-        self.written = true;
+    fn record_write<T>(&mut self, result: &Poll<io::Result<T>>) {
+        self.has_written = true;
         self.activity.write_blocked.store(result.is_pending(), Relaxed);
         if result.is_ready() {
-            self.activity.moved.fetch_add(1, Relaxed);
+            self.activity.io_count.fetch_add(1, Relaxed);
         }
     }
 }
@@ -249,21 +249,21 @@ impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
         let before = buf.filled().len();
         let result = Pin::new(&mut self.inner).poll_read(cx, buf);
         if matches!(result, Poll::Ready(Ok(()))) && buf.filled().len() > before {
-            self.note_read(&buf.filled()[before..]);
-            if self.preface.is_none() && !self.activity.multiplexed.load(Relaxed) {
+            self.record_read(&buf.filled()[before..]);
+            if self.preface.is_none() && !self.activity.is_http2.load(Relaxed) {
                 self.authority = None;
             }
-            self.authority.take_if(|authority| authority.mend(&mut buf.filled_mut()[before..]));
+            self.authority.take_if(|authority| authority.rewrite(&mut buf.filled_mut()[before..]));
         }
         result
     }
 }
 
-impl<S: AsyncWrite + Noticing + Unpin> AsyncWrite for Socket<S> {
+impl<S: AsyncWrite + SetAckTimeout + Unpin> AsyncWrite for Socket<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        self.before_write()?;
+        self.apply_ack_timeout()?;
         let result = Pin::new(&mut self.inner).poll_write(cx, buf);
-        self.note_write(&result);
+        self.record_write(&result);
         result
     }
 
@@ -272,9 +272,9 @@ impl<S: AsyncWrite + Noticing + Unpin> AsyncWrite for Socket<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.before_write()?;
+        self.apply_ack_timeout()?;
         let result = Pin::new(&mut self.inner).poll_write_vectored(cx, bufs);
-        self.note_write(&result);
+        self.record_write(&result);
         result
     }
 
@@ -283,7 +283,7 @@ impl<S: AsyncWrite + Noticing + Unpin> AsyncWrite for Socket<S> {
     /// the two and would cost a system call each, so that call returns false. Later calls come once per write, where a
     /// large frame benefits from a vectored write.
     fn is_write_vectored(&self) -> bool {
-        let asks_for_copying = self.activity.multiplexed.load(Relaxed) && !self.written;
+        let asks_for_copying = self.activity.is_http2.load(Relaxed) && !self.has_written;
         self.inner.is_write_vectored() && !asks_for_copying
     }
 
@@ -298,12 +298,12 @@ impl<S: AsyncWrite + Noticing + Unpin> AsyncWrite for Socket<S> {
 
 /// A response body that keeps its request in flight until the body has been handed over.
 #[derive(Debug)]
-pub(super) struct Counted<B> {
+pub(super) struct InFlightBody<B> {
     pub(super) inner: B,
     pub(super) _in_flight: InFlight,
 }
 
-impl<B: Body + Unpin> Body for Counted<B> {
+impl<B: Body + Unpin> Body for InFlightBody<B> {
     type Data = B::Data;
     type Error = B::Error;
 
@@ -328,41 +328,41 @@ mod tests {
     use super::*;
     use crate::net::Wire;
 
-    const PATIENCE: Patience = Patience { idle_ticks: 3, stalled_ticks: 2 };
+    const TICK_LIMITS: TickLimits = TickLimits { idle_ticks: 3, stalled_ticks: 2 };
 
-    fn read(socket: &mut Socket<()>, chunks: &[&[u8]]) {
-        chunks.iter().for_each(|chunk| socket.note_read(chunk));
+    fn record_reads(socket: &mut Socket<()>, chunks: &[&[u8]]) {
+        chunks.iter().for_each(|chunk| socket.record_read(chunk));
     }
 
     #[test]
-    fn a_head_is_open_from_its_first_byte_to_the_request() {
+    fn head_is_partial_from_first_byte_until_request_begins() {
         let activity = Arc::new(Activity::default());
         let mut socket = Socket::new((), Arc::clone(&activity));
-        assert!(!activity.head_is_open());
-        read(&mut socket, &[b"GET / HT"]);
-        assert!(activity.head_is_open());
+        assert!(!activity.has_partial_head());
+        record_reads(&mut socket, &[b"GET / HT"]);
+        assert!(activity.has_partial_head());
         let request = activity.begin_request();
-        assert!(!activity.head_is_open());
-        read(&mut socket, &[b"body bytes"]);
-        assert!(!activity.head_is_open(), "a body is not a head");
+        assert!(!activity.has_partial_head());
+        record_reads(&mut socket, &[b"body bytes"]);
+        assert!(!activity.has_partial_head(), "a body is not a head");
         drop(request);
-        read(&mut socket, &[b"P"]);
-        assert!(activity.head_is_open());
+        record_reads(&mut socket, &[b"P"]);
+        assert!(activity.has_partial_head());
     }
 
     #[test]
-    fn http2_is_told_by_its_preface_however_it_is_cut() {
+    fn http2_preface_is_detected_across_split_reads() {
         for cut in 1..H2_PREFACE.len() {
             let activity = Arc::new(Activity::default());
             let mut socket = Socket::new((), Arc::clone(&activity));
-            read(&mut socket, &[&H2_PREFACE[..cut]]);
-            assert!(activity.head_is_open(), "cut at {cut}");
-            read(&mut socket, &[&H2_PREFACE[cut..], b"\r\nSM\r\n\r\n"]);
-            assert!(!activity.head_is_open(), "cut at {cut}");
+            record_reads(&mut socket, &[&H2_PREFACE[..cut]]);
+            assert!(activity.has_partial_head(), "cut at {cut}");
+            record_reads(&mut socket, &[&H2_PREFACE[cut..], b"\r\nSM\r\n\r\n"]);
+            assert!(!activity.has_partial_head(), "cut at {cut}");
         }
         let activity = Arc::new(Activity::default());
-        read(&mut Socket::new((), Arc::clone(&activity)), &[b"PRI * HTTP/1.1\r\n"]);
-        assert!(activity.head_is_open());
+        record_reads(&mut Socket::new((), Arc::clone(&activity)), &[b"PRI * HTTP/1.1\r\n"]);
+        assert!(activity.has_partial_head());
     }
 
     /// Small HTTP/2 frames are copied into one buffer, so that they share a system call.
@@ -374,7 +374,7 @@ mod tests {
             let client = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             let server = Wire::Plain(listener.accept().await.unwrap().0);
             let mut socket = Socket::new(server, Arc::new(Activity::default()));
-            socket.note_read(preface);
+            socket.record_read(preface);
             assert_eq!(socket.is_write_vectored(), at_first);
             socket.write_all(b"settings").await.unwrap();
             assert!(socket.is_write_vectored());
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_must_not_outlive_its_reader_says_so_to_the_socket() {
+    async fn ack_timeout_is_applied_to_the_socket_on_next_write() {
         use tokio::io::AsyncWriteExt;
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
@@ -396,22 +396,22 @@ mod tests {
         let mut socket = Socket::new(server, Arc::clone(&activity));
         socket.write_all(b"an answer").await.unwrap();
         assert_eq!(timeout(&socket), 0);
-        activity.notice_within(Vanishing(Duration::from_secs(15)));
+        activity.set_ack_timeout(AckTimeout(Duration::from_secs(15)));
         socket.write_all(b"a stream begins").await.unwrap();
         assert_eq!(timeout(&socket), 15_000);
         drop(client);
     }
 
     #[test]
-    fn idle_connections_run_out_of_patience_and_busy_ones_do_not() {
+    fn idle_connections_time_out_and_busy_ones_do_not() {
         let activity = Arc::new(Activity::default());
-        let mut silence = Silence::default();
-        activity.moved.store(1, Relaxed);
-        assert_eq!([0; 4].map(|_| silence.tick(&activity, PATIENCE)), [false, false, false, true]);
-        let mut silence = Silence::default();
+        let mut silence = SilenceTracker::default();
+        activity.io_count.store(1, Relaxed);
+        assert_eq!([0; 4].map(|_| silence.tick(&activity, TICK_LIMITS)), [false, false, false, true]);
+        let mut silence = SilenceTracker::default();
         let _request = activity.begin_request();
-        assert_eq!([0; 5].map(|_| silence.tick(&activity, PATIENCE)), [false; 5]);
+        assert_eq!([0; 5].map(|_| silence.tick(&activity, TICK_LIMITS)), [false; 5]);
         activity.write_blocked.store(true, Relaxed);
-        assert!(silence.tick(&activity, PATIENCE), "an answer that is not taken ends even a busy connection");
+        assert!(silence.tick(&activity, TICK_LIMITS), "an answer that is not taken ends even a busy connection");
     }
 }

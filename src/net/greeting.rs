@@ -4,9 +4,9 @@
 //! is never served; the reason for a refusal is logged once.
 
 use super::limits::Limits;
-use super::quiet::Quiet;
-use super::tls::{Certificate, ServerTls, about, explain};
-use super::wire::{HANDSHAKE, Wire};
+use super::quiet::LogThrottle;
+use super::tls::{Certificate, ServerTls, explain, parse_certificate};
+use super::wire::{TLS_HANDSHAKE_BYTE, Wire};
 use futures_util::future::BoxFuture;
 use std::future::pending;
 use std::io;
@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// How long a refused client has to read the reason.
-const FAREWELL: Duration = Duration::from_millis(500);
+const REJECTION_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A request extension that marks a plaintext request on a port that requires TLS.
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +33,7 @@ pub struct Encrypted;
 pub struct ServerName(pub Arc<str>);
 
 /// A connection that has completed setup.
-pub(super) struct Greeted {
+pub(super) struct Established {
     pub(super) wire: Wire,
     pub(super) certificate: Option<Certificate>,
     pub(super) is_unprotected: bool,
@@ -42,8 +42,8 @@ pub(super) struct Greeted {
     pub(super) revocation: BoxFuture<'static, ()>,
 }
 
-impl Greeted {
-    fn plain(stream: TcpStream, is_unprotected: bool) -> Self {
+impl Established {
+    fn from_plaintext(stream: TcpStream, is_unprotected: bool) -> Self {
         Self {
             wire: Wire::Plain(stream),
             certificate: None,
@@ -55,19 +55,19 @@ impl Greeted {
 }
 
 /// Detects TLS and runs the handshake. Returns `None` if the client disconnected, timed out or was refused.
-pub(super) async fn greet(
+pub(super) async fn negotiate_tls(
     stream: TcpStream,
     client: IpAddr,
     tls: Option<&ServerTls>,
     limits: &Limits,
-    quiet: &Quiet,
-) -> Option<Greeted> {
-    let Some(tls) = tls else { return Some(Greeted::plain(stream, false)) };
+    quiet: &LogThrottle,
+) -> Option<Established> {
+    let Some(tls) = tls else { return Some(Established::from_plaintext(stream, false)) };
     // On a TLS-only port, a client has no reason to delay its handshake.
-    let within = if tls.takes_plaintext() { limits.idle_timeout } else { limits.head_timeout };
-    match timeout(within, begins_handshake(&stream)).await {
+    let within = if tls.allows_plaintext() { limits.idle_timeout } else { limits.head_timeout };
+    match timeout(within, starts_with_tls_handshake(&stream)).await {
         Ok(Ok(true)) => {}
-        Ok(Ok(false)) => return Some(Greeted::plain(stream, !tls.takes_plaintext())),
+        Ok(Ok(false)) => return Some(Established::from_plaintext(stream, !tls.allows_plaintext())),
         Ok(Err(error)) => {
             tracing::debug!(%error, "connection lost before its first byte");
             return None;
@@ -83,20 +83,21 @@ pub(super) async fn greet(
     };
     match shaken {
         Ok((stream, chain)) => {
-            let certificate = chain.first().and_then(|own| about(own).ok()).map(|about| Certificate(Arc::new(about)));
+            let certificate =
+                chain.first().and_then(|own| parse_certificate(own).ok()).map(|about| Certificate(Arc::new(about)));
             let host = stream.get_ref().1.server_name().map(|host| ServerName(host.into()));
             let wire = Wire::Tls(Box::new(stream.into()));
-            let revocation = Box::pin(tls.clone().revocation(chain));
-            Some(Greeted { wire, certificate, is_unprotected: false, host, revocation })
+            let revocation = Box::pin(tls.clone().wait_for_revocation(chain));
+            Some(Established { wire, certificate, is_unprotected: false, host, revocation })
         }
         Err((error, stream)) => {
             match explain(&error) {
-                Some(why) if quiet.may_say(&client.to_string()) => {
+                Some(why) if quiet.should_log(&client.to_string()) => {
                     tracing::warn!(%client, "a TLS handshake failed: {why}");
                 }
                 _ => tracing::debug!(%error, "a TLS handshake failed"),
             }
-            timeout(FAREWELL, see_off(stream)).await.ok();
+            timeout(REJECTION_DRAIN_TIMEOUT, drain_and_close(stream)).await.ok();
             None
         }
     }
@@ -104,17 +105,17 @@ pub(super) async fn greet(
 
 /// Drains the connection before closing it. Closing with unread data resets it, and the client would miss the reason
 /// for the refusal.
-async fn see_off(mut stream: TcpStream) {
+async fn drain_and_close(mut stream: TcpStream) {
     let mut unread = [0; 1_024];
     if stream.shutdown().await.is_ok() {
         while stream.read(&mut unread).await.is_ok_and(|length| length > 0) {}
     }
 }
 
-async fn begins_handshake(stream: &TcpStream) -> io::Result<bool> {
+async fn starts_with_tls_handshake(stream: &TcpStream) -> io::Result<bool> {
     let mut first = [0];
     match stream.peek(&mut first).await? {
         0 => Err(io::ErrorKind::UnexpectedEof.into()),
-        _ => Ok(first == [HANDSHAKE]),
+        _ => Ok(first == [TLS_HANDSHAKE_BYTE]),
     }
 }

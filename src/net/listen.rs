@@ -1,11 +1,11 @@
 //! The accept loop and the life of each connection's task.
 
-use super::connection::{Activity, Client, Counted, NoPlace, Patience, Silence, Socket, Vanishing};
-use super::greeting::{Encrypted, Unprotected, greet};
+use super::connection::{AckTimeout, Activity, Client, InFlightBody, OverCapacity, SilenceTracker, Socket, TickLimits};
+use super::greeting::{Encrypted, Unprotected, negotiate_tls};
 use super::limits::Limits;
-use super::places::{Place, Places};
-use super::proxies::{Proxies, introduced};
-use super::quiet::Quiet;
+use super::places::{Slot, Slots};
+use super::proxies::{Proxies, read_proxy_header};
+use super::quiet::LogThrottle;
 use super::tls::ServerTls;
 use super::wire::Wire;
 use crate::env::TaskSet;
@@ -31,7 +31,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Sleep, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// The interval of the idle check; see `connection`.
+/// The interval of the idle check; see `serve_connection`.
 const TICK: Duration = Duration::from_secs(30);
 /// The number of connections that the kernel queues until they are accepted. Beyond it, a client's first packets are
 /// dropped and it retries 0.2 to 1 s later. A burst of a few hundred clients must fit.
@@ -49,13 +49,13 @@ const H2_PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long a closing connection waits for a request that its client may be sending right now. That request is answered
 /// with `Connection: close`. If it hit a closed connection, the client could not know its outcome.
-const FAREWELL: Duration = Duration::from_millis(50);
+const LAST_REQUEST_WAIT: Duration = Duration::from_millis(50);
 /// How long an idle connection may take to close after that, since its peer may never respond.
 const LINGER: Duration = Duration::from_secs(1);
 /// The maximum number of load balancer connections that are still waiting for their PROXY header or for a slot.
-const INTRODUCTIONS_MAX: u32 = 1_024;
+const PENDING_PROXIED_MAX: u32 = 1_024;
 /// How long a new connection waits for a slot to become free.
-const PLACE: Duration = Duration::from_secs(2);
+const SLOT_WAIT: Duration = Duration::from_secs(2);
 
 /// A request extension: the name of the port that received the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,7 +97,7 @@ impl Listener {
     }
 
     /// Also listens on `address`. Requests received there carry `port` as an extension.
-    pub async fn and(mut self, address: SocketAddr, port: Option<Port>) -> io::Result<Self> {
+    pub async fn also_bind(mut self, address: SocketAddr, port: Option<Port>) -> io::Result<Self> {
         let sockets = Self::bind(address).await?.sockets.into_iter();
         self.sockets.extend(sockets.map(|bound| BoundSocket { port: port.clone(), ..bound }));
         Ok(self)
@@ -111,12 +111,12 @@ impl Listener {
 
     /// Trusts these load balancers to report the client's address.
     #[must_use]
-    pub fn behind(self, proxies: Proxies) -> Self {
+    pub fn with_proxies(self, proxies: Proxies) -> Self {
         Self { proxies, ..self }
     }
 
     /// Cuts the connections that are open when `disconnect` is cancelled. Later ones are served as usual.
-    pub(crate) fn cut_on(self, disconnect: CancellationToken) -> Self {
+    pub(crate) fn with_disconnect_token(self, disconnect: CancellationToken) -> Self {
         Self { disconnect, ..self }
     }
 
@@ -131,7 +131,7 @@ impl Listener {
     ///
     /// # Errors
     /// The process has no file descriptor left.
-    pub fn again(&self) -> io::Result<Self> {
+    pub fn try_clone(&self) -> io::Result<Self> {
         let again = |BoundSocket { socket, port }: &BoundSocket| {
             let socket = std::net::TcpListener::from(socket.as_fd().try_clone_to_owned()?);
             Ok::<_, io::Error>(BoundSocket { socket: TcpListener::from_std(socket)?, port: port.clone() })
@@ -162,32 +162,36 @@ impl Listener {
         B: Body<Data = hyper::body::Bytes> + Unpin + Send + 'static,
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
-        let places = Places::new(limits.connections_max);
-        let (builder, cut) = (builder(&limits), CancellationToken::new());
-        let shared = Arc::new(Shared { builder, limits, tls: self.tls, quiet: Quiet::default(), cut });
-        let introductions = Arc::new(Semaphore::new(INTRODUCTIONS_MAX as usize));
+        let places = Slots::new(limits.connections_max);
+        let (builder, cut) = (build_http_server(&limits), CancellationToken::new());
+        let shared =
+            Arc::new(Shared { builder, limits, tls: self.tls, log_throttle: LogThrottle::default(), force_close: cut });
+        let introductions = Arc::new(Semaphore::new(PENDING_PROXIED_MAX as usize));
         let admit = async |Accepted { mut stream, from, port }, within| {
             let client = Client(from.ip().to_canonical());
             let disconnect =
                 if self.disconnect.is_cancelled() { CancellationToken::new() } else { self.disconnect.child_token() };
-            if self.proxies.contain(client.0) {
+            if self.proxies.contains(client.0) {
                 let Ok(introducing) = Arc::clone(&introductions).try_acquire_owned() else { return };
                 let (places, stop) = (Arc::clone(&places), stop.clone());
                 let (handler, shared) = (handler.clone(), Arc::clone(&shared));
                 tasks.spawn("connection", async move {
                     let Some(client) = read_proxied_client(&mut stream, client, &shared).await else { return };
-                    let place = places.take(client.0, &stop, PLACE).await;
+                    let place = places.acquire(client.0, &stop, SLOT_WAIT).await;
                     drop(introducing);
                     if let Some(place) = place {
                         disconnect
-                            .run_until_cancelled(Box::pin(connection(stream, client, port, place, handler, shared)))
+                            .run_until_cancelled(Box::pin(serve_connection(
+                                stream, client, port, place, handler, shared,
+                            )))
                             .await;
                     }
                 });
                 return;
             }
-            if let Some(place) = places.take(client.0, &stop, within).await {
-                let serving = Box::pin(connection(stream, client, port, place, handler.clone(), Arc::clone(&shared)));
+            if let Some(place) = places.acquire(client.0, &stop, within).await {
+                let serving =
+                    Box::pin(serve_connection(stream, client, port, place, handler.clone(), Arc::clone(&shared)));
                 tasks.spawn("connection", async move {
                     disconnect.run_until_cancelled(serving).await;
                 });
@@ -198,7 +202,7 @@ impl Listener {
         let mut turn = 0;
         while let Some(accepted) = stop.run_until_cancelled(accept(&self.sockets, &mut turn)).await {
             match accepted {
-                Ok(accepted) => admit(accepted, PLACE).await,
+                Ok(accepted) => admit(accepted, SLOT_WAIT).await,
                 Err(error) => {
                     // Most likely out of file descriptors. Retrying immediately would spin.
                     tracing::warn!(%error, "accept failed");
@@ -212,21 +216,21 @@ impl Listener {
             let Ok(socket) = socket.into_std() else { continue };
             let waiting = std::iter::from_fn(|| socket.accept().ok()).take(BACKLOG as usize);
             for (stream, from) in waiting {
-                if let Ok(stream) = from_std(stream) {
+                if let Ok(stream) = to_tokio_stream(stream) {
                     admit(Accepted { stream, from, port: port.clone() }, Duration::ZERO).await;
                 }
             }
         }
         let ended = async {
             // This cannot fail, because the semaphore is never closed.
-            drop(introductions.acquire_many(INTRODUCTIONS_MAX).await);
-            places.are_free().await;
+            drop(introductions.acquire_many(PENDING_PROXIED_MAX).await);
+            places.wait_until_all_free().await;
         };
         let in_time = tokio::time::timeout(drain, ended).await.is_ok();
         if !in_time {
-            shared.cut.cancel();
+            shared.force_close.cancel();
             // The tasks end at their next poll.
-            places.are_free().await;
+            places.wait_until_all_free().await;
         }
         in_time
     }
@@ -255,10 +259,10 @@ async fn accept(sockets: &[BoundSocket], turn: &mut usize) -> io::Result<Accepte
 
 /// Reads the client's address from a load balancer's PROXY header.
 async fn read_proxied_client(stream: &mut TcpStream, proxy: Client, shared: &Shared) -> Option<Client> {
-    match tokio::time::timeout(shared.limits.head_timeout, introduced(stream)).await {
+    match tokio::time::timeout(shared.limits.head_timeout, read_proxy_header(stream)).await {
         Ok(Ok(said)) => Some(said.map_or(proxy, |address| Client(address.to_canonical()))),
         Ok(Err(error)) => {
-            if error.kind() == io::ErrorKind::InvalidData && shared.quiet.may_say(&proxy.0.to_string()) {
+            if error.kind() == io::ErrorKind::InvalidData && shared.log_throttle.should_log(&proxy.0.to_string()) {
                 tracing::warn!(proxy = %proxy.0, "a connection from a load balancer is refused: {error}");
             }
             None
@@ -267,7 +271,7 @@ async fn read_proxied_client(stream: &mut TcpStream, proxy: Client, shared: &Sha
     }
 }
 
-fn from_std(stream: std::net::TcpStream) -> io::Result<TcpStream> {
+fn to_tokio_stream(stream: std::net::TcpStream) -> io::Result<TcpStream> {
     stream.set_nonblocking(true)?;
     TcpStream::from_std(stream)
 }
@@ -276,11 +280,11 @@ struct Shared {
     builder: Builder<TokioExecutor>,
     limits: Limits,
     tls: Option<ServerTls>,
-    quiet: Quiet,
-    cut: CancellationToken,
+    log_throttle: LogThrottle,
+    force_close: CancellationToken,
 }
 
-fn builder(limits: &Limits) -> Builder<TokioExecutor> {
+fn build_http_server(limits: &Limits) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -302,11 +306,11 @@ fn builder(limits: &Limits) -> Builder<TokioExecutor> {
     builder
 }
 
-async fn connection<H, F, B>(
+async fn serve_connection<H, F, B>(
     stream: TcpStream,
     client: Client,
     port: Option<Port>,
-    place: Place,
+    place: Slot,
     handler: H,
     shared: Arc<Shared>,
 ) where
@@ -315,18 +319,18 @@ async fn connection<H, F, B>(
     B: Body<Data = hyper::body::Bytes> + Unpin + Send + 'static,
     B::Error: Into<Box<dyn Error + Send + Sync>>,
 {
-    if let Err(error) = prepare(&stream, shared.limits.stall_timeout) {
+    if let Err(error) = set_socket_options(&stream, shared.limits.stall_timeout) {
         tracing::debug!(%error, "connection lost before its first request");
         return;
     }
     let leaves = async {
-        place.leave.cancelled().await;
+        place.close.cancelled().await;
         sleep(LINGER).await;
     };
     let greeted = tokio::select! {
-        greeted = greet(stream, client.0, shared.tls.as_ref(), &shared.limits, &shared.quiet) => greeted,
+        greeted = negotiate_tls(stream, client.0, shared.tls.as_ref(), &shared.limits, &shared.log_throttle) => greeted,
         () = leaves => None,
-        () = shared.cut.cancelled() => None,
+        () = shared.force_close.cancelled() => None,
     };
     let Some(greeted) = greeted else { return };
     let (place, activity) = (&place, &place.activity);
@@ -352,34 +356,41 @@ async fn connection<H, F, B>(
             request.extensions_mut().insert(Unprotected);
         }
         let in_flight = activity.begin_request();
-        if !activity.has_place() || !in_flight.has_place() {
-            request.extensions_mut().insert(NoPlace);
-            place.tell_crowded(client.0);
+        if !activity.is_within_limit() || !in_flight.is_within_limit() {
+            request.extensions_mut().insert(OverCapacity);
+            place.warn_over_limit(client.0);
         }
         let answer = handler(request);
         let activity = Arc::clone(activity);
         async move {
             let mut answer = answer.await;
-            if activity.answers_last() {
+            if activity.needs_close_header() {
                 answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
-            if let Some(vanishing) = answer.extensions().get::<Vanishing>() {
-                activity.notice_within(*vanishing);
+            if let Some(vanishing) = answer.extensions().get::<AckTimeout>() {
+                activity.set_ack_timeout(*vanishing);
             }
-            Ok::<_, Infallible>(answer.map(|inner| Counted { inner, _in_flight: in_flight }))
+            Ok::<_, Infallible>(answer.map(|inner| InFlightBody { inner, _in_flight: in_flight }))
         }
     });
     let mut serving = pin!(shared.builder.serve_connection(io, service));
-    let patience =
-        Patience { idle_ticks: ticks(shared.limits.idle_timeout), stalled_ticks: ticks(shared.limits.stall_timeout) };
-    let mut watch = Watch { silence: Silence::default(), patience, head: None, tick: Box::pin(sleep(TICK)) };
-    let (mut leaving, mut cut) = (pin!(place.leave.cancelled()), pin!(shared.cut.cancelled()));
+    let patience = TickLimits {
+        idle_ticks: duration_to_ticks(shared.limits.idle_timeout),
+        stalled_ticks: duration_to_ticks(shared.limits.stall_timeout),
+    };
+    let mut watch = IdleWatchdog {
+        silence: SilenceTracker::default(),
+        tick_limits: patience,
+        head_timer: None,
+        tick: Box::pin(sleep(TICK)),
+    };
+    let (mut leaving, mut cut) = (pin!(place.close.cancelled()), pin!(shared.force_close.cancelled()));
     let (mut farewell, mut linger) = (None, None);
     poll_fn(|cx| {
         if linger.is_none() && leaving.as_mut().poll(cx).is_ready() {
-            activity.leave();
-            let farewell = farewell.get_or_insert_with(|| Box::pin(sleep(FAREWELL)));
-            if !activity.awaits_request() || farewell.as_mut().poll(cx).is_ready() {
+            activity.mark_closing();
+            let farewell = farewell.get_or_insert_with(|| Box::pin(sleep(LAST_REQUEST_WAIT)));
+            if !activity.is_idle_http1() || farewell.as_mut().poll(cx).is_ready() {
                 linger = Some(Box::pin(sleep(LINGER)));
                 serving.as_mut().graceful_shutdown();
             }
@@ -394,7 +405,7 @@ async fn connection<H, F, B>(
         if let Poll::Ready(ended) = serving.as_mut().poll(cx) {
             if let Err(error) = ended {
                 tracing::debug!(%error, "connection ended");
-                if activity.speaks_tls() && shared.quiet.may_say(&client.0.to_string()) {
+                if activity.saw_tls_handshake() && shared.log_throttle.should_log(&client.0.to_string()) {
                     tracing::warn!(client = %client.0, "TLS client on a plaintext port: set --tls-cert or use http://");
                 }
             }
@@ -410,7 +421,7 @@ async fn connection<H, F, B>(
 
 /// Sets socket options that detect a vanished peer even on a silent connection, and a peer that answers probes but
 /// reads nothing.
-fn prepare(stream: &TcpStream, stall_timeout: Duration) -> io::Result<()> {
+fn set_socket_options(stream: &TcpStream, stall_timeout: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(PROBE_AFTER).with_interval(PROBE_EVERY))?;
@@ -419,32 +430,32 @@ fn prepare(stream: &TcpStream, stall_timeout: Duration) -> io::Result<()> {
     Ok(())
 }
 
-fn ticks(within: Duration) -> u32 {
+fn duration_to_ticks(within: Duration) -> u32 {
     u32::try_from(within.as_secs().div_ceil(TICK.as_secs())).unwrap_or(u32::MAX).max(1)
 }
 
 /// Ends a connection that is quiet for too long.
-struct Watch {
-    silence: Silence,
-    patience: Patience,
+struct IdleWatchdog {
+    silence: SilenceTracker,
+    tick_limits: TickLimits,
     /// The timer for a request head that has only partly arrived.
-    head: Option<Pin<Box<Sleep>>>,
+    head_timer: Option<Pin<Box<Sleep>>>,
     tick: Pin<Box<Sleep>>,
 }
 
-impl Watch {
+impl IdleWatchdog {
     fn poll(&mut self, cx: &mut std::task::Context<'_>, activity: &Activity, head_timeout: Duration) -> Poll<()> {
-        if activity.head_is_open() {
-            let timer = self.head.get_or_insert_with(|| Box::pin(sleep(head_timeout)));
+        if activity.has_partial_head() {
+            let timer = self.head_timer.get_or_insert_with(|| Box::pin(sleep(head_timeout)));
             if timer.as_mut().poll(cx).is_ready() {
                 tracing::debug!("connection closed: timed out reading the request headers");
                 return Poll::Ready(());
             }
-        } else if self.head.is_some() {
-            self.head = None;
+        } else if self.head_timer.is_some() {
+            self.head_timer = None;
         }
         while self.tick.as_mut().poll(cx).is_ready() {
-            if self.silence.tick(activity, self.patience) {
+            if self.silence.tick(activity, self.tick_limits) {
                 return Poll::Ready(());
             }
             self.tick = Box::pin(sleep(TICK));
@@ -464,13 +475,13 @@ mod tests {
     const LONG: Duration = Duration::from_secs(3_600);
     const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nhost: h\r\n\r\n";
 
-    struct Served {
+    struct TestServer {
         address: SocketAddr,
         stop: CancellationToken,
         tasks: TaskSet,
     }
 
-    async fn serve() -> Served {
+    async fn start_server() -> TestServer {
         let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
         let (address, stop, tasks) = (listener.address(), CancellationToken::new(), TaskSet::new());
         let limits = Limits {
@@ -485,10 +496,10 @@ mod tests {
         let handler = |_| async { Response::new(Full::new(Bytes::from_static(b"answered"))) };
         let serving = listener.serve(handler, limits, tasks.clone(), stop.clone(), LONG);
         tasks.spawn("listener", serving.map(drop));
-        Served { address, stop, tasks }
+        TestServer { address, stop, tasks }
     }
 
-    async fn ask(client: &mut TcpStream) -> String {
+    async fn send_request(client: &mut TcpStream) -> String {
         client.write_all(REQUEST).await.unwrap();
         let mut answer = String::new();
         while !answer.ends_with("answered") {
@@ -501,11 +512,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_request_that_meets_the_end_is_answered_and_told_that_it_was_the_last() {
-        let served = serve().await;
+    async fn request_during_shutdown_is_answered_with_connection_close() {
+        let served = start_server().await;
         let mut kept = TcpStream::connect(served.address).await.unwrap();
         let mut silent = TcpStream::connect(served.address).await.unwrap();
-        assert!(!ask(&mut kept).await.contains("connection: close"));
+        assert!(!send_request(&mut kept).await.contains("connection: close"));
         // A busy task keeps simulated time from advancing.
         let busy = TaskSet::new();
         busy.spawn_until_stop("busy", async {
@@ -514,7 +525,7 @@ mod tests {
             }
         });
         served.stop.cancel();
-        assert!(ask(&mut kept).await.contains("connection: close"));
+        assert!(send_request(&mut kept).await.contains("connection: close"));
         assert_eq!(kept.read(&mut [0]).await.unwrap(), 0);
         assert!(busy.stop(LONG).await);
         assert_eq!(silent.read(&mut [0]).await.unwrap(), 0, "who asks nothing is not waited for");
@@ -522,14 +533,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_was_let_in_by_the_kernel_is_answered() {
-        let served = serve().await;
+    async fn backlog_connections_are_served_at_shutdown() {
+        let served = start_server().await;
         // The runtime has one thread, so nothing is accepted before the next await.
         let waiting: Vec<_> = (0..3).map(|_| std::net::TcpStream::connect(served.address).unwrap()).collect();
         served.stop.cancel();
         for client in waiting {
-            let mut client = from_std(client).unwrap();
-            assert!(ask(&mut client).await.contains("connection: close"));
+            let mut client = to_tokio_stream(client).unwrap();
+            assert!(send_request(&mut client).await.contains("connection: close"));
         }
         assert!(served.tasks.stop(LONG).await);
     }

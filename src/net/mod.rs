@@ -18,14 +18,16 @@ mod share;
 pub mod tls;
 mod wire;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::net::*;
 pub use cause::root_cause;
-pub use connection::{Client, NoPlace, Vanishing};
+pub use connection::{AckTimeout, Client, OverCapacity};
 pub use greeting::{Encrypted, ServerName, Unprotected};
 pub use limits::Limits;
 pub use listen::{Listener, Port};
 pub use proxies::Proxies;
-pub use quiet::Quiet;
-pub use wire::{Patience, Security, Wire};
+pub use quiet::LogThrottle;
+pub use wire::{DialTimeouts, Security, Wire};
 
 /// A connection wrapped for hyper.
 pub type HyperWire = hyper_util::rt::TokioIo<Wire>;

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 /// The longest version 1 line, and the longest version 2 payload that is sent in practice.
 const LINE_BYTES_MAX: usize = 107;
-const REST_BYTES_MAX: usize = 4 << 10;
+const V2_PAYLOAD_BYTES_MAX: usize = 4 << 10;
 const V2_HEAD_BYTES: usize = 16;
 const V2_FIRST: u8 = b'\r';
 
@@ -43,7 +43,7 @@ impl Proxies {
         Ok(Self(parts.map(network).collect::<Result<_, _>>()?))
     }
 
-    pub(super) fn contain(&self, address: IpAddr) -> bool {
+    pub(super) fn contains(&self, address: IpAddr) -> bool {
         self.0.iter().any(|network| network.contains(address))
     }
 }
@@ -60,14 +60,14 @@ impl Network {
 }
 
 /// Reads the PROXY header and returns the client's address, or `None` if the connection is the load balancer's own.
-pub(super) async fn introduced(stream: &mut TcpStream) -> io::Result<Option<IpAddr>> {
+pub(super) async fn read_proxy_header(stream: &mut TcpStream) -> io::Result<Option<IpAddr>> {
     let mut said = vec![stream.read_u8().await?];
     if said[0] == V2_FIRST {
         said.resize(V2_HEAD_BYTES, 0);
         stream.read_exact(&mut said[1..]).await?;
         let rest = usize::from(u16::from_be_bytes([said[14], said[15]]));
-        if rest > REST_BYTES_MAX {
-            return Err(odd());
+        if rest > V2_PAYLOAD_BYTES_MAX {
+            return Err(invalid_header_error());
         }
         said.resize(V2_HEAD_BYTES + rest, 0);
         stream.read_exact(&mut said[V2_HEAD_BYTES..]).await?;
@@ -90,12 +90,12 @@ pub(super) async fn introduced(stream: &mut TcpStream) -> io::Result<Option<IpAd
         HeaderResult::V1(Err(_)) | HeaderResult::V2(Err(_)) => {
             // This may be a person with a browser, so answer in HTTP.
             stream.write_all(b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\nexpected a PROXY header\n").await?;
-            Err(odd())
+            Err(invalid_header_error())
         }
     }
 }
 
-fn odd() -> io::Error {
+fn invalid_header_error() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "it does not begin with a PROXY header")
 }
 
@@ -104,13 +104,13 @@ mod tests {
     use super::*;
     use tokio::net::TcpListener;
 
-    async fn said(bytes: &[u8]) -> Result<Option<String>, io::ErrorKind> {
+    async fn send_and_parse_header(bytes: &[u8]) -> Result<Option<String>, io::ErrorKind> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let mut server = listener.accept().await.unwrap().0;
         client.write_all(&[bytes, b"GET"].concat()).await.unwrap();
         client.shutdown().await.unwrap();
-        let found = introduced(&mut server).await.map_err(|error| error.kind())?;
+        let found = read_proxy_header(&mut server).await.map_err(|error| error.kind())?;
         let mut rest = Vec::new();
         server.read_to_end(&mut rest).await.unwrap();
         assert_eq!(rest, b"GET", "what follows is the client's");
@@ -118,31 +118,42 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn both_versions_say_whose_a_connection_is() {
+    async fn v1_and_v2_headers_yield_the_client_address() {
         let v2 = |command: u8, family: u8, rest: &[u8]| {
             let length = u16::try_from(rest.len()).unwrap().to_be_bytes();
             [b"\r\n\r\n\0\r\nQUIT\n", &[command, family][..], &length, rest].concat()
         };
         let v4 = [10, 1, 2, 3, 10, 0, 0, 1, 0, 80, 0, 81];
-        assert_eq!(said(b"PROXY TCP4 10.1.2.3 10.0.0.1 80 81\r\n").await, Ok(Some("10.1.2.3".to_owned())));
-        assert_eq!(said(b"PROXY TCP6 fe80::1 ::1 80 81\r\n").await, Ok(Some("fe80::1".to_owned())));
-        assert_eq!(said(b"PROXY UNKNOWN\r\n").await, Ok(None));
-        assert_eq!(said(&v2(0x21, 0x11, &v4)).await, Ok(Some("10.1.2.3".to_owned())));
-        assert_eq!(said(&v2(0x21, 0x11, &[&v4[..], &[4, 0, 1, 0]].concat())).await, Ok(Some("10.1.2.3".to_owned())));
-        assert_eq!(said(&v2(0x20, 0x00, &[])).await, Ok(None), "a health check of its own");
+        assert_eq!(
+            send_and_parse_header(b"PROXY TCP4 10.1.2.3 10.0.0.1 80 81\r\n").await,
+            Ok(Some("10.1.2.3".to_owned()))
+        );
+        assert_eq!(send_and_parse_header(b"PROXY TCP6 fe80::1 ::1 80 81\r\n").await, Ok(Some("fe80::1".to_owned())));
+        assert_eq!(send_and_parse_header(b"PROXY UNKNOWN\r\n").await, Ok(None));
+        assert_eq!(send_and_parse_header(&v2(0x21, 0x11, &v4)).await, Ok(Some("10.1.2.3".to_owned())));
+        assert_eq!(
+            send_and_parse_header(&v2(0x21, 0x11, &[&v4[..], &[4, 0, 1, 0]].concat())).await,
+            Ok(Some("10.1.2.3".to_owned()))
+        );
+        assert_eq!(send_and_parse_header(&v2(0x20, 0x00, &[])).await, Ok(None), "a health check of its own");
         for odd in [&b"GET / HTTP/1.1\r\n"[..], b"PROXY TCP4 x\r\n", &[b'P'; 200], &v2(0x21, 0x11, &[0; 5_000])] {
-            assert_eq!(said(odd).await, Err(io::ErrorKind::InvalidData), "{}", String::from_utf8_lossy(odd));
+            assert_eq!(
+                send_and_parse_header(odd).await,
+                Err(io::ErrorKind::InvalidData),
+                "{}",
+                String::from_utf8_lossy(odd)
+            );
         }
     }
 
     #[test]
     fn networks_contain_their_addresses() {
         let proxies = Proxies::parse("10.1.0.0/16, 192.168.0.1,fe80::/10").unwrap();
-        let contain = |address: &str| proxies.contain(address.parse().unwrap());
+        let contain = |address: &str| proxies.contains(address.parse().unwrap());
         assert!(contain("10.1.255.255") && contain("192.168.0.1") && contain("fe80::1"));
         assert!(!contain("10.2.0.0") && !contain("192.168.0.2") && !contain("::1"));
-        assert!(Proxies::parse("0.0.0.0/0").unwrap().contain("1.2.3.4".parse().unwrap()));
-        assert!(!Proxies::default().contain("1.2.3.4".parse().unwrap()));
+        assert!(Proxies::parse("0.0.0.0/0").unwrap().contains("1.2.3.4".parse().unwrap()));
+        assert!(!Proxies::default().contains("1.2.3.4".parse().unwrap()));
         for wrong in ["10.0.0.0/33", "x", "10.0.0.0/", "10.0.0.0/-1"] {
             assert!(Proxies::parse(wrong).is_err(), "{wrong}");
         }

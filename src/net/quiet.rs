@@ -12,51 +12,51 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The minimum time before the same message is logged again.
-const AGAIN: Duration = Duration::from_secs(300);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(300);
 /// The minimum time between any two lines.
-const BETWEEN: Duration = Duration::from_secs(1);
+const LINE_INTERVAL: Duration = Duration::from_secs(1);
 
-pub struct Quiet {
+pub struct LogThrottle {
     clock: Arc<dyn Clock>,
-    said: Mutex<Said>,
+    history: Mutex<LogHistory>,
 }
 
 #[derive(Debug, Default)]
-struct Said {
-    last: Option<Duration>,
-    when: BTreeMap<String, Duration>,
+struct LogHistory {
+    last_line_at: Option<Duration>,
+    logged_at: BTreeMap<String, Duration>,
 }
 
-impl fmt::Debug for Quiet {
+impl fmt::Debug for LogThrottle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Quiet").field("said", &self.said).finish_non_exhaustive()
+        f.debug_struct("Quiet").field("said", &self.history).finish_non_exhaustive()
     }
 }
 
-impl Default for Quiet {
+impl Default for LogThrottle {
     fn default() -> Self {
         Self::new(Arc::new(SystemClock::new()))
     }
 }
 
-impl Quiet {
+impl LogThrottle {
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, said: Mutex::default() }
+        Self { clock, history: Mutex::default() }
     }
 
     /// Returns whether `what` may be logged now, and if so records it as logged.
-    pub fn may_say(&self, what: &str) -> bool {
+    pub fn should_log(&self, what: &str) -> bool {
         let now = self.clock.monotonic();
-        let mut said = self.said.lock();
-        said.when.retain(|_, at| now.saturating_sub(*at) < AGAIN);
-        let at_once = said.last.is_some_and(|last| now.saturating_sub(last) < BETWEEN);
+        let mut said = self.history.lock();
+        said.logged_at.retain(|_, at| now.saturating_sub(*at) < REPEAT_INTERVAL);
+        let at_once = said.last_line_at.is_some_and(|last| now.saturating_sub(last) < LINE_INTERVAL);
         // Once the table is full, more variations would add nothing to the log.
-        if at_once || said.when.contains_key(what) || said.when.len() >= limits::REFUSALS_REMEMBERED {
+        if at_once || said.logged_at.contains_key(what) || said.logged_at.len() >= limits::REJECTIONS_LOGGED_MAX {
             return false;
         }
-        said.last = Some(now);
-        said.when.insert(what.to_owned(), now);
+        said.last_line_at = Some(now);
+        said.logged_at.insert(what.to_owned(), now);
         true
     }
 }
@@ -67,27 +67,27 @@ mod tests {
     use crate::env::ManualClock;
 
     #[test]
-    fn each_thing_is_said_once_in_a_while() {
+    fn repeated_messages_are_rate_limited() {
         let clock = Arc::new(ManualClock::new(0));
-        let quiet = Quiet::new(clock.clone());
-        assert!(quiet.may_say("a"));
-        assert!(!quiet.may_say("b"), "one line a second");
-        clock.advance(BETWEEN);
-        assert!(!quiet.may_say("a"));
-        assert!(quiet.may_say("b"), "what was not said is said at the next try");
-        clock.advance(AGAIN);
-        assert!(quiet.may_say("a"), "it goes on");
+        let quiet = LogThrottle::new(clock.clone());
+        assert!(quiet.should_log("a"));
+        assert!(!quiet.should_log("b"), "one line a second");
+        clock.advance(LINE_INTERVAL);
+        assert!(!quiet.should_log("a"));
+        assert!(quiet.should_log("b"), "what was not said is said at the next try");
+        clock.advance(REPEAT_INTERVAL);
+        assert!(quiet.should_log("a"), "it goes on");
     }
 
     #[test]
-    fn ever_new_shapes_are_soon_said_no_more() {
+    fn distinct_messages_are_suppressed_once_the_table_is_full() {
         let clock = Arc::new(ManualClock::new(0));
-        let quiet = Quiet::new(clock.clone());
+        let quiet = LogThrottle::new(clock.clone());
         let mut said = 0;
         for shape in 0..200 {
-            said += usize::from(quiet.may_say(&shape.to_string()));
-            clock.advance(BETWEEN);
+            said += usize::from(quiet.should_log(&shape.to_string()));
+            clock.advance(LINE_INTERVAL);
         }
-        assert_eq!(said, limits::REFUSALS_REMEMBERED);
+        assert_eq!(said, limits::REJECTIONS_LOGGED_MAX);
     }
 }

@@ -3,7 +3,7 @@
 //! Nothing above this module sees whether the bytes are encrypted. Invariants: small writes are not delayed
 //! (`TCP_NODELAY`); a dialled connection gives up on a peer that acknowledges nothing.
 
-use super::tls::{ClientTls, shown_key};
+use super::tls::{ClientTls, leaf_key_hash};
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
 /// The first byte of a TLS handshake. No HTTP request begins with it.
-pub(super) const HANDSHAKE: u8 = 0x16;
+pub(super) const TLS_HANDSHAKE_BYTE: u8 = 0x16;
 
 /// Whether an outgoing connection uses TLS.
 #[derive(Debug, Clone, Default)]
@@ -32,7 +32,7 @@ pub enum Wire {
 
 /// The timeouts of an outgoing connection.
 #[derive(Debug, Clone, Copy)]
-pub struct Patience {
+pub struct DialTimeouts {
     pub connect: Duration,
     /// The connection closes once sent data has gone unacknowledged for this long (`TCP_USER_TIMEOUT`).
     pub unacknowledged: Duration,
@@ -43,7 +43,7 @@ impl Security {
     ///
     /// # Errors
     /// The name does not resolve, the connection times out, or one end refuses the other.
-    pub async fn dial(&self, authority: &str, patience: Patience) -> io::Result<Wire> {
+    pub async fn dial(&self, authority: &str, patience: DialTimeouts) -> io::Result<Wire> {
         let connected = async {
             let stream = TcpStream::connect(authority).await?;
             stream.set_nodelay(true)?;
@@ -56,7 +56,7 @@ impl Security {
         let wire: io::Result<Wire> =
             connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no answer to the connection"))?;
         let wire = wire?;
-        wire.notice_within(patience.unacknowledged)?;
+        wire.set_ack_timeout(patience.unacknowledged)?;
         Ok(wire)
     }
 }
@@ -64,14 +64,14 @@ impl Security {
 impl Wire {
     /// Returns the hash of the key that the peer presented.
     #[must_use]
-    pub fn shown_key(&self) -> Option<u128> {
+    pub fn peer_key_hash(&self) -> Option<u128> {
         match self {
             Self::Plain(_) => None,
-            Self::Tls(stream) => stream.get_ref().1.peer_certificates().and_then(shown_key),
+            Self::Tls(stream) => stream.get_ref().1.peer_certificates().and_then(leaf_key_hash),
         }
     }
 
-    fn stream(&self) -> &TcpStream {
+    fn tcp_stream(&self) -> &TcpStream {
         match self {
             Self::Plain(stream) => stream,
             Self::Tls(stream) => stream.get_ref().0,
@@ -80,15 +80,15 @@ impl Wire {
 }
 
 /// A socket that can time out when its peer acknowledges nothing.
-pub(super) trait Noticing {
+pub(super) trait SetAckTimeout {
     /// Closes the connection once sent data has gone unacknowledged for this long.
-    fn notice_within(&self, unacknowledged: Duration) -> io::Result<()>;
+    fn set_ack_timeout(&self, unacknowledged: Duration) -> io::Result<()>;
 }
 
-impl Noticing for Wire {
-    fn notice_within(&self, unacknowledged: Duration) -> io::Result<()> {
+impl SetAckTimeout for Wire {
+    fn set_ack_timeout(&self, unacknowledged: Duration) -> io::Result<()> {
         let unacknowledged = u32::try_from(unacknowledged.as_millis()).unwrap_or(u32::MAX);
-        Ok(rustix::net::sockopt::set_tcp_user_timeout(self.stream(), unacknowledged)?)
+        Ok(rustix::net::sockopt::set_tcp_user_timeout(self.tcp_stream(), unacknowledged)?)
     }
 }
 

@@ -6,7 +6,7 @@
 //! membership stay in place. A recovered member has no URLs in the membership, so it announces the ones derived from
 //! its ports.
 
-use super::asker::{Asker, Heard};
+use super::asker::{FormingClient, PeerResponse};
 use super::config::Checked;
 use super::identity::Identity;
 use super::reception::{Answer, Card, Question, Told};
@@ -14,26 +14,26 @@ use crate::raft::{Consensus, Member};
 use std::time::Duration;
 
 /// Timeout for the membership change.
-const CHANGE: Duration = Duration::from_millis(2_500);
+const CHANGE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// Pause between retries.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The URLs to announce. An empty URL means that the setting was not given.
 #[derive(Debug, Clone)]
-pub(super) struct Advertised {
+pub(super) struct AdvertisedUrls {
     pub(super) peer_url: String,
     pub(super) client_url: String,
     /// The URLs derived from this member's ports, used if neither the settings nor the membership have any.
     derived: Card,
 }
 
-impl Advertised {
+impl AdvertisedUrls {
     pub(super) fn new(config: &Checked, derived: Card) -> Self {
         let client_url = if config.advertise_client_set { config.advertise_client.clone() } else { String::new() };
         Self { peer_url: config.advertise_peer.clone(), client_url, derived }
     }
 
-    fn of_member(&self, known: &Member) -> Member {
+    fn apply_to_member(&self, known: &Member) -> Member {
         let first_set = |urls: [&String; 3]| urls.into_iter().find(|url| !url.is_empty()).cloned().unwrap_or_default();
         Member {
             peer_url: first_set([&self.peer_url, &known.peer_url, &self.derived.peer_url]),
@@ -44,30 +44,40 @@ impl Advertised {
 }
 
 /// Retries until the membership contains the advertised URLs.
-pub(super) async fn announce(consensus: Consensus, identity: Identity, advertised: Advertised, asker: Asker) {
+pub(super) async fn announce_urls(
+    consensus: Consensus,
+    identity: Identity,
+    advertised: AdvertisedUrls,
+    asker: FormingClient,
+) {
     let id = identity.node_id;
     loop {
         // A member that has just joined receives the membership a moment later.
         if let Some(known) = consensus.roster().get(id) {
-            let wanted = advertised.of_member(&known);
+            let wanted = advertised.apply_to_member(&known);
             if wanted == known {
                 return;
             }
-            if let Some(by) = tell(&consensus, &identity, &wanted, &asker).await {
+            if let Some(by) = submit_urls(&consensus, &identity, &wanted, &asker).await {
                 let (peer, client) = (&wanted.peer_url, &wanted.client_url);
                 tracing::info!(peer, client, by, "updated this member's URLs in the membership");
                 return;
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
 /// Submits the new URLs, locally or through another member. Returns the name of the member that accepted them.
-async fn tell(consensus: &Consensus, identity: &Identity, wanted: &Member, asker: &Asker) -> Option<String> {
+async fn submit_urls(
+    consensus: &Consensus,
+    identity: &Identity,
+    wanted: &Member,
+    asker: &FormingClient,
+) -> Option<String> {
     let id = identity.node_id;
     let hears_leader = consensus.state().leader.is_some();
-    if hears_leader && consensus.membership().add_joining(id, wanted.clone(), CHANGE).await.is_ok() {
+    if hears_leader && consensus.membership().add_joining(id, wanted.clone(), CHANGE_TIMEOUT).await.is_ok() {
         return Some("this member".to_owned());
     }
     let card = Card {
@@ -79,9 +89,9 @@ async fn tell(consensus: &Consensus, identity: &Identity, wanted: &Member, asker
         peer_url: wanted.peer_url.clone(),
         client_url: wanted.client_url.clone(),
     };
-    for other in consensus.roster().others().map(|peer| peer.member) {
-        match asker.ask(&other.peer_url, Question::Join(card.clone())).await {
-            Ok(Heard { told: Told { answer: Answer::Welcome { .. }, .. }, .. }) => return Some(other.name),
+    for other in consensus.roster().other_members().map(|peer| peer.member) {
+        match asker.send_question(&other.peer_url, Question::Join(card.clone())).await {
+            Ok(PeerResponse { response: Told { answer: Answer::Welcome { .. }, .. }, .. }) => return Some(other.name),
             Ok(_) => {}
             Err(why) => tracing::debug!(member = %other.name, "the new URLs were not accepted: {why}"),
         }

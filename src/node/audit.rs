@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// Pause before a failed write is retried.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
@@ -24,21 +24,21 @@ pub enum Target {
 }
 
 #[derive(Debug)]
-pub(super) struct Output {
+pub(super) struct AuditWriter {
     target: Target,
     /// The open file and its length.
     file: Option<(File, u64)>,
     /// The lines waiting to be written. The first `done` bytes have been written already.
     lines: Vec<u8>,
-    done: usize,
+    bytes_written: usize,
 }
 
 /// Writes audit lines until stopped. It is stopped after everything that can still produce a line.
-pub(super) async fn run(audit: Audit, mut output: Output, reopen: Arc<Notify>, tasks: TaskSet) {
+pub(super) async fn run(audit: Audit, mut output: AuditWriter, reopen: Arc<Notify>, tasks: TaskSet) {
     let stopping = tasks.stopping().clone();
     while !stopping.is_cancelled() {
         output.lines = tokio::select! {
-            lines = audit.lines() => lines,
+            lines = audit.wait_for_lines() => lines,
             () = reopen.notified() => {
                 output.file = None;
                 continue;
@@ -47,14 +47,14 @@ pub(super) async fn run(audit: Audit, mut output: Output, reopen: Arc<Notify>, t
         };
         let mut is_stuck = false;
         loop {
-            let Some((back, outcome)) = tasks.blocking(move || output.write()).await else { return };
+            let Some((back, outcome)) = tasks.run_blocking(move || output.write()).await else { return };
             output = back;
             let Err(error) = outcome else { break };
             if !std::mem::replace(&mut is_stuck, true) {
                 tracing::error!(%error, "cannot write the audit log; retrying every second");
                 audit.set_stuck(true);
             }
-            if stopping.run_until_cancelled(tokio::time::sleep(AGAIN)).await.is_none() {
+            if stopping.run_until_cancelled(tokio::time::sleep(RETRY_PAUSE)).await.is_none() {
                 break;
             }
         }
@@ -63,31 +63,31 @@ pub(super) async fn run(audit: Audit, mut output: Output, reopen: Arc<Notify>, t
             audit.set_stuck(false);
         }
     }
-    output.lines.extend(audit.rest());
-    let lines = output.lines[output.done..].iter().filter(|byte| **byte == b'\n').count() as u64;
+    output.lines.extend(audit.take_buffered_lines());
+    let lines = output.lines[output.bytes_written..].iter().filter(|byte| **byte == b'\n').count() as u64;
     // Blocking is fine here: the write is short, and shutdown has to wait for it anyway.
     if let (_, Err(error)) = output.write() {
         tracing::error!(%error, lines, "the last lines of the audit log could not be written");
-        audit.lose(lines);
+        audit.count_lost_lines(lines);
     }
 }
 
-impl Output {
+impl AuditWriter {
     /// # Errors
     /// The file cannot be written.
     pub(super) fn open(target: Target) -> io::Result<Self> {
         let file = match &target {
             Target::Stderr => None,
-            Target::File { path, .. } => Some(opened(path)?),
+            Target::File { path, .. } => Some(open_for_append(path)?),
         };
-        Ok(Self { target, file, lines: Vec::new(), done: 0 })
+        Ok(Self { target, file, lines: Vec::new(), bytes_written: 0 })
     }
 
     /// Writes the pending lines. Takes and returns `self`, because it runs on a blocking thread.
     fn write(mut self) -> (Self, io::Result<()>) {
         let outcome = self.try_write();
         match outcome {
-            Ok(()) => (self.lines, self.done) = (Vec::new(), 0),
+            Ok(()) => (self.lines, self.bytes_written) = (Vec::new(), 0),
             // Reopen the file on retry: the disk may have been replaced by then.
             Err(_) => self.file = None,
         }
@@ -97,10 +97,10 @@ impl Output {
     fn try_write(&mut self) -> io::Result<()> {
         let Target::File { path, bytes_max, files } = &self.target else {
             let mut stderr = io::stderr().lock();
-            while self.done < self.lines.len() {
-                match stderr.write(&self.lines[self.done..]) {
+            while self.bytes_written < self.lines.len() {
+                match stderr.write(&self.lines[self.bytes_written..]) {
                     Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                    Ok(written) => self.done += written,
+                    Ok(written) => self.bytes_written += written,
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                     Err(error) => return Err(error),
                 }
@@ -115,11 +115,11 @@ impl Output {
             && file.metadata()?.is_file()
         {
             self.file = None;
-            shift(path, *files)?;
+            rotate_files(path, *files)?;
         }
         let (file, written) = match &mut self.file {
             Some(open) => open,
-            none => none.insert(opened(path)?),
+            none => none.insert(open_for_append(path)?),
         };
         if let Err(error) = file.write_all(&self.lines) {
             // Drop the partial write. The retry writes all of the lines again.
@@ -132,14 +132,14 @@ impl Output {
 }
 
 /// Opens the file for appending and returns its length too. A new file is owner-only, because it reveals key names.
-fn opened(path: &Path) -> io::Result<(File, u64)> {
+fn open_for_append(path: &Path) -> io::Result<(File, u64)> {
     let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
     let written = file.metadata()?.len();
     Ok((file, written))
 }
 
 /// Rotates the files: `audit.log` becomes `audit.log.1`, which becomes `audit.log.2`, and the oldest is dropped.
-fn shift(path: &Path, files: u32) -> io::Result<()> {
+fn rotate_files(path: &Path, files: u32) -> io::Result<()> {
     let numbered = |at: u32| {
         let mut name = path.as_os_str().to_owned();
         name.push(format!(".{at}"));
@@ -158,7 +158,7 @@ fn shift(path: &Path, files: u32) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn written(mut output: Output, lines: &[&str]) -> Output {
+    fn write_lines(mut output: AuditWriter, lines: &[&str]) -> AuditWriter {
         for line in lines {
             output.lines = line.as_bytes().to_vec();
             let outcome;
@@ -169,11 +169,11 @@ mod tests {
     }
 
     #[test]
-    fn a_full_file_gives_way_and_the_oldest_goes() {
+    fn full_file_is_rotated_and_the_oldest_is_deleted() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("audit.log");
         let target = Target::File { path: path.clone(), bytes_max: 10, files: 2 };
-        let output = written(Output::open(target).unwrap(), &["first\n", "second\n", "third\n", "fourth\n"]);
+        let output = write_lines(AuditWriter::open(target).unwrap(), &["first\n", "second\n", "third\n", "fourth\n"]);
         let read = |name: &str| std::fs::read_to_string(dir.path().join(name)).unwrap_or_default();
         assert_eq!(
             (read("audit.log"), read("audit.log.1"), read("audit.log.2")),
@@ -182,17 +182,17 @@ mod tests {
         assert!(!dir.path().join("audit.log.3").exists());
         // Simulate another program moving the file away.
         std::fs::remove_file(&path).unwrap();
-        written(Output { file: None, ..output }, &["new\n"]);
+        write_lines(AuditWriter { file: None, ..output }, &["new\n"]);
         assert_eq!(read("audit.log"), "new\n");
     }
 
     #[test]
-    fn what_cannot_be_written_stays_until_it_can() {
+    fn failed_write_keeps_its_lines_for_the_retry() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("later/audit.log");
         let target = Target::File { path: path.clone(), bytes_max: 10, files: 1 };
-        assert!(Output::open(target.clone()).is_err());
-        let output = Output { target, file: None, lines: b"line\n".to_vec(), done: 0 };
+        assert!(AuditWriter::open(target.clone()).is_err());
+        let output = AuditWriter { target, file: None, lines: b"line\n".to_vec(), bytes_written: 0 };
         let (output, outcome) = output.write();
         assert!(outcome.is_err());
         std::fs::create_dir(dir.path().join("later")).unwrap();

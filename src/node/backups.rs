@@ -1,7 +1,7 @@
 //! Restores continuous backups into a data directory or a snapshot file.
 
-use super::restore::{Outcome, Plan, RestoreError, Source, Target};
-use crate::backup::{BackupError, Rebuilt, clusters, rebuild};
+use super::restore::{Outcome, Plan, RestoreError, Source, TargetDir};
+use crate::backup::{BackupError, Rebuilt, fetch_all_catalogs, rebuild};
 use crate::env::{Clock as _, SystemClock, TaskSet};
 use crate::machine::Machines;
 use crate::model::{Caller, Fault, KeyRange, KeyValue, RangeOp, Revision};
@@ -11,18 +11,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use crate::backup::{
-    Catalog, Details, Image, Moment, Place, Proof, Seal, Wanted, inspect_images, list_cluster_ids, proof_of,
+    Catalog, Image, ImageDetails, Place, Proof, RebuildRequest, RestorePoint, Seal, fetch_image_proof, inspect_images,
+    list_cluster_ids,
 };
+#[doc(hidden)]
+pub use crate::compat::renamed::node_backups::*;
 
 /// Subdirectory of the data directory for backup images that are read back.
-pub(super) const SCRATCH: &str = "backup";
+pub(super) const SCRATCH_DIR: &str = "backup";
 
 /// The result of restoring a backup.
 #[derive(Debug, Clone, Copy)]
 pub struct Restored {
     pub cluster: u64,
     /// The point in the backup that was restored.
-    pub moment: Moment,
+    pub moment: RestorePoint,
     /// The revision of the new store.
     pub revision: Revision,
     pub keys: u64,
@@ -32,7 +35,7 @@ impl From<BackupError> for RestoreError {
     fn from(error: BackupError) -> Self {
         match error {
             BackupError::Damaged { .. } => Self::BadSnapshot(error.to_string()),
-            BackupError::Fault(fault) => Self::reading(fault),
+            BackupError::Fault(fault) => Self::from_read_fault(fault),
             BackupError::Wanted(_) | BackupError::Gone(_) | BackupError::Store { .. } => Self::Io(error.to_string()),
         }
     }
@@ -44,11 +47,15 @@ impl From<BackupError> for RestoreError {
 /// If the backup store does not answer.
 pub async fn catalogs(from: &str) -> Result<(Place, Vec<(u64, Catalog)>), RestoreError> {
     let place = Place::open(from)?;
-    let found = clusters(&place).await?;
+    let found = fetch_all_catalogs(&place).await?;
     Ok((place, found))
 }
 
-async fn built(wanted: &Wanted, scratch: &Path, tasks: &TaskSet) -> Result<Rebuilt, RestoreError> {
+async fn rebuild_in_scratch_dir(
+    wanted: &RebuildRequest,
+    scratch: &Path,
+    tasks: &TaskSet,
+) -> Result<Rebuilt, RestoreError> {
     std::fs::create_dir_all(scratch).map_err(|error| RestoreError::Io(format!("{}: {error}", scratch.display())))?;
     Ok(rebuild(wanted, scratch, tasks).await?)
 }
@@ -57,7 +64,12 @@ async fn built(wanted: &Wanted, scratch: &Path, tasks: &TaskSet) -> Result<Rebui
 ///
 /// # Errors
 /// If the backup has no such state, or the directory is not empty or cannot be written.
-pub async fn restore_into(wanted: &Wanted, dir: &Path, name: &str, tasks: &TaskSet) -> Result<Restored, RestoreError> {
+pub async fn restore_into(
+    wanted: &RebuildRequest,
+    dir: &Path,
+    name: &str,
+    tasks: &TaskSet,
+) -> Result<Restored, RestoreError> {
     let Outcome { source, revision, keys, .. } = restore_backup(wanted, dir, Plan::new(name), tasks).await?;
     Ok(Restored { cluster: source.cluster_id, moment: source.moment, revision, keys })
 }
@@ -66,13 +78,18 @@ pub async fn restore_into(wanted: &Wanted, dir: &Path, name: &str, tasks: &TaskS
 ///
 /// # Errors
 /// As `restore_into`.
-pub async fn restore_backup(wanted: &Wanted, dir: &Path, plan: Plan, tasks: &TaskSet) -> Result<Outcome, RestoreError> {
-    let target = Target::create(dir)?;
-    let Rebuilt { machines, cluster, moment } = built(wanted, &target.scratch(), tasks).await?;
-    let written = tasks.blocking(move || {
+pub async fn restore_backup(
+    wanted: &RebuildRequest,
+    dir: &Path,
+    plan: Plan,
+    tasks: &TaskSet,
+) -> Result<Outcome, RestoreError> {
+    let target = TargetDir::create(dir)?;
+    let Rebuilt { machines, cluster, moment } = rebuild_in_scratch_dir(wanted, &target.scratch_dir(), tasks).await?;
+    let written = tasks.run_blocking(move || {
         let source = Source { moment, ..Source::new(cluster, &machines) };
         target.mark_restored(&machines, &source, &plan)?;
-        target.write(machines, source, &plan)
+        target.write_state(machines, source, &plan)
     });
     written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the data directory panicked".to_owned())))
 }
@@ -82,15 +99,16 @@ pub async fn restore_backup(wanted: &Wanted, dir: &Path, plan: Plan, tasks: &Tas
 /// # Errors
 /// As `restore_into`.
 pub async fn restore_to_file(
-    wanted: &Wanted,
+    wanted: &RebuildRequest,
     dir: &Path,
     tasks: &TaskSet,
 ) -> Result<(PathBuf, Restored), RestoreError> {
-    let Rebuilt { machines, cluster, moment } = built(wanted, &dir.join("work"), tasks).await?;
+    let Rebuilt { machines, cluster, moment } = rebuild_in_scratch_dir(wanted, &dir.join("work"), tasks).await?;
     let dir = dir.to_owned();
-    let written = tasks.blocking(move || {
-        let file = write_file(&machines, cluster, &dir).map_err(|fault| RestoreError::writing(&fault))?;
-        Ok((file, Restored { cluster, moment, revision: moment.revision, keys: machines.keys() }))
+    let written = tasks.run_blocking(move || {
+        let file =
+            write_snapshot_file(&machines, cluster, &dir).map_err(|fault| RestoreError::from_write_fault(&fault))?;
+        Ok((file, Restored { cluster, moment, revision: moment.revision, keys: machines.count_keys() }))
     });
     written.await.unwrap_or_else(|| Err(RestoreError::Io("writing the file panicked".to_owned())))
 }
@@ -100,23 +118,23 @@ pub async fn restore_to_file(
 ///
 /// # Errors
 /// As `restore_into`.
-pub async fn keys_of(
-    wanted: &Wanted,
+pub async fn read_backup_keys(
+    wanted: &RebuildRequest,
     prefix: &[u8],
     dir: &Path,
     tasks: &TaskSet,
-) -> Result<(Vec<KeyValue>, Moment), RestoreError> {
-    let Rebuilt { machines, moment, .. } = built(wanted, dir, tasks).await?;
-    let range = RangeOp::newest(KeyRange::prefix(prefix.to_vec()));
+) -> Result<(Vec<KeyValue>, RestorePoint), RestoreError> {
+    let Rebuilt { machines, moment, .. } = rebuild_in_scratch_dir(wanted, dir, tasks).await?;
+    let range = RangeOp::at_latest_revision(KeyRange::prefix(prefix.to_vec()));
     let found = machines.reader().view().range(&Caller::System, &range);
     let found = found.map_err(|failure| RestoreError::Io(failure.to_string()))?;
     Ok((found.kvs.into_iter().filter(|entry| entry.lease == 0).collect(), moment))
 }
 
-fn write_file(machines: &Machines, cluster_id: u64, dir: &Path) -> Result<PathBuf, Fault> {
+fn write_snapshot_file(machines: &Machines, cluster_id: u64, dir: &Path) -> Result<PathBuf, Fault> {
     let store = SnapshotStore::open(Arc::new(RealDisk), dir)?;
     let last = machines.applied().unwrap_or_default();
-    let mut writer = store.begin(SnapshotMeta {
+    let mut writer = store.begin_snapshot(SnapshotMeta {
         cluster_id,
         last,
         membership: machines.membership().map(|(_, bytes)| bytes).unwrap_or_default(),

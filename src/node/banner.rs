@@ -2,12 +2,12 @@
 
 use super::config::{Checked, TlsMode};
 use crate::net::Listener;
-use crate::net::tls::{ClientAuth, moment};
+use crate::net::tls::{ClientAuth, format_unix_seconds};
 use crate::service::Service;
 use serde_json::json;
 
 #[expect(clippy::print_stderr, reason = "the one greeting of a server started by a person")]
-pub(super) fn banner(config: &Checked, listener: &Listener, service: &Service, is_json: bool, wall_ms: u64) {
+pub(super) fn print_banner(config: &Checked, listener: &Listener, service: &Service, is_json: bool, wall_ms: u64) {
     let (address, status, auth) = (listener.address(), service.health().status(), service.auth().is_enabled());
     let mode = config.tls.as_ref().map(|tls| tls.mode);
     let (is_local, is_safe) = (address.ip().is_loopback(), mode == Some(TlsMode::Require));
@@ -32,7 +32,7 @@ pub(super) fn banner(config: &Checked, listener: &Listener, service: &Service, i
     let greeting = if is_json {
         // Use the same format as the log lines that follow, but ignore the log level.
         json!({
-            "timestamp": moment(i64::try_from(wall_ms / 1000).unwrap_or_default()),
+            "timestamp": format_unix_seconds(i64::try_from(wall_ms / 1000).unwrap_or_default()),
             "level": "INFO",
             "message": "serving",
             "version": env!("CARGO_PKG_VERSION"),

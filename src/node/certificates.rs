@@ -5,9 +5,11 @@
 //! expires.
 
 use super::config::{Checked, Tls, TlsMode};
-use super::error::{NodeError, setting};
+use super::error::{NodeError, setting_error};
 use crate::env::{Clock, TaskSet};
-use crate::net::tls::{About, MemberKey, Served, ServerFiles, ServerTls, TlsError, Validity, moment, self_signed};
+use crate::net::tls::{
+    CertificateInfo, LoadedTls, MemberKey, ServerFiles, ServerTls, TlsError, Validity, format_unix_seconds, self_signed,
+};
 use crate::service::{CertificateEnd, Certificates, Service};
 use std::fs::Metadata;
 use std::io::Write as _;
@@ -18,113 +20,125 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 /// How often the files are polled, so that a revocation takes effect within a second.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// After this many polls, mismatched files count as broken rather than half replaced.
-const HALF_REPLACED: u32 = 8;
-const OWN_LASTS: Duration = Duration::from_secs(365 * 24 * 3_600);
-const OWN_RENEWED_BEFORE: Duration = Duration::from_secs(30 * 24 * 3_600);
+const MISMATCH_POLLS_MAX: u32 = 8;
+const SELF_SIGNED_VALIDITY: Duration = Duration::from_secs(365 * 24 * 3_600);
+const SELF_SIGNED_RENEW_BEFORE: Duration = Duration::from_secs(30 * 24 * 3_600);
 const OTHERS_MAY_READ: u32 = 0o004;
 
-type Load = Box<dyn Fn(&ServerFiles) -> Result<Served, TlsError> + Send + Sync>;
+type TlsLoader = Box<dyn Fn(&ServerFiles) -> Result<LoadedTls, TlsError> + Send + Sync>;
 
 /// The TLS configuration of a port, and the files that it is loaded from.
 pub(super) struct PortTls {
     /// The labels under which the port's certificate and its CA certificates are reported.
     usages: [&'static str; 2],
     files: ServerFiles,
-    load: Load,
-    own: Option<Own>,
-    served: watch::Sender<Arc<Served>>,
+    load: TlsLoader,
+    self_signed: Option<SelfSigned>,
+    served: watch::Sender<Arc<LoadedTls>>,
     clock: Arc<dyn Clock>,
-    plaintext_too: bool,
+    allow_plaintext: bool,
 }
 
 /// The name and hosts for this member's self-signed certificate.
 #[derive(Debug)]
-struct Own {
+struct SelfSigned {
     name: String,
     hosts: Vec<String>,
 }
 
 impl PortTls {
     /// Loads the TLS configuration of the client port. Returns `None` if TLS is off.
-    pub(super) fn load(config: &Checked, data: &Path, clock: Arc<dyn Clock>) -> Result<Option<Self>, NodeError> {
+    pub(super) fn load_for_client_port(
+        config: &Checked,
+        data: &Path,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Option<Self>, NodeError> {
         let Some(Tls { mode, files, makes_own }) = config.tls.clone() else { return Ok(None) };
         let (files, own) = match makes_own {
             false => (files, None),
             true => {
                 let dir = data.join("tls");
                 let files = ServerFiles { certificate: dir.join("server.crt"), key: dir.join("server.key"), ..files };
-                (files, Some(Own { name: config.name.clone(), hosts: hosts(config) }))
+                (files, Some(SelfSigned { name: config.name.clone(), hosts: list_client_hosts(config) }))
             }
         };
-        let failed = |error: TlsError| setting(error.to_string());
+        let failed = |error: TlsError| setting_error(error.to_string());
         if let Some(own) = &own {
-            own.renew(&files, &*clock).map_err(failed)?;
+            own.renew_if_needed(&files, &*clock).map_err(failed)?;
         }
         let plaintext_too = mode != TlsMode::Require;
-        Self::begin(["server", "client-ca"], files, own, Box::new(Served::load), clock, plaintext_too).map(Some)
+        Self::from_files(["server", "client-ca"], files, own, Box::new(LoadedTls::load), clock, plaintext_too).map(Some)
     }
 
     /// Loads the TLS configuration of the peer port. Returns `None` unless the members use a CA.
-    pub(super) fn of_members(
+    pub(super) fn load_for_peer_port(
         config: &Checked,
         key: Arc<MemberKey>,
         clock: Arc<dyn Clock>,
     ) -> Result<Option<Self>, NodeError> {
         let Some(files) = config.peer_tls.clone() else { return Ok(None) };
-        let load = move |files: &ServerFiles| Served::load_for_members(files, &key);
-        Self::begin(["peer", "peer-ca"], files, None, Box::new(load), clock, false).map(Some)
+        let load = move |files: &ServerFiles| LoadedTls::load_for_members(files, &key);
+        Self::from_files(["peer", "peer-ca"], files, None, Box::new(load), clock, false).map(Some)
     }
 
-    fn begin(
+    fn from_files(
         usages: [&'static str; 2],
         files: ServerFiles,
-        own: Option<Own>,
-        load: Load,
+        own: Option<SelfSigned>,
+        load: TlsLoader,
         clock: Arc<dyn Clock>,
         plaintext_too: bool,
     ) -> Result<Self, NodeError> {
-        let served = load(&files).map_err(|error| setting(error.to_string()))?;
-        warn_of_dates(&served.own, &*clock);
-        warn_of_readers(&files.key);
-        Ok(Self { usages, files, load, own, served: watch::Sender::new(Arc::new(served)), clock, plaintext_too })
+        let served = load(&files).map_err(|error| setting_error(error.to_string()))?;
+        log_if_expired_or_not_yet_valid(&served.own, &*clock);
+        warn_if_world_readable(&files.key);
+        Ok(Self {
+            usages,
+            files,
+            load,
+            self_signed: own,
+            served: watch::Sender::new(Arc::new(served)),
+            clock,
+            allow_plaintext: plaintext_too,
+        })
     }
 
-    pub(super) fn served(&self) -> watch::Receiver<Arc<Served>> {
+    pub(super) fn watch_config(&self) -> watch::Receiver<Arc<LoadedTls>> {
         self.served.subscribe()
     }
 
-    pub(super) fn port(&self) -> ServerTls {
-        ServerTls::new(self.served.subscribe(), self.plaintext_too)
+    pub(super) fn to_server_tls(&self) -> ServerTls {
+        ServerTls::new(self.served.subscribe(), self.allow_plaintext)
     }
 
     /// Reloads changed files until stopped. Notifying `now` forces a reload even if they look unchanged.
-    pub(super) async fn keep(self, service: Service, tasks: TaskSet, now: Arc<Notify>) {
+    pub(super) async fn reload_on_change(self, service: Service, tasks: TaskSet, now: Arc<Notify>) {
         let this = Arc::new(self);
-        let mut seen = this.stamps(&tasks).await;
+        let mut seen = this.read_file_stamps(&tasks).await;
         let (mut bad_for, mut failure) = (0, None);
-        this.tell(&service, None);
+        this.report_certificates(&service, None);
         loop {
-            let asked = tokio::time::timeout(LOOK, now.notified()).await.is_ok();
-            this.renew_own(&tasks).await;
-            let stamps = this.stamps(&tasks).await;
+            let asked = tokio::time::timeout(POLL_INTERVAL, now.notified()).await.is_ok();
+            this.renew_self_signed(&tasks).await;
+            let stamps = this.read_file_stamps(&tasks).await;
             if stamps == seen && bad_for == 0 && !asked {
                 continue;
             }
             seen = stamps;
             let loading = Arc::clone(&this);
-            match tasks.blocking(move || (loading.load)(&loading.files)).await {
+            match tasks.run_blocking(move || (loading.load)(&loading.files)).await {
                 Some(Ok(served)) => {
-                    tracing::info!(subject = %served.own.subject, ends = %moment(served.own.ends), "certificates read again");
-                    warn_of_dates(&served.own, &*this.clock);
+                    tracing::info!(subject = %served.own.subject, ends = %format_unix_seconds(served.own.ends), "certificates read again");
+                    log_if_expired_or_not_yet_valid(&served.own, &*this.clock);
                     this.served.send_replace(Arc::new(served));
                     (bad_for, failure) = (0, None);
                 }
                 Some(Err(error)) => {
                     bad_for += 1;
                     let why = Some(error.to_string());
-                    if bad_for < HALF_REPLACED && !asked || why == failure {
+                    if bad_for < MISMATCH_POLLS_MAX && !asked || why == failure {
                         continue;
                     }
                     tracing::error!("cannot use the new certificates; keeping the previous ones: {error}");
@@ -132,31 +146,34 @@ impl PortTls {
                 }
                 None => continue,
             }
-            this.tell(&service, failure.clone());
+            this.report_certificates(&service, failure.clone());
         }
     }
 
-    async fn renew_own(self: &Arc<Self>, tasks: &TaskSet) {
-        let Some(own) = &self.own else { return };
-        if !own.is_due(&self.served.borrow().own, &*self.clock) {
+    async fn renew_self_signed(self: &Arc<Self>, tasks: &TaskSet) {
+        let Some(own) = &self.self_signed else { return };
+        if !own.needs_renewal(&self.served.borrow().own, &*self.clock) {
             return;
         }
         let this = Arc::clone(self);
-        let renewed = tasks.blocking(move || this.own.as_ref().map(|own| own.renew(&this.files, &*this.clock))).await;
+        let renewed = tasks
+            .run_blocking(move || this.self_signed.as_ref().map(|own| own.renew_if_needed(&this.files, &*this.clock)))
+            .await;
         if let Some(Some(Err(error))) = renewed {
             tracing::error!("cannot renew this member's self-signed certificate: {error}");
         }
     }
 
-    async fn stamps(self: &Arc<Self>, tasks: &TaskSet) -> Vec<Option<Stamp>> {
+    async fn read_file_stamps(self: &Arc<Self>, tasks: &TaskSet) -> Vec<Option<FileStamp>> {
         let this = Arc::clone(self);
-        let stamps = move || this.files.paths().map(|path| std::fs::metadata(path).ok().map(stamp)).collect();
-        tasks.blocking(stamps).await.unwrap_or_default()
+        let stamps = move || this.files.paths().map(|path| std::fs::metadata(path).ok().map(to_file_stamp)).collect();
+        tasks.run_blocking(stamps).await.unwrap_or_default()
     }
 
-    fn tell(&self, service: &Service, failure: Option<String>) {
+    fn report_certificates(&self, service: &Service, failure: Option<String>) {
         let served = self.served.borrow();
-        let end = |usage, about: &About| CertificateEnd { usage, subject: about.subject.clone(), ends: about.ends };
+        let end =
+            |usage, about: &CertificateInfo| CertificateEnd { usage, subject: about.subject.clone(), ends: about.ends };
         let [own, others] = self.usages;
         let authorities = served.client_authorities.iter().map(|about| end(others, about));
         let ends = std::iter::once(end(own, &served.own)).chain(authorities).collect();
@@ -165,14 +182,14 @@ impl PortTls {
 }
 
 /// File metadata that changes when a file is modified or replaced, also behind a symlink.
-type Stamp = (u64, u64, u64, i64, i64);
+type FileStamp = (u64, u64, u64, i64, i64);
 
-fn stamp(file: Metadata) -> Stamp {
+fn to_file_stamp(file: Metadata) -> FileStamp {
     (file.dev(), file.ino(), file.size(), file.mtime(), file.mtime_nsec())
 }
 
 /// Returns the names and addresses at which clients may reach this member.
-fn hosts(config: &Checked) -> Vec<String> {
+fn list_client_hosts(config: &Checked) -> Vec<String> {
     let advertised = config.advertise_client.split_once("://").map_or("", |(_, rest)| rest);
     let host = advertised.rsplit_once(':').map_or(advertised, |(host, _)| host);
     let listen = config.listen_client.ip();
@@ -183,24 +200,26 @@ fn hosts(config: &Checked) -> Vec<String> {
     hosts
 }
 
-impl Own {
-    fn is_due(&self, about: &About, clock: &dyn Clock) -> bool {
-        let soon = clock.wall_ms() / 1_000 + OWN_RENEWED_BEFORE.as_secs();
+impl SelfSigned {
+    fn needs_renewal(&self, about: &CertificateInfo, clock: &dyn Clock) -> bool {
+        let soon = clock.wall_ms() / 1_000 + SELF_SIGNED_RENEW_BEFORE.as_secs();
         u64::try_from(about.ends).unwrap_or_default() < soon
     }
 
     /// Writes a new self-signed certificate and key, unless the existing ones are still good.
-    fn renew(&self, files: &ServerFiles, clock: &dyn Clock) -> Result<(), TlsError> {
-        if Served::load(files).is_ok_and(|served| !self.is_due(&served.own, clock) && self.names(&served.own)) {
+    fn renew_if_needed(&self, files: &ServerFiles, clock: &dyn Clock) -> Result<(), TlsError> {
+        if LoadedTls::load(files)
+            .is_ok_and(|served| !self.needs_renewal(&served.own, clock) && self.are_hosts_covered(&served.own))
+        {
             return Ok(());
         }
-        let validity = Validity { now_ms: clock.wall_ms(), lasts: OWN_LASTS };
+        let validity = Validity { now_ms: clock.wall_ms(), lasts: SELF_SIGNED_VALIDITY };
         let issued = self_signed(&self.name, &self.hosts, validity)?;
-        write(&files.key, &issued.key)?;
-        write(&files.certificate, &issued.certificate)
+        write_private_file(&files.key, &issued.key)?;
+        write_private_file(&files.certificate, &issued.certificate)
     }
 
-    fn names(&self, about: &About) -> bool {
+    fn are_hosts_covered(&self, about: &CertificateInfo) -> bool {
         let is_named = |host: &String| {
             about.dns.contains(host) || host.parse().is_ok_and(|address| about.addresses.contains(&address))
         };
@@ -209,7 +228,7 @@ impl Own {
 }
 
 /// Writes a file atomically and durably, readable only by its owner.
-pub(super) fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), TlsError> {
+pub(super) fn write_private_file(path: &Path, content: impl AsRef<[u8]>) -> Result<(), TlsError> {
     let written = || {
         let dir = path.parent().unwrap_or(Path::new("."));
         std::fs::create_dir_all(dir)?;
@@ -220,12 +239,13 @@ pub(super) fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<(), TlsErr
         std::fs::rename(&new, path)?;
         std::fs::File::open(dir)?.sync_all()
     };
-    written().map_err(|error: std::io::Error| TlsError::of(path, error))
+    written().map_err(|error: std::io::Error| TlsError::for_file(path, error))
 }
 
-fn warn_of_dates(about: &About, clock: &dyn Clock) {
+fn log_if_expired_or_not_yet_valid(about: &CertificateInfo, clock: &dyn Clock) {
     let now = i64::try_from(clock.wall_ms() / 1_000).unwrap_or(i64::MAX);
-    let (subject, begins, ends, clock) = (&about.subject, moment(about.begins), moment(about.ends), moment(now));
+    let (subject, begins, ends, clock) =
+        (&about.subject, format_unix_seconds(about.begins), format_unix_seconds(about.ends), format_unix_seconds(now));
     if now < about.begins {
         tracing::error!(%subject, begins, clock, "the certificate is not valid yet: is the clock right?");
     } else if now >= about.ends {
@@ -233,7 +253,7 @@ fn warn_of_dates(about: &About, clock: &dyn Clock) {
     }
 }
 
-fn warn_of_readers(key: &Path) {
+fn warn_if_world_readable(key: &Path) {
     if std::fs::metadata(key).is_ok_and(|file| file.mode() & OTHERS_MAY_READ != 0) {
         let path = key.display();
         tracing::warn!(%path, "the private key is world-readable: run `chmod o-r` on it");

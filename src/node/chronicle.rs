@@ -6,28 +6,28 @@ use crate::service::{KnownMember, MemberRole, Service};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The poll interval while there is no quorum. It is longer because each poll calls every member.
-const LOOK_FOR_QUORUM: Duration = Duration::from_secs(1);
+const NO_QUORUM_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How many election timeouts may pass without a leader before the quorum counts as lost.
-const PATIENCE: u32 = 2;
+const LEADERLESS_TIMEOUTS_MAX: u32 = 2;
 
 /// The state that was logged last.
 #[derive(Debug, Default)]
-struct Told {
+struct LoggedState {
     members: BTreeMap<u64, KnownMember>,
     leader: Option<(u64, u64)>,
     /// The unreachable voters. `None` while there is a quorum.
     missing: Option<Vec<String>>,
 }
 
-pub(super) async fn run(consensus: Consensus, service: Service, election_max: Duration) {
-    let mut told = Told { members: known(&service), ..Told::default() };
+pub(super) async fn log_cluster_events(consensus: Consensus, service: Service, election_max: Duration) {
+    let mut told = LoggedState { members: list_members_by_id(&service), ..LoggedState::default() };
     let mut silent = Duration::ZERO;
     loop {
-        let pause = if told.missing.is_some() { LOOK_FOR_QUORUM } else { LOOK };
+        let pause = if told.missing.is_some() { NO_QUORUM_POLL_INTERVAL } else { POLL_INTERVAL };
         tokio::time::sleep(pause).await;
-        told.members(known(&service));
+        told.log_member_changes(list_members_by_id(&service));
         let state = consensus.state();
         if let Some(leader) = state.leader {
             silent = Duration::ZERO;
@@ -36,7 +36,7 @@ pub(super) async fn run(consensus: Consensus, service: Service, election_max: Du
                 service.health().set_missing_voters(Vec::new());
             }
             let was_offered = leader == state.id && consensus.leader().take_offer();
-            told.leader(leader, state.term, leader == state.id, was_offered);
+            told.log_leader_change(leader, state.term, leader == state.id, was_offered);
             continue;
         }
         // A member whose disk hangs cannot follow a leader, and has logged that cause already.
@@ -44,31 +44,31 @@ pub(super) async fn run(consensus: Consensus, service: Service, election_max: Du
             continue;
         }
         silent += pause;
-        if silent >= election_max * PATIENCE {
-            let answered = consensus.roster().describe_all(LOOK_FOR_QUORUM).await;
+        if silent >= election_max * LEADERLESS_TIMEOUTS_MAX {
+            let answered = consensus.roster().describe_all(NO_QUORUM_POLL_INTERVAL).await;
             let voters = told.members.values().filter(|member| member.role == MemberRole::Voter);
             let mut missing: Vec<String> =
                 voters.filter(|member| !answered.contains_key(&member.id)).map(|member| member.name.clone()).collect();
             missing.sort_unstable();
             // A leader may have been elected while we were calling the members.
             if consensus.state().leader.is_none() {
-                told.quorum_lost(&missing);
+                told.log_quorum_loss(&missing);
                 service.health().set_missing_voters(missing);
             }
         }
     }
 }
 
-fn known(service: &Service) -> BTreeMap<u64, KnownMember> {
+fn list_members_by_id(service: &Service) -> BTreeMap<u64, KnownMember> {
     service.membership().list().into_iter().map(|member| (member.id, member)).collect()
 }
 
-impl Told {
-    fn name(&self, id: u64) -> String {
+impl LoggedState {
+    fn member_name(&self, id: u64) -> String {
         self.members.get(&id).map_or_else(|| format!("{id:x}"), |member| member.name.clone())
     }
 
-    fn members(&mut self, now: BTreeMap<u64, KnownMember>) {
+    fn log_member_changes(&mut self, now: BTreeMap<u64, KnownMember>) {
         for (id, member) in &now {
             let (name, url) = (&member.name, &member.peer_url);
             match (self.members.get(id).map(|before| before.role), member.role) {
@@ -89,13 +89,13 @@ impl Told {
     }
 
     /// Logs a new leader or term. Only the new leader itself knows why it took over.
-    fn leader(&mut self, now: u64, term: u64, is_here: bool, was_offered: bool) {
+    fn log_leader_change(&mut self, now: u64, term: u64, is_here: bool, was_offered: bool) {
         if self.leader == Some((now, term)) {
             return;
         }
-        let leader = self.name(now);
+        let leader = self.member_name(now);
         let before = self.leader.replace((now, term)).map(|(id, _)| id);
-        let former = before.map(|id| self.name(id)).unwrap_or_default();
+        let former = before.map(|id| self.member_name(id)).unwrap_or_default();
         match before {
             Some(id) if id != now && was_offered => {
                 tracing::info!(leader, term, former, "new leader: the previous one transferred leadership");
@@ -112,7 +112,7 @@ impl Told {
         }
     }
 
-    fn quorum_lost(&mut self, missing: &[String]) {
+    fn log_quorum_loss(&mut self, missing: &[String]) {
         if self.missing.as_deref() == Some(missing) {
             return;
         }

@@ -95,7 +95,7 @@ impl Layers {
         let file = match crate::env::read_small_text(path) {
             Ok(text) => Some(ConfigFile { path: path.to_owned(), text }),
             Err(error) if named.is_none() && error.kind() == std::io::ErrorKind::NotFound => None,
-            Err(error) => return Err(ConfigError::one(format!("{}: {error}", path.display()))),
+            Err(error) => return Err(ConfigError::from_problem(format!("{}: {error}", path.display()))),
         };
         Ok(Self { flags, env, file })
     }
@@ -109,7 +109,7 @@ pub struct ConfigError {
 }
 
 impl ConfigError {
-    fn one(problem: String) -> Self {
+    fn from_problem(problem: String) -> Self {
         Self { problems: vec![problem] }
     }
 }
@@ -130,38 +130,38 @@ pub struct Config {
 }
 
 impl Config {
-    pub fn layer(layers: Layers) -> Result<Self, ConfigError> {
+    pub fn from_layers(layers: Layers) -> Result<Self, ConfigError> {
         let mut settings: BTreeMap<&'static str, Setting> = KEYS
             .iter()
             .map(|key| (key.name, Setting { text: key.default.to_owned(), source: Source::Default }))
             .collect();
         let mut problems = Vec::new();
         if let Some(file) = &layers.file {
-            match file_settings(file) {
-                Ok(values) => overlay(&mut settings, values, Source::File),
+            match parse_file_settings(file) {
+                Ok(values) => override_settings(&mut settings, values, Source::File),
                 Err(error) => problems.extend(error.problems),
             }
         }
         let mut warnings = Vec::new();
-        let from_env = env_settings(&layers.env, &mut warnings);
+        let from_env = read_env_settings(&layers.env, &mut warnings);
         let etcd = etcd::translate(&layers.flags, &layers.env);
-        overlay(&mut settings, etcd.env.clone(), Source::Env);
-        overlay(&mut settings, from_env, Source::Env);
-        overlay(&mut settings, etcd.flags.clone(), Source::Flag);
+        override_settings(&mut settings, etcd.env.clone(), Source::Env);
+        override_settings(&mut settings, from_env, Source::Env);
+        override_settings(&mut settings, etcd.flags.clone(), Source::Flag);
         for (name, text) in layers.flags {
             match keys::find(&name) {
                 Some(key) => {
-                    let text = etcd::shared_value(key.name, &text);
-                    overlay(&mut settings, vec![(key.name, text)], Source::Flag);
+                    let text = etcd::convert_shared_value(key.name, &text);
+                    override_settings(&mut settings, vec![(key.name, text)], Source::Flag);
                 }
                 None if etcd::is_flag(&name) => {}
-                None => problems.push(unknown_key(&name, "--")),
+                None => problems.push(format_unknown_key(&name, "--")),
             }
         }
-        if etcd.joins() {
+        if etcd.is_joining_existing() {
             let text = |name| settings.get(name).map_or("", |setting: &Setting| setting.text.as_str());
-            let others = etcd::others(text("initial-cluster"), text("name"));
-            overlay(&mut settings, vec![("join", others), ("initial-cluster", String::new())], Source::Flag);
+            let others = etcd::list_other_peer_urls(text("initial-cluster"), text("name"));
+            override_settings(&mut settings, vec![("join", others), ("initial-cluster", String::new())], Source::Flag);
         }
         warnings.extend(etcd.warnings);
         problems.extend(etcd.problems);
@@ -173,38 +173,46 @@ impl Config {
 
     /// Parses and cross-checks every setting.
     pub fn check(self) -> Result<Checked, ConfigError> {
-        let mut check = Check { config: &self, problems: Vec::new() };
-        let checked = check.all();
+        let mut check = SettingsParser { config: &self, problems: Vec::new() };
+        let checked = check.parse_all();
         let problems = check.problems;
         if problems.is_empty() { Ok(checked) } else { Err(ConfigError { problems }) }
     }
 
-    fn shown(&self, advertise_client: &str) -> Vec<ShownSetting> {
+    fn list_shown_settings(&self, advertise_client: &str) -> Vec<ShownSetting> {
         KEYS.iter()
             .filter_map(|key| {
                 let setting = self.settings.get(key.name)?;
                 let text = if key.name == "advertise-client" { advertise_client } else { &setting.text };
-                Some(ShownSetting { name: key.name, value: key.shown(text).to_owned(), source: setting.source })
+                Some(ShownSetting {
+                    name: key.name,
+                    value: key.mask_if_secret(text).to_owned(),
+                    source: setting.source,
+                })
             })
             .collect()
     }
 }
 
-fn overlay(settings: &mut BTreeMap<&'static str, Setting>, values: Vec<(&'static str, String)>, source: Source) {
+fn override_settings(
+    settings: &mut BTreeMap<&'static str, Setting>,
+    values: Vec<(&'static str, String)>,
+    source: Source,
+) {
     for (name, text) in values {
         settings.insert(name, Setting { text, source });
     }
 }
 
-fn file_settings(file: &ConfigFile) -> Result<Vec<(&'static str, String)>, ConfigError> {
+fn parse_file_settings(file: &ConfigFile) -> Result<Vec<(&'static str, String)>, ConfigError> {
     let shown = file.path.display();
     let table: toml::Table = toml::from_str(&file.text)
-        .map_err(|error| ConfigError::one(format!("{shown}: {}", error.to_string().trim())))?;
+        .map_err(|error| ConfigError::from_problem(format!("{shown}: {}", error.to_string().trim())))?;
     let mut values = Vec::new();
     let mut problems = Vec::new();
     for (name, value) in table {
-        match (keys::find(&name), scalar_text(&value, if name == "oidc-roles" { "; " } else { "," })) {
-            (None, _) => problems.push(format!("{shown}: {}", unknown_key(&name, ""))),
+        match (keys::find(&name), toml_value_to_text(&value, if name == "oidc-roles" { "; " } else { "," })) {
+            (None, _) => problems.push(format!("{shown}: {}", format_unknown_key(&name, ""))),
             (Some(key), Some(text)) => values.push((key.name, text)),
             (Some(_), None) => problems.push(format!(
                 "{shown}: {name}: a {} is not expected here, write text, a number, true or false",
@@ -216,7 +224,7 @@ fn file_settings(file: &ConfigFile) -> Result<Vec<(&'static str, String)>, Confi
 }
 
 /// Converts a TOML value to text. A list becomes its items joined by `separator`.
-fn scalar_text(value: &toml::Value, separator: &str) -> Option<String> {
+fn toml_value_to_text(value: &toml::Value, separator: &str) -> Option<String> {
     match value {
         toml::Value::String(text) => Some(text.clone()),
         toml::Value::Integer(number) => Some(number.to_string()),
@@ -231,16 +239,17 @@ fn scalar_text(value: &toml::Value, separator: &str) -> Option<String> {
 
 /// Reads settings from the environment. Unknown variables are not an error, because Kubernetes injects `TENURE_PORT`
 /// and others for a service of that name, but a likely typo gets a warning. An empty variable counts as unset.
-fn env_settings(env: &BTreeMap<String, String>, warnings: &mut Vec<String>) -> Vec<(&'static str, String)> {
+fn read_env_settings(env: &BTreeMap<String, String>, warnings: &mut Vec<String>) -> Vec<(&'static str, String)> {
     let mut values = Vec::new();
     for (variable, text) in env {
         let Some(rest) = variable.strip_prefix(ENV_PREFIX) else { continue };
         let name = rest.to_ascii_lowercase().replace('_', "-");
         match keys::find(&name) {
             Some(_) if text.is_empty() => {}
-            Some(key) => values.push((key.name, unquoted(text).to_owned())),
+            Some(key) => values.push((key.name, strip_quotes(text).to_owned())),
             None => {
-                if let Some(key) = keys::suggestion(&name).filter(|_| !keys::CLIENT_VARIABLES.contains(&rest)) {
+                if let Some(key) = keys::suggest_similar_key(&name).filter(|_| !keys::CLIENT_VARIABLES.contains(&rest))
+                {
                     warnings
                         .push(format!("{variable} is not a setting and is ignored; did you mean {}?", env_name(key)));
                 }
@@ -252,7 +261,7 @@ fn env_settings(env: &BTreeMap<String, String>, warnings: &mut Vec<String>) -> V
 
 /// Strips surrounding quotes and a trailing carriage return. Tools that pass on an env file verbatim, such as Docker,
 /// leave those in the value.
-fn unquoted(text: &str) -> &str {
+fn strip_quotes(text: &str) -> &str {
     let text = text.trim_end_matches('\r');
     let within = |quote: char| text.strip_prefix(quote)?.strip_suffix(quote);
     within('"').or_else(|| within('\'')).unwrap_or(text)
@@ -264,8 +273,8 @@ pub fn env_name(key: &str) -> String {
     format!("{ENV_PREFIX}{}", key.to_ascii_uppercase().replace('-', "_"))
 }
 
-fn unknown_key(name: &str, dashes: &str) -> String {
-    match keys::suggestion(name) {
+fn format_unknown_key(name: &str, dashes: &str) -> String {
+    match keys::suggest_similar_key(name) {
         Some(near) => format!("unknown key {dashes}{name}; did you mean {dashes}{near}?"),
         None => format!("unknown key {dashes}{name}"),
     }
@@ -390,21 +399,21 @@ pub struct Checked {
 
 impl Checked {
     /// The text of a setting. New settings are read from here, because a new field would break programs that build a `Checked`.
-    fn text(&self, name: &str) -> &str {
+    fn setting_text(&self, name: &str) -> &str {
         self.shown.iter().find(|shown| shown.name == name).map_or("", |shown| &shown.value)
     }
 
     pub(super) fn password_policy(&self) -> PasswordPolicy {
         PasswordPolicy::new(
-            parse::count(self.text("password-min-length")).unwrap_or_default(),
-            parse::duration(self.text("password-retry-delay")).unwrap_or_default(),
+            parse::count(self.setting_text("password-min-length")).unwrap_or_default(),
+            parse::duration(self.setting_text("password-retry-delay")).unwrap_or_default(),
         )
     }
 
     /// Replaces client port 0 with the port that was actually bound, also in the default advertised URL.
     #[must_use]
-    pub fn bound(mut self, address: SocketAddr) -> Self {
-        let scheme = Tls::scheme(self.tls.as_ref());
+    pub fn with_bound_port(mut self, address: SocketAddr) -> Self {
+        let scheme = Tls::url_scheme(self.tls.as_ref());
         if self.listen_client.port() == 0 && self.advertise_client == format!("{scheme}://{}", self.listen_client) {
             self.advertise_client = format!("{scheme}://{}", SocketAddr::new(self.listen_client.ip(), address.port()));
             let shown = self.shown.iter_mut().filter(|shown| shown.name == "advertise-client");
@@ -418,74 +427,75 @@ impl Checked {
 }
 
 /// Collects problems while it parses, so that one run reports them all.
-struct Check<'a> {
+struct SettingsParser<'a> {
     config: &'a Config,
     problems: Vec<String>,
 }
 
-impl Check<'_> {
-    fn all(&mut self) -> Checked {
-        let mut listen = self.value("listen-client", parse::addresses, Vec::new()).into_iter();
+impl SettingsParser<'_> {
+    fn parse_all(&mut self) -> Checked {
+        let mut listen = self.parse_setting("listen-client", parse::addresses, Vec::new()).into_iter();
         let listen_client = listen.next().unwrap_or(SocketAddr::from(([127, 0, 0, 1], 0)));
-        let tls = self.tls();
-        let advertised = self.text("advertise-client").to_owned();
+        let tls = self.parse_client_tls();
+        let advertised = self.setting_text("advertise-client").to_owned();
         let advertise_client_set = !advertised.is_empty();
         let advertise_client = match advertised.as_str() {
-            "" => format!("{}://{listen_client}", Tls::scheme(tls.as_ref())),
+            "" => format!("{}://{listen_client}", Tls::url_scheme(tls.as_ref())),
             _ => advertised,
         };
-        self.require("advertise-client", parse::client_url(&advertise_client).map(drop));
-        let name = self.value("name", parse::name, String::new());
-        let advertise_peer = self.text("advertise-peer").to_owned();
+        self.record_if_invalid("advertise-client", parse::client_url(&advertise_client).map(drop));
+        let name = self.parse_setting("name", parse::name, String::new());
+        let advertise_peer = self.setting_text("advertise-peer").to_owned();
         if !advertise_peer.is_empty() {
-            self.require("advertise-peer", parse::peer_url(&advertise_peer).map(drop));
+            self.record_if_invalid("advertise-peer", parse::peer_url(&advertise_peer).map(drop));
         }
         let checked = Checked {
-            listen_peer: self.value("listen-peer", parse::address, SocketAddr::from(([127, 0, 0, 1], 0))),
+            listen_peer: self.parse_setting("listen-peer", parse::address, SocketAddr::from(([127, 0, 0, 1], 0))),
             listen_peer_set: self.is_set("listen-peer"),
-            forming: self.forming(&name),
-            peer_tls: self.peer_tls(),
-            join_token: self.value("join-token", parse::join_token, None),
-            cluster_secret_file: self.file("cluster-secret-file"),
+            forming: self.parse_forming(&name),
+            peer_tls: self.parse_peer_tls(),
+            join_token: self.parse_setting("join-token", parse::join_token, None),
+            cluster_secret_file: self.optional_path("cluster-secret-file"),
             advertise_peer,
             name,
-            data_dir: self.value("data-dir", parse::path, PathBuf::new()),
+            data_dir: self.parse_setting("data-dir", parse::path, PathBuf::new()),
             listen_client,
             listen_client_too: listen.collect(),
-            listen_namespace: self.value("listen-namespace", parse::namespaces, Vec::new()),
-            namespace_domain: self.value("namespace-domain", parse::domain, None),
-            streams_max: self.value("max-concurrent-streams", parse::streams, 0),
-            proxies: self.value("proxy-protocol", Proxies::parse, Proxies::default()),
-            listen_metrics: self.value("listen-metrics", parse::metrics_address, None),
-            client_naming: self.value("tls-client-user", tls::naming, Naming::CommonName),
+            listen_namespace: self.parse_setting("listen-namespace", parse::namespace_addresses, Vec::new()),
+            namespace_domain: self.parse_setting("namespace-domain", parse::domain, None),
+            streams_max: self.parse_setting("max-concurrent-streams", parse::stream_limit, 0),
+            proxies: self.parse_setting("proxy-protocol", Proxies::parse, Proxies::default()),
+            listen_metrics: self.parse_setting("listen-metrics", parse::metrics_address, None),
+            client_naming: self.parse_setting("tls-client-user", tls::parse_user_naming, Naming::CommonName),
             tls,
-            quota_bytes: self.bytes("quota-bytes", 4096, u64::MAX),
-            auto_compact: self.value("auto-compact", parse::auto_compact, AutoCompact::Off),
-            snapshot_bytes: self.bytes("snapshot-bytes", 4096, u64::MAX),
-            value_cache_bytes: self.bytes("value-cache-bytes", 0, u64::MAX),
-            admission_bytes: self.bytes("admission-bytes", 4096, u64::MAX),
-            heartbeat: self.duration("heartbeat", Duration::from_millis(5)),
-            election_timeout: self.value(
+            quota_bytes: self.parse_size("quota-bytes", 4096, u64::MAX),
+            auto_compact: self.parse_setting("auto-compact", parse::auto_compact, AutoCompact::Off),
+            snapshot_bytes: self.parse_size("snapshot-bytes", 4096, u64::MAX),
+            value_cache_bytes: self.parse_size("value-cache-bytes", 0, u64::MAX),
+            admission_bytes: self.parse_size("admission-bytes", 4096, u64::MAX),
+            heartbeat: self.parse_duration("heartbeat", Duration::from_millis(5)),
+            election_timeout: self.parse_setting(
                 "election-timeout",
                 parse::election_timeout,
                 ElectionTimeout { min: Duration::MAX, max: Duration::MAX },
             ),
-            max_request_bytes: self.max_request_bytes(),
-            disk_reserve_bytes: Some(self.bytes("disk-reserve-bytes", 0, u64::MAX))
+            max_request_bytes: self.parse_max_request_bytes(),
+            disk_reserve_bytes: Some(self.parse_size("disk-reserve-bytes", 0, u64::MAX))
                 .filter(|_| self.is_set("disk-reserve-bytes")),
-            disk_stall_abort: self.disk_stall_abort(),
-            watch_progress_notify_interval: self.duration("watch-progress-notify-interval", Duration::from_millis(100)),
-            auth_token_ttl: self.auth_token_ttl(),
-            auth_token: self.value("auth-token", signed::auth_token, None),
-            oidc: self.oidc(),
-            shutdown_timeout: self.duration("shutdown-timeout", Duration::from_millis(100)),
-            log_format: self.value("log-format", parse::log_format, LogFormat::Auto),
-            log_level: self.value("log-level", parse::log_level, String::new()),
-            cors_origin: self.value("cors-origin", parse::origins, Vec::new()),
-            etcd_metrics: self.value("etcd-metrics", parse::boolean, true),
-            audit: self.audit(),
-            backup: self.backup(),
-            shown: self.config.shown(&advertise_client),
+            disk_stall_abort: self.parse_disk_stall_abort(),
+            watch_progress_notify_interval: self
+                .parse_duration("watch-progress-notify-interval", Duration::from_millis(100)),
+            auth_token_ttl: self.parse_auth_token_ttl(),
+            auth_token: self.parse_setting("auth-token", signed::parse_auth_token, None),
+            oidc: self.parse_oidc(),
+            shutdown_timeout: self.parse_duration("shutdown-timeout", Duration::from_millis(100)),
+            log_format: self.parse_setting("log-format", parse::log_format, LogFormat::Auto),
+            log_level: self.parse_setting("log-level", parse::log_level, String::new()),
+            cors_origin: self.parse_setting("cors-origin", parse::cors_origins, Vec::new()),
+            etcd_metrics: self.parse_setting("etcd-metrics", parse::boolean, true),
+            audit: self.parse_audit(),
+            backup: self.parse_backup(),
+            shown: self.config.list_shown_settings(&advertise_client),
             advertise_client,
             advertise_client_set,
             file: self.config.file.clone(),
@@ -493,26 +503,29 @@ impl Check<'_> {
         };
         self.check_password_policy();
         if self.problems.is_empty() {
-            self.relations(&checked);
+            self.check_constraints(&checked);
         }
         checked
     }
 
     fn check_password_policy(&mut self) {
-        if self.value("password-min-length", parse::count, 0) > limits::AUTH_PASSWORD_BYTES_MAX {
-            self.require("password-min-length", Err(format!("must be at most {}", limits::AUTH_PASSWORD_BYTES_MAX)));
+        if self.parse_setting("password-min-length", parse::count, 0) > limits::AUTH_PASSWORD_BYTES_MAX {
+            self.record_if_invalid(
+                "password-min-length",
+                Err(format!("must be at most {}", limits::AUTH_PASSWORD_BYTES_MAX)),
+            );
         }
-        if self.duration("password-retry-delay", Duration::ZERO) > PASSWORD_DELAY_MAX {
-            self.require("password-retry-delay", Err(format!("must be at most {PASSWORD_DELAY_MAX:?}")));
+        if self.parse_duration("password-retry-delay", Duration::ZERO) > PASSWORD_DELAY_MAX {
+            self.record_if_invalid("password-retry-delay", Err(format!("must be at most {PASSWORD_DELAY_MAX:?}")));
         }
     }
 
-    fn audit(&mut self) -> Option<(AuditTarget, AuditOptions)> {
-        let reads = self.value("audit-reads", parse::audited_reads, AuditedReads::None);
-        let strict = self.value("audit-strict", parse::boolean, false);
-        let bytes_max = self.bytes("audit-log-bytes", 1 << 16, u64::MAX);
-        let files = self.value("audit-log-files", parse::count, 0);
-        let target = match self.text("audit-log") {
+    fn parse_audit(&mut self) -> Option<(AuditTarget, AuditOptions)> {
+        let reads = self.parse_setting("audit-reads", parse::audited_reads, AuditedReads::None);
+        let strict = self.parse_setting("audit-strict", parse::boolean, false);
+        let bytes_max = self.parse_size("audit-log-bytes", 1 << 16, u64::MAX);
+        let files = self.parse_setting("audit-log-files", parse::count, 0);
+        let target = match self.setting_text("audit-log") {
             "" => return None,
             "stderr" => AuditTarget::Stderr,
             path => AuditTarget::File { path: path.into(), bytes_max, files: u32::try_from(files).unwrap_or(u32::MAX) },
@@ -520,33 +533,36 @@ impl Check<'_> {
         Some((target, AuditOptions { reads, strict }))
     }
 
-    fn backup(&mut self) -> Option<Backup> {
-        let key_file = self.file("backup-key-file");
+    fn parse_backup(&mut self) -> Option<Backup> {
+        let key_file = self.optional_path("backup-key-file");
         let retention = Retention {
-            age: self.duration("backup-keep", Duration::ZERO),
-            images: self.value("backup-images", parse::count, 1),
-            image_every: self.duration("backup-every", Duration::from_secs(60)),
+            age: self.parse_duration("backup-keep", Duration::ZERO),
+            images: self.parse_setting("backup-images", parse::count, 1),
+            image_every: self.parse_duration("backup-every", Duration::from_secs(60)),
         };
-        let to = self.text("backup-to").to_owned();
+        let to = self.setting_text("backup-to").to_owned();
         (!to.is_empty()).then_some(Backup { to, key_file, retention })
     }
 
-    fn forming(&mut self, name: &str) -> Forming {
-        let members = self.value("initial-cluster", parse::initial_cluster, Vec::new());
-        let expect = self.value("bootstrap-expect", parse::count, 0);
-        let join = self.value("join", parse::peer_urls, Vec::new());
+    fn parse_forming(&mut self, name: &str) -> Forming {
+        let members = self.parse_setting("initial-cluster", parse::initial_cluster, Vec::new());
+        let expect = self.parse_setting("bootstrap-expect", parse::count, 0);
+        let join = self.parse_setting("join", parse::peer_urls, Vec::new());
         // The command that `member add` prints must work on a host whose settings were written to found the cluster.
         let source = |name| self.config.settings.get(name).map(|setting| setting.source);
         let overrides_list = !members.is_empty() && expect == 0 && source("join") > source("initial-cluster");
-        if !join.is_empty() && (overrides_list || !self.text("join-token").is_empty()) {
+        if !join.is_empty() && (overrides_list || !self.setting_text("join-token").is_empty()) {
             return Forming::Join(join);
         }
         if !members.is_empty() {
             if !join.is_empty() || expect > 0 {
                 let problem = "give either this or join and bootstrap-expect, not both".to_owned();
-                self.require("initial-cluster", Err(problem));
+                self.record_if_invalid("initial-cluster", Err(problem));
             } else if !members.iter().any(|(member, _)| member == name) {
-                self.require("initial-cluster", Err(format!("this member's own name, {name:?}, is not among them")));
+                self.record_if_invalid(
+                    "initial-cluster",
+                    Err(format!("this member's own name, {name:?}, is not among them")),
+                );
             }
             return if members.len() == 1 { Forming::Alone } else { Forming::Static(members) };
         }
@@ -555,26 +571,29 @@ impl Check<'_> {
             (0, false) => Forming::Join(join),
             (expect, false) => Forming::Expect { expect, join },
             (_, true) => {
-                self.require("bootstrap-expect", Err("needs join, to find the others".to_owned()));
+                self.record_if_invalid("bootstrap-expect", Err("needs join, to find the others".to_owned()));
                 Forming::Alone
             }
         }
     }
 
     /// Checks the constraints between settings. Runs only if each setting is valid by itself.
-    fn relations(&mut self, checked: &Checked) {
+    fn check_constraints(&mut self, checked: &Checked) {
         if checked.tls.is_none() && checked.listen_metrics.is_some_and(|at| at.is_secure) {
-            self.require("listen-metrics", Err("https:// needs tls-cert".to_owned()));
+            self.record_if_invalid("listen-metrics", Err("https:// needs tls-cert".to_owned()));
         }
         let needs_tls = checked.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Require);
         let says_tls = checked.advertise_client.starts_with("https://");
         if says_tls && checked.tls.is_none() {
-            self.require(
+            self.record_if_invalid(
                 "advertise-client",
                 Err("this member speaks no TLS: give it tls-cert, or say http://".to_owned()),
             );
         } else if needs_tls && !says_tls {
-            self.require("advertise-client", Err("this member takes nothing but TLS: say https://".to_owned()));
+            self.record_if_invalid(
+                "advertise-client",
+                Err("this member takes nothing but TLS: say https://".to_owned()),
+            );
         }
         if checked.heartbeat * 2 > checked.election_timeout.min {
             self.problems.push(format!(
@@ -598,7 +617,7 @@ impl Check<'_> {
         }
     }
 
-    fn text(&self, name: &'static str) -> &str {
+    fn setting_text(&self, name: &'static str) -> &str {
         self.config.settings.get(name).map_or("", |setting| setting.text.as_str())
     }
 
@@ -606,61 +625,61 @@ impl Check<'_> {
         self.config.settings.get(name).is_some_and(|setting| setting.source != Source::Default)
     }
 
-    fn value<T>(&mut self, name: &'static str, parse: fn(&str) -> Result<T, String>, otherwise: T) -> T {
-        let parsed = parse(self.text(name));
+    fn parse_setting<T>(&mut self, name: &'static str, parse: fn(&str) -> Result<T, String>, otherwise: T) -> T {
+        let parsed = parse(self.setting_text(name));
         match parsed {
             Ok(value) => value,
             Err(problem) => {
-                self.require(name, Err(problem));
+                self.record_if_invalid(name, Err(problem));
                 otherwise
             }
         }
     }
 
     /// Accepts up to 64 MiB but caps the result slightly lower, because a request must fit in one log record.
-    fn max_request_bytes(&mut self) -> usize {
-        let bytes = usize::try_from(self.bytes("max-request-bytes", 1024, 64 << 20)).unwrap_or(usize::MAX);
+    fn parse_max_request_bytes(&mut self) -> usize {
+        let bytes = usize::try_from(self.parse_size("max-request-bytes", 1024, 64 << 20)).unwrap_or(usize::MAX);
         bytes.min(limits::REQUEST_BYTES_CEILING)
     }
 
-    fn bytes(&mut self, name: &'static str, min: u64, max: u64) -> u64 {
-        let bytes = self.value(name, parse::bytes, min);
+    fn parse_size(&mut self, name: &'static str, min: u64, max: u64) -> u64 {
+        let bytes = self.parse_setting(name, parse::bytes, min);
         if bytes < min || bytes > max {
-            self.require(name, Err(format!("must be between {min} and {max} bytes")));
+            self.record_if_invalid(name, Err(format!("must be between {min} and {max} bytes")));
         }
         bytes
     }
 
-    fn duration(&mut self, name: &'static str, min: Duration) -> Duration {
-        let duration = self.value(name, parse::duration, min);
+    fn parse_duration(&mut self, name: &'static str, min: Duration) -> Duration {
+        let duration = self.parse_setting(name, parse::duration, min);
         if duration < min {
-            self.require(name, Err(format!("must be at least {min:?}")));
+            self.record_if_invalid(name, Err(format!("must be at least {min:?}")));
         }
         duration
     }
 
-    fn auth_token_ttl(&mut self) -> Duration {
+    fn parse_auth_token_ttl(&mut self) -> Duration {
         const NAME: &str = "auth-token-ttl";
-        let ttl = self.duration(NAME, Duration::from_secs(limits::AUTH_TOKEN_TTL_MIN_S));
+        let ttl = self.parse_duration(NAME, Duration::from_secs(limits::AUTH_TOKEN_TTL_MIN_S));
         if ttl > Duration::from_secs(limits::AUTH_TOKEN_TTL_MAX_S) {
-            self.require(NAME, Err("must be at most 720h".to_owned()));
+            self.record_if_invalid(NAME, Err("must be at most 720h".to_owned()));
         }
         ttl
     }
 
     /// 0 means never, so the minimum does not apply to it.
-    fn disk_stall_abort(&mut self) -> Option<Duration> {
+    fn parse_disk_stall_abort(&mut self) -> Option<Duration> {
         const NAME: &str = "disk-stall-abort";
-        if self.value(NAME, parse::duration, Duration::ZERO).is_zero() {
+        if self.parse_setting(NAME, parse::duration, Duration::ZERO).is_zero() {
             return None;
         }
-        Some(self.duration(NAME, Duration::from_secs(1)))
+        Some(self.parse_duration(NAME, Duration::from_secs(1)))
     }
 
-    fn require(&mut self, name: &'static str, result: Result<(), String>) {
+    fn record_if_invalid(&mut self, name: &'static str, result: Result<(), String>) {
         let Err(problem) = result else { return };
         let setting = self.config.settings.get(name);
-        let text = setting.map_or("", |setting| keys::find(name).map_or("", |key| key.shown(&setting.text)));
+        let text = setting.map_or("", |setting| keys::find(name).map_or("", |key| key.mask_if_secret(&setting.text)));
         let source = match setting.map_or(Source::Default, |setting| setting.source) {
             Source::Default => "the default".to_owned(),
             Source::Flag => format!("flag --{name}"),

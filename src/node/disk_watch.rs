@@ -14,25 +14,25 @@ use tokio::sync::watch;
 /// Short, because a fast writer fills hundreds of megabytes in a second.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// The directory's size is only informational, so it is measured once per this many polls.
-const SIZE_EVERY: u32 = 25;
+const POLLS_PER_SIZE_CHECK: u32 = 25;
 /// The default reserve is at most this share of the file system, so that a small one is usable at all.
 const RESERVE_PERCENT_MAX: u64 = 5;
 
 /// Returns the free and total space of the file system that holds `path`.
-pub(super) fn space(path: &Path) -> io::Result<DiskSpace> {
+pub(super) fn read_disk_space(path: &Path) -> io::Result<DiskSpace> {
     let stat = rustix::fs::statvfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
     Ok(DiskSpace { free: bytes(stat.f_bavail), total: bytes(stat.f_blocks) })
 }
 
 /// Returns the low watermark: the configured value, or the default.
-fn reserve(space: DiskSpace, set: Option<u64>) -> u64 {
+fn choose_reserve_bytes(space: DiskSpace, set: Option<u64>) -> u64 {
     set.unwrap_or_else(|| DISK_RESERVE_BYTES_DEFAULT.min(space.total / 100 * RESERVE_PERCENT_MAX))
 }
 
 /// Returns a log segment size that lets a small disk hold several segments.
 #[must_use]
-pub(super) fn segment_bytes(space: DiskSpace, most: u64) -> u64 {
+pub(super) fn choose_segment_bytes(space: DiskSpace, most: u64) -> u64 {
     const LEAST: u64 = 1 << 20;
     (space.total / 16).clamp(LEAST, most)
 }
@@ -44,15 +44,17 @@ pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, sett
     let (mut low, mut used, mut look, mut told) = (false, 0, 0_u32, None);
     loop {
         ticks.tick().await;
-        let (dir, measure) = (root.clone(), look.is_multiple_of(SIZE_EVERY));
+        let (dir, measure) = (root.clone(), look.is_multiple_of(POLLS_PER_SIZE_CHECK));
         look = look.wrapping_add(1);
-        let Some((space, size)) = tasks.blocking(move || (space(&dir), measure.then(|| dir_bytes(&dir)))).await else {
+        let Some((space, size)) =
+            tasks.run_blocking(move || (read_disk_space(&dir), measure.then(|| measure_dir_bytes(&dir)))).await
+        else {
             continue;
         };
         used = size.unwrap_or(used);
         match space {
             Ok(space) => {
-                let mark = reserve(space, settings.borrow().disk_reserve_bytes);
+                let mark = choose_reserve_bytes(space, settings.borrow().disk_reserve_bytes);
                 if told.replace(mark) != Some(mark) {
                     tracing::info!(
                         reserve = mark,
@@ -72,13 +74,13 @@ pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, sett
 }
 
 /// Returns the bytes allocated to the files under `dir`. Files that vanish meanwhile count as zero.
-fn dir_bytes(dir: &Path) -> u64 {
+fn measure_dir_bytes(dir: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
     let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
     entries
         .flatten()
         .map(|entry| match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => dir_bytes(&entry.path()),
+            Ok(metadata) if metadata.is_dir() => measure_dir_bytes(&entry.path()),
             Ok(metadata) => metadata.blocks().saturating_mul(512),
             Err(_) => 0,
         })
@@ -92,10 +94,10 @@ mod tests {
     #[test]
     fn a_small_disk_keeps_a_small_reserve() {
         let small = DiskSpace { free: 0, total: 24 << 20 };
-        assert_eq!(reserve(small, None), (24 << 20) / 100 * 5);
-        assert_eq!(reserve(small, Some(10 << 20)), 10 << 20, "what was set is what counts");
-        assert_eq!(reserve(DiskSpace { free: 0, total: 1 << 40 }, None), 256 << 20);
-        assert_eq!(segment_bytes(small, 64 << 20), (24 << 20) / 16);
-        assert_eq!(segment_bytes(DiskSpace { free: 0, total: 1 << 40 }, 64 << 20), 64 << 20);
+        assert_eq!(choose_reserve_bytes(small, None), (24 << 20) / 100 * 5);
+        assert_eq!(choose_reserve_bytes(small, Some(10 << 20)), 10 << 20, "what was set is what counts");
+        assert_eq!(choose_reserve_bytes(DiskSpace { free: 0, total: 1 << 40 }, None), 256 << 20);
+        assert_eq!(choose_segment_bytes(small, 64 << 20), (24 << 20) / 16);
+        assert_eq!(choose_segment_bytes(DiskSpace { free: 0, total: 1 << 40 }, 64 << 20), 64 << 20);
     }
 }

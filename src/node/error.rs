@@ -7,7 +7,7 @@ use std::time::Duration;
 use thiserror::Error;
 
 /// How long applying the committed log may take at startup before the start fails.
-pub(super) const RECOVERY: Duration = Duration::from_secs(600);
+pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Error)]
 pub enum NodeError {
@@ -27,7 +27,7 @@ pub enum NodeError {
         "this member was removed from its cluster\nhint: to bring this host back, give it an empty --data-dir and start it with --join"
     )]
     Removed,
-    #[error("what was logged before the start was not applied within {} s", RECOVERY.as_secs())]
+    #[error("what was logged before the start was not applied within {} s", RECOVERY_TIMEOUT.as_secs())]
     NotRecovered,
     #[error("{context}: {source}{hint}")]
     Io { context: String, source: io::Error, hint: String },
@@ -48,6 +48,6 @@ pub(super) fn io_error(context: String, flag: &'static str) -> impl FnOnce(io::E
     }
 }
 
-pub(super) fn setting(problem: String) -> NodeError {
+pub(super) fn setting_error(problem: String) -> NodeError {
     NodeError::Setting(problem)
 }

@@ -4,7 +4,7 @@ use crate::raft::Consensus;
 use crate::service::{
     BACKUP, CERTIFICATE, DISK_LOW, NAMESPACE_STOPPED, SNAPSHOT_FAILED, SPLIT_RESTORE, Service, WRONG_CLUSTER,
 };
-use crate::telemetry::member::{Facts, Followed};
+use crate::telemetry::member::{MemberSample, ReplicationStatus};
 
 /// Every alarm that `Status::alarms` can contain.
 const ALARMS: [&str; 10] = [
@@ -20,22 +20,22 @@ const ALARMS: [&str; 10] = [
     WRONG_CLUSTER,
 ];
 
-pub(super) fn of(service: &Service, consensus: &Consensus) -> Facts {
+pub(super) fn collect_for_metrics(service: &Service, consensus: &Consensus) -> MemberSample {
     let status = service.health().status();
     // A leader without a quorum hears from nobody, so it does not report which members are up.
     let states = if status.is_leader { consensus.roster().local_states() } else { None };
-    let followed = states.into_iter().flatten().map(|state| Followed {
+    let followed = states.into_iter().flatten().map(|state| ReplicationStatus {
         name: state.member.name,
         is_reachable: state.in_reach,
         lag_entries: state.lag,
     });
-    Facts {
+    MemberSample {
         files_bytes: status.db_bytes,
         logical_bytes: status.db_bytes_in_use,
         quota_bytes: status.quota_bytes,
         leases: status.leases,
         alarms: ALARMS.map(|alarm| (alarm, status.alarms.contains(&alarm))).into(),
-        peers: consensus.roster().others().map(|peer| (peer.id, peer.member.name)).collect(),
+        peers: consensus.roster().other_members().map(|peer| (peer.id, peer.member.name)).collect(),
         followed: followed.collect(),
     }
 }

@@ -8,22 +8,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// BSD's EX_IOERR, so that a supervisor's log shows why the process exited.
 const EXIT_CODE: i32 = 74;
 
-pub(super) type Fatal = Arc<dyn Fn(&Fault) + Send + Sync>;
+pub(super) type FaultHandler = Arc<dyn Fn(&Fault) + Send + Sync>;
 
 /// Returns the fault handler for all storage components. The first call ends the process.
 #[must_use]
-pub(super) fn handler() -> Fatal {
+pub(super) fn build_fault_handler() -> FaultHandler {
     let called = Arc::new(AtomicBool::new(false));
     Arc::new(move |fault| {
         // Log only the first fault. The process is already exiting after that.
         if !called.swap(true, Ordering::SeqCst) {
             tracing::error!(%fault, "storage fault: exiting; no acknowledged write is lost");
         }
-        end();
+        exit_process();
     })
 }
 
 #[expect(clippy::disallowed_methods, reason = "fail-stop: the one place that ends the process on a fault")]
-fn end() -> ! {
+fn exit_process() -> ! {
     std::process::exit(EXIT_CODE)
 }

@@ -6,54 +6,58 @@
 //! never share a member. A member that lost its data is not mistaken for a new one with the same name. This module must
 //! not know what Raft does.
 
-use super::asker::{Asker, Found, Heard};
+use super::asker::{DiscoveredMember, FormingClient, PeerResponse};
 use super::config::Forming;
-use super::error::{NodeError, setting};
+use super::error::{NodeError, setting_error};
 use super::identity::Identity;
 use super::keys::Met;
-use super::progress::Progress;
-use super::reception::{Answer, Asked, Card, Question, Reception, Told};
-use super::restore_forming::{Place, find_place};
+use super::progress::WaitLogger;
+use super::reception::{Answer, Asked, Card, JoinHandler, Question, Told};
+use super::restore_forming::{JoinOutcome, try_join_restored_cluster};
 use crate::raft::{Member, MemberId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const ASK_PAUSE: Duration = Duration::from_millis(200);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The result of forming or joining a cluster.
 #[derive(Debug)]
-pub(super) struct Formed {
+pub(super) struct FormedCluster {
     pub(super) identity: Identity,
     /// The initial members, set only on the founder. It initialises Raft with them if it has no log.
     pub(super) members: Option<BTreeMap<MemberId, Member>>,
 }
 
 /// Waits until this member belongs to a cluster. Returns at once if it already has a log.
-pub(super) async fn form(
+pub(super) async fn form_or_join_cluster(
     forming: &Forming,
     has_log: bool,
-    reception: &Reception,
-    asker: &Asker,
-) -> Result<Formed, NodeError> {
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<FormedCluster, NodeError> {
     let identity = reception.identity();
     let begun = has_log || identity.bootstrapped || (identity.cluster_id != 0 && !identity.founder);
     if begun {
-        return Ok(Formed { identity, members: None });
+        return Ok(FormedCluster { identity, members: None });
     }
     match forming {
-        Forming::Alone => found(reception, asker, BTreeMap::new()).await,
-        Forming::Static(members) => form_static(members, reception, asker).await,
-        Forming::Expect { expect, join } => form_expected(*expect, join, reception, asker).await,
-        Forming::Join(urls) => join(urls, reception, asker).await,
+        Forming::Alone => found_new_cluster(reception, asker, BTreeMap::new()).await,
+        Forming::Static(members) => form_from_initial_cluster(members, reception, asker).await,
+        Forming::Expect { expect, join } => form_with_expected_count(*expect, join, reception, asker).await,
+        Forming::Join(urls) => join_as_learner(urls, reception, asker).await,
     }
 }
 
-async fn form_static(members: &[(String, String)], reception: &Reception, asker: &Asker) -> Result<Formed, NodeError> {
-    let own = reception.card();
+async fn form_from_initial_cluster(
+    members: &[(String, String)],
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<FormedCluster, NodeError> {
+    let own = reception.own_card();
     let mut others: Vec<&(String, String)> = members.iter().filter(|(name, _)| *name != own.name).collect();
     others.sort();
     let first = others.first().filter(|(name, _)| *name < own.name);
-    let mut progress = Progress::new(asker);
+    let mut progress = WaitLogger::new(asker);
     if let Some((founder, url)) = first {
         return wait_for_founder(founder, url, members, reception, asker).await;
     }
@@ -64,10 +68,10 @@ async fn form_static(members: &[(String, String)], reception: &Reception, asker:
             if found_others.contains_key(name.as_str()) {
                 continue;
             }
-            match asker.describe(url, &own).await.and_then(|(found, _)| named(found, name)) {
+            match asker.fetch_card(url, &own).await.and_then(|(found, _)| require_name(found, name)) {
                 Ok(found) => {
                     let card = &found.card;
-                    if let Err(refusal) = refuse_lost_disk(card, &reception.identity()) {
+                    if let Err(refusal) = reject_if_in_other_cluster(card, &reception.identity()) {
                         verdict = Err(refusal);
                         continue;
                     }
@@ -80,32 +84,38 @@ async fn form_static(members: &[(String, String)], reception: &Reception, asker:
         if missing.is_empty() && verdict.is_ok() {
             break;
         }
-        match find_place(members, reception, asker).await? {
-            Some(Place::Given { identity, met }) => return take_place(&identity, met, reception).await,
-            Some(Place::NotYet(why)) => progress.say(why),
-            None => progress.say(verdict.map(|()| format!("waiting for {}", missing.join(", ")))?),
+        match try_join_restored_cluster(members, reception, asker).await? {
+            Some(JoinOutcome::Accepted { identity, met }) => {
+                return save_restored_membership(&identity, met, reception).await;
+            }
+            Some(JoinOutcome::NotYet(why)) => progress.log_reason(why),
+            None => progress.log_reason(verdict.map(|()| format!("waiting for {}", missing.join(", ")))?),
         }
-        tokio::time::sleep(ASK_PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
     let cards = found_others.into_values().map(|found| (found.card.node_id, found)).collect();
-    found(reception, asker, cards).await
+    found_new_cluster(reception, asker, cards).await
 }
 
-async fn take_place(place: &Identity, met: Met, reception: &Reception) -> Result<Formed, NodeError> {
-    Ok(Formed { identity: reception.joined(place.cluster_id, place.node_id, met).await?, members: None })
+async fn save_restored_membership(
+    place: &Identity,
+    met: Met,
+    reception: &JoinHandler,
+) -> Result<FormedCluster, NodeError> {
+    Ok(FormedCluster { identity: reception.record_join(place.cluster_id, place.node_id, met).await?, members: None })
 }
 
-fn named(found: Found, name: &str) -> Result<Found, String> {
+fn require_name(found: DiscoveredMember, name: &str) -> Result<DiscoveredMember, String> {
     let there = &found.card.name;
     if there == name { Ok(found) } else { Err(format!("the member there is called {there}")) }
 }
 
 /// Fails if the peer already runs another cluster. A member without data cannot enter it under a name that it knows.
-fn refuse_lost_disk(card: &Card, own: &Identity) -> Result<(), NodeError> {
+fn reject_if_in_other_cluster(card: &Card, own: &Identity) -> Result<(), NodeError> {
     if !card.begun || card.cluster_id == own.cluster_id {
         return Ok(());
     }
-    Err(setting(format!(
+    Err(setting_error(format!(
         "{} belongs to cluster {:x} already, and this member's data directory is empty: it is not a member of it, or has lost its disk\nhint: run `tenure member replace NAME` for a lost disk, or `tenure member add` for a new member, and start this one with the --join that it prints",
         card.name, card.cluster_id
     )))
@@ -115,140 +125,157 @@ async fn wait_for_founder(
     founder: &str,
     url: &str,
     members: &[(String, String)],
-    reception: &Reception,
-    asker: &Asker,
-) -> Result<Formed, NodeError> {
-    let mut progress = Progress::new(asker);
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<FormedCluster, NodeError> {
+    let mut progress = WaitLogger::new(asker);
     loop {
-        if let Some(identity) = reception.adopted() {
-            return Ok(Formed { identity, members: None });
+        if let Some(identity) = reception.identity_if_in_cluster() {
+            return Ok(FormedCluster { identity, members: None });
         }
-        let described = asker.describe(url, &reception.card()).await;
+        let described = asker.fetch_card(url, &reception.own_card()).await;
         // Ask this second, so that a restored cluster that has just started is not mistaken for a foreign one.
-        match (find_place(members, reception, asker).await?, described) {
+        match (try_join_restored_cluster(members, reception, asker).await?, described) {
             // The founder may have adopted this member while the requests were in flight.
-            _ if reception.adopted().is_some() => {}
-            (Some(Place::Given { identity, met }), _) => return take_place(&identity, met, reception).await,
-            (Some(Place::NotYet(why)), _) => progress.say(why),
-            (None, Ok((found, _))) => {
-                refuse_lost_disk(&found.card, &reception.identity())?;
-                progress.say(format!("waiting for {founder} to found the cluster"));
+            _ if reception.identity_if_in_cluster().is_some() => {}
+            (Some(JoinOutcome::Accepted { identity, met }), _) => {
+                return save_restored_membership(&identity, met, reception).await;
             }
-            (None, Err(why)) => progress.say(format!("waiting for {founder} ({why})")),
+            (Some(JoinOutcome::NotYet(why)), _) => progress.log_reason(why),
+            (None, Ok((found, _))) => {
+                reject_if_in_other_cluster(&found.card, &reception.identity())?;
+                progress.log_reason(format!("waiting for {founder} to found the cluster"));
+            }
+            (None, Err(why)) => progress.log_reason(format!("waiting for {founder} ({why})")),
         }
-        reception.wait_adopted(ASK_PAUSE).await;
+        reception.wait_for_adoption(RETRY_PAUSE).await;
     }
 }
 
-async fn form_expected(
+async fn form_with_expected_count(
     expect: usize,
     join: &[String],
-    reception: &Reception,
-    asker: &Asker,
-) -> Result<Formed, NodeError> {
-    let own = reception.card();
-    let mut progress = Progress::new(asker);
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<FormedCluster, NodeError> {
+    let own = reception.own_card();
+    let mut progress = WaitLogger::new(asker);
     loop {
-        if let Some(identity) = reception.adopted() {
-            return Ok(Formed { identity, members: None });
+        if let Some(identity) = reception.identity_if_in_cluster() {
+            return Ok(FormedCluster { identity, members: None });
         }
         let mut urls: Vec<String> = join.to_vec();
-        urls.extend(reception.met().into_iter().map(|card| card.peer_url));
+        urls.extend(reception.discovered_members().into_iter().map(|card| card.peer_url));
         urls.sort();
         urls.dedup();
-        let mut found: BTreeMap<MemberId, Found> = BTreeMap::new();
+        let mut found: BTreeMap<MemberId, DiscoveredMember> = BTreeMap::new();
         for url in urls.iter().filter(|url| **url != own.peer_url) {
-            if let Ok((met, others)) = asker.describe(url, &own).await {
-                others.into_iter().for_each(|other| reception.meet(other));
+            if let Ok((met, others)) = asker.fetch_card(url, &own).await {
+                others.into_iter().for_each(|other| reception.record_discovered_member(other));
                 found.insert(met.card.node_id, met);
             }
         }
         found.remove(&own.node_id);
         let own_cluster = reception.identity().cluster_id;
-        if found.values().any(|Found { card, .. }| card.begun && card.cluster_id != own_cluster)
-            && reception.adopted().is_none()
+        if found.values().any(|DiscoveredMember { card, .. }| card.begun && card.cluster_id != own_cluster)
+            && reception.identity_if_in_cluster().is_none()
         {
             tracing::info!("found an existing cluster: joining it");
-            return self::join(&urls, reception, asker).await;
+            return self::join_as_learner(&urls, reception, asker).await;
         }
         if found.len() + 1 >= expect {
             let order = |card: &Card| (card.name.clone(), card.node_id);
-            let mut all: Vec<Found> = found.into_values().collect();
+            let mut all: Vec<DiscoveredMember> = found.into_values().collect();
             all.sort_by_key(|found| order(&found.card));
             let lower = all.iter().filter(|found| order(&found.card) < order(&own)).count();
             if all.iter().any(|found| found.card.name == own.name) {
-                return Err(setting(format!("another member is called {:?} too; give each its own --name", own.name)));
+                return Err(setting_error(format!(
+                    "another member is called {:?} too; give each its own --name",
+                    own.name
+                )));
             }
             if lower == 0 {
                 let others = all.into_iter().take(expect - 1).map(|found| (found.card.node_id, found)).collect();
-                return self::found(reception, asker, others).await;
+                return self::found_new_cluster(reception, asker, others).await;
             }
-            progress.say(format!("waiting for {} to found the cluster", all[0].card.name));
+            progress.log_reason(format!("waiting for {} to found the cluster", all[0].card.name));
         } else {
-            progress.say(format!("found {} of {expect} members, waiting for the others", found.len() + 1));
+            progress.log_reason(format!("found {} of {expect} members, waiting for the others", found.len() + 1));
         }
-        reception.wait_adopted(ASK_PAUSE).await;
+        reception.wait_for_adoption(RETRY_PAUSE).await;
     }
 }
 
 /// Founds the cluster: picks its id, unless that happened before a crash, and has the other members persist it.
-async fn found(reception: &Reception, asker: &Asker, others: BTreeMap<MemberId, Found>) -> Result<Formed, NodeError> {
+async fn found_new_cluster(
+    reception: &JoinHandler,
+    asker: &FormingClient,
+    others: BTreeMap<MemberId, DiscoveredMember>,
+) -> Result<FormedCluster, NodeError> {
     let mut identity = reception.identity();
     if identity.cluster_id == 0 {
-        identity = identity.founding(&*asker.entropy);
+        identity = identity.into_founder(&*asker.entropy);
         reception.save_identity(identity.clone())?;
     }
-    let mut progress = Progress::new(asker);
+    let mut progress = WaitLogger::new(asker);
     // If any member runs a release without keys, all are identified by incarnation number until it is upgraded.
     let by_key = others.values().all(|found| found.key.is_some());
     let own_key = asker.settings.tls.key().hash();
     let keys: Vec<u128> = others.values().filter_map(|found| found.key).chain([own_key]).filter(|_| by_key).collect();
-    for Found { card, key } in others.values() {
+    for DiscoveredMember { card, key } in others.values() {
         loop {
             let question = Question::Adopt {
                 cluster_id: identity.cluster_id,
                 node_id: card.node_id,
                 incarnation: card.incarnation,
-                founder: reception.card().name,
+                founder: reception.own_card().name,
             };
             let why =
-                match asker.ask_saying(&card.peer_url, Asked { members: keys.clone(), ..Asked::of(question) }).await {
+                match asker.send_request(&card.peer_url, Asked { members: keys.clone(), ..Asked::new(question) }).await
+                {
                     Ok(heard) if heard.key == *key => break,
                     Ok(_) => "it has another key now".to_owned(),
                     Err(why) => why,
                 };
-            progress.say(format!("waiting for {} to agree to the new cluster ({why})", card.name));
-            tokio::time::sleep(ASK_PAUSE).await;
+            progress.log_reason(format!("waiting for {} to agree to the new cluster ({why})", card.name));
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
     if by_key && !others.is_empty() {
         let names: Vec<&str> = others.values().map(|found| found.card.name.as_str()).collect();
         tracing::info!(members = names.join(", "), "the new cluster's members are now identified by their keys");
     }
-    let member = |Found { card, key }: Found| card.member(key.filter(|_| by_key));
+    let member = |DiscoveredMember { card, key }: DiscoveredMember| card.to_member(key.filter(|_| by_key));
     let mut members: BTreeMap<MemberId, Member> = others.into_iter().map(|(id, found)| (id, member(found))).collect();
-    members.insert(identity.node_id, member(Found { card: reception.card(), key: Some(own_key) }));
-    Ok(Formed { identity, members: Some(members) })
+    members.insert(identity.node_id, member(DiscoveredMember { card: reception.own_card(), key: Some(own_key) }));
+    Ok(FormedCluster { identity, members: Some(members) })
 }
 
 /// Asks to join as a learner, and retries until a member accepts.
-async fn join(urls: &[String], reception: &Reception, asker: &Asker) -> Result<Formed, NodeError> {
-    let mut progress = Progress::new(asker);
-    let card = reception.card();
+async fn join_as_learner(
+    urls: &[String],
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<FormedCluster, NodeError> {
+    let mut progress = WaitLogger::new(asker);
+    let card = reception.own_card();
     loop {
         let mut problems = Vec::new();
         for url in urls.iter().filter(|url| **url != card.peer_url) {
-            match asker.ask(url, Question::Join(card.clone())).await {
-                Ok(Heard { told: Told { answer: Answer::Welcome { cluster_id, node_id }, met, .. }, .. }) => {
-                    let identity = reception.joined(cluster_id, node_id, met).await?;
+            match asker.send_question(url, Question::Join(card.clone())).await {
+                Ok(PeerResponse {
+                    response: Told { answer: Answer::Welcome { cluster_id, node_id }, met, .. },
+                    ..
+                }) => {
+                    let identity = reception.record_join(cluster_id, node_id, met).await?;
                     tracing::info!(cluster = format!("{cluster_id:x}"), "joined as a learner");
-                    return Ok(Formed { identity, members: None });
+                    return Ok(FormedCluster { identity, members: None });
                 }
                 Ok(_) => problems.push(format!("{url} answered something else")),
                 Err(why) => problems.push(why),
             }
         }
-        progress.say(format!("waiting to join the cluster: {}", problems.join("; ")));
-        tokio::time::sleep(ASK_PAUSE * 5).await;
+        progress.log_reason(format!("waiting to join the cluster: {}", problems.join("; ")));
+        tokio::time::sleep(RETRY_PAUSE * 5).await;
     }
 }

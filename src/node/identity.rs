@@ -43,7 +43,7 @@ impl Identity {
 
     /// Returns this identity as the founder of a new cluster with a random id.
     #[must_use]
-    pub fn founding(self, entropy: &dyn Entropy) -> Self {
+    pub fn into_founder(self, entropy: &dyn Entropy) -> Self {
         let cluster_id = u64::try_from(entropy.positive_id()).unwrap_or(1);
         Self { cluster_id, founder: true, ..self }
     }
@@ -102,7 +102,7 @@ impl DataDir {
             .map_err(io_error(format!("open {}", path.display())))?;
         match lock.try_lock() {
             Ok(()) => {
-                privacy::tighten(root);
+                privacy::restrict_permissions(root);
                 Ok(Self { root: root.to_path_buf(), _lock: lock })
             }
             Err(std::fs::TryLockError::WouldBlock) => Err(IdentityError::InUse(root.to_path_buf())),
@@ -126,9 +126,9 @@ impl DataDir {
     }
 
     /// Reads the identity, or creates one if the directory has never been used.
-    pub fn identity(&self, entropy: &dyn Entropy) -> Result<Identity, IdentityError> {
+    pub fn load_or_create_identity(&self, entropy: &dyn Entropy) -> Result<Identity, IdentityError> {
         let (root_path, wal_path) = (self.root.join(FILE), self.wal().join(FILE));
-        match (read(&root_path)?, read(&wal_path)?) {
+        match (read_identity(&root_path)?, read_identity(&wal_path)?) {
             (Some(root), Some(wal)) => {
                 // The flag is set in the log's copy first; a crash between the two leaves it there only.
                 let same = Identity { bootstrapped: wal.bootstrapped, ..root.clone() } == wal;
@@ -152,8 +152,8 @@ impl DataDir {
 
     /// Writes both copies, the log's first, each durable before the next step.
     pub fn save(&self, identity: &Identity) -> Result<(), IdentityError> {
-        write(&self.wal(), identity)?;
-        write(&self.root, identity)
+        write_identity(&self.wal(), identity)?;
+        write_identity(&self.root, identity)
     }
 
     /// Deletes the log and the snapshots, durably. The identity stays.
@@ -192,7 +192,7 @@ fn make_dir(dir: &Path) -> Result<(), IdentityError> {
     made.map_err(io_error(format!("create {}", dir.display())))
 }
 
-fn read(path: &Path) -> Result<Option<Identity>, IdentityError> {
+fn read_identity(path: &Path) -> Result<Option<Identity>, IdentityError> {
     let text = match std::fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -207,7 +207,7 @@ fn read(path: &Path) -> Result<Option<Identity>, IdentityError> {
     Ok(Some(identity))
 }
 
-fn write(dir: &Path, identity: &Identity) -> Result<(), IdentityError> {
+fn write_identity(dir: &Path, identity: &Identity) -> Result<(), IdentityError> {
     let (temporary, path) = (dir.join(format!("{FILE}.tmp")), dir.join(FILE));
     let text =
         serde_json::to_string(identity).map_err(|error| IdentityError::Damaged(path.clone(), error.to_string()))?;
@@ -227,54 +227,54 @@ mod tests {
     use super::*;
     use crate::env::SeededEntropy;
 
-    fn opened() -> (tempfile::TempDir, DataDir, Identity) {
+    fn open_temp_data_dir() -> (tempfile::TempDir, DataDir, Identity) {
         let temp = tempfile::tempdir().unwrap();
         let dir = DataDir::open(temp.path()).unwrap();
-        let identity = dir.identity(&SeededEntropy::new(1)).unwrap();
+        let identity = dir.load_or_create_identity(&SeededEntropy::new(1)).unwrap();
         (temp, dir, identity)
     }
 
     #[test]
-    fn an_identity_is_made_once() {
-        let (_temp, dir, first) = opened();
-        assert_eq!(dir.identity(&SeededEntropy::new(2)).unwrap(), first);
+    fn identity_is_created_only_once() {
+        let (_temp, dir, first) = open_temp_data_dir();
+        assert_eq!(dir.load_or_create_identity(&SeededEntropy::new(2)).unwrap(), first);
     }
 
     #[test]
-    fn a_second_lock_is_refused() {
-        let (temp, _dir, _) = opened();
+    fn second_lock_on_the_data_dir_is_rejected() {
+        let (temp, _dir, _) = open_temp_data_dir();
         assert!(matches!(DataDir::open(temp.path()), Err(IdentityError::InUse(_))));
     }
 
     #[test]
-    fn either_copy_missing_is_refused_once_bootstrapped() {
+    fn missing_identity_copy_is_rejected_once_bootstrapped() {
         for lost in ["IDENTITY", "wal/IDENTITY"] {
-            let (temp, dir, identity) = opened();
+            let (temp, dir, identity) = open_temp_data_dir();
             dir.save(&Identity { bootstrapped: true, ..identity }).unwrap();
             std::fs::remove_file(temp.path().join(lost)).unwrap();
-            let refused = dir.identity(&SeededEntropy::new(2));
+            let refused = dir.load_or_create_identity(&SeededEntropy::new(2));
             assert!(matches!(refused, Err(IdentityError::HalfMissing { .. })), "{lost}: {refused:?}");
         }
     }
 
     #[test]
-    fn a_creation_cut_off_between_the_copies_is_finished() {
-        let (temp, dir, identity) = opened();
+    fn interrupted_identity_creation_is_completed() {
+        let (temp, dir, identity) = open_temp_data_dir();
         std::fs::remove_file(temp.path().join("IDENTITY")).unwrap();
-        assert_eq!(dir.identity(&SeededEntropy::new(2)).unwrap(), identity);
+        assert_eq!(dir.load_or_create_identity(&SeededEntropy::new(2)).unwrap(), identity);
         assert!(temp.path().join("IDENTITY").exists());
     }
 
     #[test]
-    fn data_without_a_name_and_foreign_copies_are_refused() {
-        let (temp, dir, identity) = opened();
+    fn damaged_mismatched_or_missing_identity_is_rejected() {
+        let (temp, dir, identity) = open_temp_data_dir();
         std::fs::write(temp.path().join("wal/IDENTITY"), "{}").unwrap();
-        assert!(matches!(dir.identity(&SeededEntropy::new(2)), Err(IdentityError::Damaged(..))));
-        write(&dir.wal(), &Identity { incarnation: identity.incarnation + 1, ..identity }).unwrap();
-        assert!(matches!(dir.identity(&SeededEntropy::new(2)), Err(IdentityError::Differ(..))));
+        assert!(matches!(dir.load_or_create_identity(&SeededEntropy::new(2)), Err(IdentityError::Damaged(..))));
+        write_identity(&dir.wal(), &Identity { incarnation: identity.incarnation + 1, ..identity }).unwrap();
+        assert!(matches!(dir.load_or_create_identity(&SeededEntropy::new(2)), Err(IdentityError::Differ(..))));
         std::fs::remove_file(temp.path().join("IDENTITY")).unwrap();
         std::fs::remove_file(temp.path().join("wal/IDENTITY")).unwrap();
         std::fs::write(temp.path().join("wal/1.seg"), "x").unwrap();
-        assert!(matches!(dir.identity(&SeededEntropy::new(2)), Err(IdentityError::Unnamed(_))));
+        assert!(matches!(dir.load_or_create_identity(&SeededEntropy::new(2)), Err(IdentityError::Unnamed(_))));
     }
 }

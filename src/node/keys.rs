@@ -2,13 +2,13 @@
 //!
 //! Invariant: the key is generated once and never leaves the directory. It is not in the log, snapshots or backups.
 
-use super::certificates::write;
-use super::error::{NodeError, setting};
+use super::certificates::write_private_file;
+use super::error::{NodeError, setting_error};
 use super::privacy::{KEY_FILE, PEERS_FILE};
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::codec;
 use crate::net::tls::{MemberKey, TlsError};
-use crate::peer::{Acquaintances, Introduction};
+use crate::peer::{Introduction, JoinTimeKeys};
 use crate::raft::{Change, Consensus, Incarnation, MemberId};
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
@@ -17,23 +17,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Timeout for the membership change that registers the key.
-const CHANGE: Duration = Duration::from_millis(2_500);
-const PAUSE: Duration = Duration::from_millis(500);
+const CHANGE_TIMEOUT: Duration = Duration::from_millis(2_500);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Loads this member's key, or generates it if there is none.
-pub(super) fn own(data_dir: &Path) -> Result<Arc<MemberKey>, NodeError> {
+pub(super) fn load_or_generate_key(data_dir: &Path) -> Result<Arc<MemberKey>, NodeError> {
     let path = data_dir.join(KEY_FILE);
-    let failed = |error: TlsError| setting(error.to_string());
+    let failed = |error: TlsError| setting_error(error.to_string());
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            let text = MemberKey::make().map_err(failed)?;
-            write(&path, &text).map_err(failed)?;
+            let text = MemberKey::generate_pem().map_err(failed)?;
+            write_private_file(&path, &text).map_err(failed)?;
             text
         }
-        Err(error) => return Err(failed(TlsError::of(&path, error))),
+        Err(error) => return Err(failed(TlsError::for_file(&path, error))),
     };
-    MemberKey::from_pem(&text).map(Arc::new).map_err(|error| failed(TlsError::of(&path, error)))
+    MemberKey::from_pem(&text).map(Arc::new).map_err(|error| failed(TlsError::for_file(&path, error)))
 }
 
 /// The peer information that a member received when it entered its cluster.
@@ -50,44 +50,45 @@ impl Met {
         match std::fs::read(data_dir.join(PEERS_FILE)) {
             Ok(bytes) => Ok(codec::decode("the file `peers`", &bytes)?),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::default()),
-            Err(error) => Err(setting(TlsError::of(&data_dir.join(PEERS_FILE), error).to_string())),
+            Err(error) => Err(setting_error(TlsError::for_file(&data_dir.join(PEERS_FILE), error).to_string())),
         }
     }
 
     pub(super) fn save(&self, data_dir: &Path) -> Result<(), NodeError> {
-        write(&data_dir.join(PEERS_FILE), codec::encode(self)?).map_err(|error| setting(error.to_string()))
+        write_private_file(&data_dir.join(PEERS_FILE), codec::encode(self)?)
+            .map_err(|error| setting_error(error.to_string()))
     }
 
-    pub(super) fn acquaintances(&self) -> Acquaintances {
-        Acquaintances(self.members.clone())
+    pub(super) fn known_member_keys(&self) -> JoinTimeKeys {
+        JoinTimeKeys(self.members.clone())
     }
 
-    pub(super) fn introduction(&self) -> Introduction {
-        Introduction::read(&self.introduction).unwrap_or_default()
+    pub(super) fn parse_introduction(&self) -> Introduction {
+        Introduction::from_base64(&self.introduction).unwrap_or_default()
     }
 }
 
 /// Registers this member's key in the membership, as soon as all members support keys. Retries until it is registered.
-pub(super) async fn announce(consensus: Consensus, id: MemberId, own: Incarnation) {
+pub(super) async fn register_member_key(consensus: Consensus, id: MemberId, own: Incarnation) {
     loop {
         let members = consensus.roster().list();
         if let Some(known) = members.get(&id).map(|member| member.incarnation) {
-            if known.is(own) {
+            if known.is_same_directory(own) {
                 return;
             }
-            if known.key().is_some() && members.len() > 1 {
+            if known.key_hash().is_some() && members.len() > 1 {
                 let hint = "put its peer.key back, or remove the member and add it again with an empty data directory";
                 tracing::error!("this member is registered with a different key, so its peers reject it: {hint}");
                 return;
             }
             let all_can = consensus.reader().view().feature_level() >= OWNERS_FEATURE_LEVEL;
             let change = Change::Rekey { id, from: known, to: own };
-            if all_can && consensus.membership().change(change, CHANGE).await.is_ok() {
+            if all_can && consensus.membership().change(change, CHANGE_TIMEOUT).await.is_ok() {
                 tracing::info!("the others know this member by its key from now on");
                 return;
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
@@ -96,17 +97,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_is_made_once_and_garbage_is_refused() {
+    fn key_is_generated_once_and_an_invalid_file_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
-        let first = own(dir.path()).unwrap().hash();
-        assert_eq!(own(dir.path()).unwrap().hash(), first);
+        let first = load_or_generate_key(dir.path()).unwrap().hash();
+        assert_eq!(load_or_generate_key(dir.path()).unwrap().hash(), first);
         std::fs::write(dir.path().join(KEY_FILE), "no key").unwrap();
-        let refused = own(dir.path()).unwrap_err().to_string();
+        let refused = load_or_generate_key(dir.path()).unwrap_err().to_string();
         assert!(refused.contains("peer.key: this is no member's key"), "{refused}");
     }
 
     #[test]
-    fn what_was_met_is_kept() {
+    fn peers_file_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(Met::load(dir.path()).unwrap(), Met::default());
         let met = Met { members: vec![1, u128::MAX], introduction: "abc".to_owned() };

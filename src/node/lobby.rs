@@ -15,19 +15,24 @@ use tokio_util::sync::CancellationToken;
 /// them.
 const OPENS_AFTER: Duration = Duration::from_secs(2);
 const CONNECTIONS_MAX: usize = 64;
-const DRAIN: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Awaits `forming`, and serves the lobby if that takes longer than `OPENS_AFTER`.
-pub(super) async fn beside<T>(listener: &Listener, tasks: &TaskSet, forming: impl Future<Output = T>) -> T {
+pub(super) async fn serve_while_forming<T>(
+    listener: &Listener,
+    tasks: &TaskSet,
+    forming: impl Future<Output = T>,
+) -> T {
     let mut forming = pin!(forming);
     if let Ok(formed) = timeout(OPENS_AFTER, &mut forming).await {
         return formed;
     }
     let closing = CancellationToken::new();
-    match listener.again() {
+    match listener.try_clone() {
         Ok(listener) => {
-            let limits = super::ports::limits(CONNECTIONS_MAX);
-            let serving = listener.serve(api::lobby, limits, tasks.clone(), closing.clone(), DRAIN);
+            let limits = super::ports::build_limits(CONNECTIONS_MAX);
+            let serving =
+                listener.serve(api::respond_before_join, limits, tasks.clone(), closing.clone(), DRAIN_TIMEOUT);
             tasks.spawn("lobby", serving.map(drop));
         }
         Err(error) => tracing::warn!(%error, "cannot serve health checks while waiting for the cluster to form"),

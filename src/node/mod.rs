@@ -50,7 +50,7 @@ use crate::env::TaskSet;
 use crate::net::{Limits, Listener};
 use crate::raft::Consensus;
 use crate::telemetry::{self, LogControl, Metrics, Registry};
-use banner::banner;
+use banner::print_banner;
 use certificates::PortTls;
 use config::Checked;
 use error::io_error;
@@ -58,14 +58,14 @@ use reload::Reread;
 use start::Node;
 use std::sync::Arc;
 use std::time::Duration;
-use supervisor::Supervisor;
+use supervisor::SystemdNotifier;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 /// The share of the shutdown timeout that open requests may take.
 const DRAIN_PERCENT: u32 = 60;
 /// How long the audit log may take to write its last lines.
-const AUDITING: Duration = Duration::from_secs(2);
+const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn log_format(config: &Checked) -> telemetry::LogFormat {
     match config.log_format {
@@ -82,7 +82,7 @@ fn log_format(config: &Checked) -> telemetry::LogFormat {
 pub fn run(config: Checked, reread: Reread) -> Result<(), NodeError> {
     let logs = telemetry::logs::install(log_format(&config), &config.log_level);
     let logs = logs.map_err(|error| NodeError::Setting(error.to_string()))?;
-    for warning in config.warnings.iter().chain(&config.list_doubts()) {
+    for warning in config.warnings.iter().chain(&config.find_likely_mistakes()) {
         tracing::warn!("{warning}");
     }
     privacy::make_new_files_private();
@@ -104,38 +104,40 @@ pub fn run(config: Checked, reread: Reread) -> Result<(), NodeError> {
 /// The results of the stages are dropped in reverse order, so `node` releases the data directory's lock last.
 async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), NodeError> {
     // From here on SIGHUP does not end the process. It is handled once there is something to reload.
-    let hangup = on_signal(SignalKind::hangup())?;
+    let hangup = listen_for_signal(SignalKind::hangup())?;
     let ports = start::bind_ports(config).await?;
     let mut registry = Registry::default();
     let node = start::open_data_dir(ports.config, Metrics::new(&mut registry))?;
     let Node { config, tasks, .. } = &node;
-    let files = start::open_files(&node).await?;
-    let listener = ports.client.with_tls(files.tls.as_ref().map(PortTls::port)).behind(config.proxies.clone());
-    let monitor = ports.monitor.with_tls(files.tls.as_ref().map(PortTls::port));
-    let records = start::read_records(&node)?;
-    let supervisor = Supervisor::meet(tasks).await;
+    let files = start::open_configured_files(&node).await?;
+    let listener =
+        ports.client.with_tls(files.tls.as_ref().map(PortTls::to_server_tls)).with_proxies(config.proxies.clone());
+    let monitor = ports.monitor.with_tls(files.tls.as_ref().map(PortTls::to_server_tls));
+    let records = start::load_member_records(&node)?;
+    let supervisor = SystemdNotifier::start(tasks).await;
     let mut peers = start::open_peer_port(&node, ports.peer, records.identity, records.mark)?;
-    let joined = start::meet_peers(&node, &peers, &listener, &supervisor).await?;
+    let joined = start::wait_for_cluster(&node, &peers, &listener, &supervisor).await?;
     let raft = start::start_raft(&node, &peers, joined).await?;
 
     let services = wiring::start_service(&node, &files, &peers, &raft, records.out_of_service);
     let background = wiring::start_background_tasks(&node, files, &mut peers, &raft, services, logs);
     let state = wiring::build_api_state(&node, &raft.consensus, &background.reload, registry, listener.address());
     let state = Arc::new(state);
-    tasks.spawn_until_stop("reload", reload::run(hangup, reread, background.reload));
-    banner(config, &listener, &state.service, log_format(config).is_json(), node.clock.wall_ms());
-    tasks.spawn("supervisor", supervisor.accompany(state.service.clone()));
+    tasks.spawn_until_stop("reload", reload::reload_on_sighup(hangup, reread, background.reload));
+    print_banner(config, &listener, &state.service, log_format(config).is_json(), node.clock.wall_ms());
+    tasks.spawn("supervisor", supervisor.report_ready_and_stopping(state.service.clone()));
     monitor.serve(state.clone(), tasks);
-    tasks.spawn_until_stop("rescue", rescue::run(config.data_dir.clone(), state.service.clone()));
+    tasks.spawn_until_stop("rescue", rescue::serve_password_reset(config.data_dir.clone(), state.service.clone()));
 
-    let result = serve_until_stopped(&node, listener.cut_on(background.disconnect), state, &raft.consensus).await;
-    raft.transport.end().await;
-    peers.port.end().await;
-    background.auditing.stop(AUDITING).await;
+    let result =
+        serve_until_stopped(&node, listener.with_disconnect_token(background.disconnect), state, &raft.consensus).await;
+    raft.transport.shutdown().await;
+    peers.port.shut_down().await;
+    background.audit_tasks.stop(AUDIT_FLUSH_TIMEOUT).await;
     result
 }
 
-fn on_signal(kind: SignalKind) -> Result<Signal, NodeError> {
+fn listen_for_signal(kind: SignalKind) -> Result<Signal, NodeError> {
     signal(kind).map_err(io_error("wait for signals".to_owned(), ""))
 }
 
@@ -147,13 +149,15 @@ async fn serve_until_stopped(
     consensus: &Consensus,
 ) -> Result<(), NodeError> {
     let (tasks, within) = (&node.tasks, node.config.shutdown_timeout);
-    let (mut terminate, mut interrupt) = (on_signal(SignalKind::terminate())?, on_signal(SignalKind::interrupt())?);
+    let (mut terminate, mut interrupt) =
+        (listen_for_signal(SignalKind::terminate())?, listen_for_signal(SignalKind::interrupt())?);
     let closing = CancellationToken::new();
     // Connections have their own task set, so they can drain while the tasks that they depend on still run.
     let connections = TaskSet::new();
     let drain = within * DRAIN_PERCENT / 100;
     let handler = api::handler(state);
-    let allowed = Limits { streams_max: node.config.streams_max, ..ports::limits(open_files::shares().clients) };
+    let allowed =
+        Limits { streams_max: node.config.streams_max, ..ports::build_limits(open_files::connection_limits().clients) };
     let serving = listener.serve(handler, allowed, connections.clone(), closing.clone(), drain);
     let mut serving = Box::pin(async {
         if !serving.await {

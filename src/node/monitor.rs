@@ -12,16 +12,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const CONNECTIONS_MAX: usize = 64;
-const DRAIN: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The monitoring listener, if one is configured.
 #[derive(Debug)]
-pub(super) struct Monitor {
+pub(super) struct MetricsPort {
     listener: Option<Listener>,
     is_secure: bool,
 }
 
-impl Monitor {
+impl MetricsPort {
     pub(super) async fn bind(config: &Checked) -> Result<Self, NodeError> {
         let Some(at) = config.listen_metrics else { return Ok(Self { listener: None, is_secure: false }) };
         let failed = io_error(format!("listen on {} for metrics", at.address), "--listen-metrics");
@@ -37,8 +37,8 @@ impl Monitor {
 
     pub(super) fn serve(self, state: Arc<api::State>, tasks: &TaskSet) {
         let Some(listener) = self.listener else { return };
-        let (allowed, stopping) = (ports::limits(CONNECTIONS_MAX), tasks.stopping().clone());
-        let serving = listener.serve(api::monitoring(state), allowed, tasks.clone(), stopping, DRAIN);
+        let (allowed, stopping) = (ports::build_limits(CONNECTIONS_MAX), tasks.stopping().clone());
+        let serving = listener.serve(api::monitoring_handler(state), allowed, tasks.clone(), stopping, DRAIN_TIMEOUT);
         tasks.spawn("metrics port", serving.map(drop));
     }
 }

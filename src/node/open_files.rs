@@ -2,12 +2,12 @@
 //!
 //! Invariant: connections never use up the last file descriptors. If the log cannot open a file, the process exits.
 
-use crate::model::limits::{CONNECTIONS_MAX, OPEN_FILES_KEPT, PEER_CONNECTIONS_MAX};
+use crate::model::limits::{CONNECTIONS_MAX, OPEN_FILES_RESERVED, PEER_CONNECTIONS_MAX};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// The connection limits of the client port and the peer port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Shares {
+pub(super) struct ConnectionLimits {
     pub(super) clients: usize,
     pub(super) peers: usize,
 }
@@ -18,7 +18,7 @@ pub(super) fn raise_limit() {
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
         tracing::warn!(%error, "could not raise the open-file limit");
     }
-    let Shares { clients, .. } = shares();
+    let ConnectionLimits { clients, .. } = connection_limits();
     if clients < CONNECTIONS_MAX {
         let files = limit.maximum;
         tracing::warn!(files, connections = clients, "low open-file limit (`ulimit -Hn`) restricts connections");
@@ -26,15 +26,15 @@ pub(super) fn raise_limit() {
 }
 
 /// Returns the connection limits for the current open-file limit.
-pub(super) fn shares() -> Shares {
+pub(super) fn connection_limits() -> ConnectionLimits {
     let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok());
-    share(files.unwrap_or(usize::MAX))
+    divide_file_limit(files.unwrap_or(usize::MAX))
 }
 
-fn share(files: usize) -> Shares {
-    let kept = OPEN_FILES_KEPT.min(files / 2);
+fn divide_file_limit(files: usize) -> ConnectionLimits {
+    let kept = OPEN_FILES_RESERVED.min(files / 2);
     // The remaining third of `kept` is for the log, snapshots and the engine.
-    Shares { clients: CONNECTIONS_MAX.min(files - kept), peers: PEER_CONNECTIONS_MAX.min(kept / 3 * 2) }
+    ConnectionLimits { clients: CONNECTIONS_MAX.min(files - kept), peers: PEER_CONNECTIONS_MAX.min(kept / 3 * 2) }
 }
 
 #[cfg(test)]
@@ -42,12 +42,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_left_for_the_store_whatever_the_limit() {
-        assert_eq!(share(usize::MAX), Shares { clients: CONNECTIONS_MAX, peers: PEER_CONNECTIONS_MAX });
-        assert_eq!(share(1_024), Shares { clients: 640, peers: 256 });
+    fn storage_keeps_file_descriptors_under_any_limit() {
+        assert_eq!(
+            divide_file_limit(usize::MAX),
+            ConnectionLimits { clients: CONNECTIONS_MAX, peers: PEER_CONNECTIONS_MAX }
+        );
+        assert_eq!(divide_file_limit(1_024), ConnectionLimits { clients: 640, peers: 256 });
         for files in [64, 256, 1_024, 4_096, 20_000] {
-            let Shares { clients, peers } = share(files);
-            assert!(clients > 0 && peers > 0 && files - clients - peers >= OPEN_FILES_KEPT.min(files / 2) / 3);
+            let ConnectionLimits { clients, peers } = divide_file_limit(files);
+            assert!(clients > 0 && peers > 0 && files - clients - peers >= OPEN_FILES_RESERVED.min(files / 2) / 3);
         }
     }
 }

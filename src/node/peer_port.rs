@@ -9,15 +9,15 @@ use super::open_files;
 use crate::env::TaskSet;
 use crate::net::Listener;
 use crate::net::tls::MemberTls;
-use crate::peer::Door;
+use crate::peer::PeerServer;
 use crate::raft::Consensus;
 use futures_util::FutureExt;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// The drain time for peer streams at shutdown. It is short because they are cut off anyway.
-const DRAIN: Duration = Duration::from_millis(100);
-const STOP: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct PeerPort {
@@ -26,8 +26,8 @@ pub(super) struct PeerPort {
 
 /// The port while it is served.
 #[derive(Debug)]
-pub(super) struct Serving {
-    failed: Option<NodeError>,
+pub(super) struct RunningPeerPort {
+    bind_error: Option<NodeError>,
     closing: CancellationToken,
     tasks: TaskSet,
 }
@@ -45,7 +45,7 @@ impl PeerPort {
 
     /// Returns the advertised peer URL, or an empty string if the port is not bound. `restored` is the URL that a
     /// restore gave this member.
-    pub(super) fn url(&self, config: &Checked, restored: Option<&String>) -> String {
+    pub(super) fn advertised_url(&self, config: &Checked, restored: Option<&String>) -> String {
         let own = match &config.forming {
             Forming::Static(members) => members.iter().find(|(name, _)| *name == config.name).map(|(_, url)| url),
             Forming::Alone | Forming::Expect { .. } | Forming::Join(_) => None,
@@ -58,26 +58,26 @@ impl PeerPort {
         }
     }
 
-    pub(super) fn serve(self, door: Door, tls: &MemberTls) -> Serving {
+    pub(super) fn serve(self, door: PeerServer, tls: &MemberTls) -> RunningPeerPort {
         let (closing, tasks) = (CancellationToken::new(), TaskSet::new());
         let listener = match self.bound {
-            Ok(listener) => listener.with_tls(Some(tls.port())),
-            Err(error) => return Serving { failed: Some(error), closing, tasks },
+            Ok(listener) => listener.with_tls(Some(tls.server_tls())),
+            Err(error) => return RunningPeerPort { bind_error: Some(error), closing, tasks },
         };
         let handler = move |request| door.clone().handle(request);
-        let allowed = super::ports::limits(open_files::shares().peers);
-        let serving = listener.serve(handler, allowed, tasks.clone(), closing.clone(), DRAIN);
+        let allowed = super::ports::build_limits(open_files::connection_limits().peers);
+        let serving = listener.serve(handler, allowed, tasks.clone(), closing.clone(), DRAIN_TIMEOUT);
         // Peers keep their streams open until the port closes.
         tasks.spawn("peer port", serving.map(drop));
-        Serving { failed: None, closing, tasks }
+        RunningPeerPort { bind_error: None, closing, tasks }
     }
 }
 
-impl Serving {
+impl RunningPeerPort {
     /// Fails if the port could not be bound and the cluster has other members.
-    pub(super) fn must_serve(&self, consensus: &Consensus) -> Result<(), NodeError> {
-        match &self.failed {
-            Some(error) if consensus.roster().list().len() > 1 => Err(super::error::setting(error.to_string())),
+    pub(super) fn require_bound_unless_alone(&self, consensus: &Consensus) -> Result<(), NodeError> {
+        match &self.bind_error {
+            Some(error) if consensus.roster().list().len() > 1 => Err(super::error::setting_error(error.to_string())),
             Some(error) => {
                 tracing::info!("running without a peer port, so other members cannot join: {error}");
                 Ok(())
@@ -86,9 +86,9 @@ impl Serving {
         }
     }
 
-    pub(super) async fn end(self) {
+    pub(super) async fn shut_down(self) {
         self.closing.cancel();
         // Any remaining connections end with the process.
-        self.tasks.stop(STOP).await;
+        self.tasks.stop(STOP_TIMEOUT).await;
     }
 }

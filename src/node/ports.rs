@@ -4,7 +4,7 @@ use crate::model::limits;
 use crate::net::Limits;
 use std::time::Duration;
 
-pub(super) fn limits(connections_max: usize) -> Limits {
+pub(super) fn build_limits(connections_max: usize) -> Limits {
     Limits {
         connections_max,
         streams_max: limits::STREAMS_MAX,

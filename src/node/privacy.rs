@@ -12,29 +12,33 @@ pub(super) const KEY_FILE: &str = "peer.key";
 pub(super) const PEERS_FILE: &str = "peers";
 pub(super) const RESTORE_MARK: &str = "RESTORED";
 
-const OTHERS: u32 = 0o077;
+const GROUP_AND_WORLD_BITS: u32 = 0o077;
 const DIRS: [&str; 4] = ["wal", "snapshot", "state", "tls"];
 const FILES: [&str; 7] =
-    ["IDENTITY", "IDENTITY.tmp", "LOCK", super::rescue::SOCKET, KEY_FILE, PEERS_FILE, RESTORE_MARK];
+    ["IDENTITY", "IDENTITY.tmp", "LOCK", super::rescue::SOCKET_FILE, KEY_FILE, PEERS_FILE, RESTORE_MARK];
 /// What `mkfs` leaves in the root of a volume.
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// Sets the umask so that other users cannot read new files, whatever umask the process inherited.
 pub(super) fn make_new_files_private() {
-    rustix::process::umask(rustix::fs::Mode::from_raw_mode(OTHERS));
+    rustix::process::umask(rustix::fs::Mode::from_raw_mode(GROUP_AND_WORLD_BITS));
 }
 
 /// Removes group and world permissions left by an earlier release, a copy or a volume driver.
-pub(super) fn tighten(root: &Path) {
+pub(super) fn restrict_permissions(root: &Path) {
     let dirs = DIRS.map(|dir| root.join(dir));
-    let files = dirs.iter().flat_map(|dir| files(dir)).chain(FILES.map(|file| root.join(file)));
+    let files = dirs.iter().flat_map(|dir| list_regular_files(dir)).chain(FILES.map(|file| root.join(file)));
     let still_open: Vec<_> =
-        files.chain(dirs.clone()).filter_map(|path| Some((close(&path).err()?, path.clone()))).collect();
+        files.chain(dirs.clone()).filter_map(|path| Some((make_owner_only(&path).err()?, path.clone()))).collect();
     if let Some((error, path)) = still_open.first() {
         let (path, count) = (path.display(), still_open.len());
         tracing::warn!(%path, %error, count, "other users can read data files: fix their owner or mode");
     }
-    let closed = if is_all_ours(root) { close(root) } else { Err(io::Error::other("it holds other things too")) };
+    let closed = if has_only_member_files(root) {
+        make_owner_only(root)
+    } else {
+        Err(io::Error::other("it holds other things too"))
+    };
     if let Err(error) = closed {
         let path = root.display();
         tracing::info!(%path, %error, "the data directory itself stays open to others, but its files are private");
@@ -42,40 +46,40 @@ pub(super) fn tighten(root: &Path) {
 }
 
 /// Lists the regular files in `dir`. Skips symlinks.
-fn files(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+fn list_regular_files(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file())).map(|entry| entry.path())
 }
 
 /// Returns whether `root` holds only our files. The operator may have chosen a directory that has other uses too.
-fn is_all_ours(root: &Path) -> bool {
+fn has_only_member_files(root: &Path) -> bool {
     let is_ours = |name: &str| DIRS.contains(&name) || FILES.contains(&name) || name == LOST_AND_FOUND;
     let mut entries = std::fs::read_dir(root).into_iter().flatten().flatten();
     entries.all(|entry| entry.file_name().to_str().is_some_and(is_ours))
 }
 
-fn close(path: &Path) -> io::Result<()> {
+fn make_owner_only(path: &Path) -> io::Result<()> {
     let mode = match std::fs::metadata(path) {
         Ok(metadata) => metadata.permissions().mode(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error),
     };
-    if mode & OTHERS == 0 {
+    if mode & GROUP_AND_WORLD_BITS == 0 {
         return Ok(());
     }
-    std::fs::set_permissions(path, Permissions::from_mode(mode & !OTHERS))
+    std::fs::set_permissions(path, Permissions::from_mode(mode & !GROUP_AND_WORLD_BITS))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn mode(path: &Path) -> u32 {
+    fn read_mode(path: &Path) -> u32 {
         std::fs::metadata(path).unwrap().permissions().mode() & 0o777
     }
 
     #[test]
-    fn what_is_a_members_own_is_closed_and_nothing_else() {
+    fn only_the_members_own_files_are_made_private() {
         let temp = tempfile::tempdir().unwrap();
         let root = temp.path().join("data");
         let open = |path: &str, mode: u32| {
@@ -89,11 +93,11 @@ mod tests {
         std::os::unix::fs::symlink(root.join("foreign"), root.join("wal/link")).unwrap();
         open("wal", 0o775);
         open("", 0o755);
-        tighten(&root);
-        assert_eq!(["LOCK", "wal/1.wal", "wal"].map(|path| mode(&root.join(path))), [0o600, 0o600, 0o700]);
-        assert_eq!(["foreign", ""].map(|path| mode(&root.join(path))), [0o664, 0o755], "it is not ours alone");
+        restrict_permissions(&root);
+        assert_eq!(["LOCK", "wal/1.wal", "wal"].map(|path| read_mode(&root.join(path))), [0o600, 0o600, 0o700]);
+        assert_eq!(["foreign", ""].map(|path| read_mode(&root.join(path))), [0o664, 0o755], "it is not ours alone");
         std::fs::remove_file(root.join("foreign")).unwrap();
-        tighten(&root);
-        assert_eq!(mode(&root), 0o700);
+        restrict_permissions(&root);
+        assert_eq!(read_mode(&root), 0o700);
     }
 }

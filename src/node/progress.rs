@@ -1,27 +1,27 @@
 //! Logs what a member waits for while its cluster forms: when the reason changes, and every few seconds.
 
-use super::asker::Asker;
+use super::asker::FormingClient;
 use std::time::Duration;
 
-const SAY_EVERY: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) struct Progress<'a> {
-    asker: &'a Asker,
-    said: Option<Duration>,
-    last: String,
+pub(super) struct WaitLogger<'a> {
+    asker: &'a FormingClient,
+    logged_at: Option<Duration>,
+    last_message: String,
 }
 
-impl<'a> Progress<'a> {
-    pub(super) fn new(asker: &'a Asker) -> Self {
-        Self { asker, said: None, last: String::new() }
+impl<'a> WaitLogger<'a> {
+    pub(super) fn new(asker: &'a FormingClient) -> Self {
+        Self { asker, logged_at: None, last_message: String::new() }
     }
 
-    pub(super) fn say(&mut self, what: String) {
+    pub(super) fn log_reason(&mut self, what: String) {
         let now = self.asker.clock.monotonic();
-        let due = self.said.is_none_or(|said| now.saturating_sub(said) >= SAY_EVERY);
-        if due || what != self.last {
+        let due = self.logged_at.is_none_or(|said| now.saturating_sub(said) >= LOG_INTERVAL);
+        if due || what != self.last_message {
             tracing::info!("{what}");
-            (self.said, self.last) = (Some(now), what);
+            (self.logged_at, self.last_message) = (Some(now), what);
         }
     }
 }

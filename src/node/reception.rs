@@ -15,7 +15,7 @@ use crate::env::{Clock, TaskSet};
 use crate::model::limits::MEMBER_NAME_BYTES_MAX;
 use crate::model::{Why, codec};
 use crate::net::tls::MemberKey;
-use crate::peer::{Introduction, Meeting};
+use crate::peer::{Introduction, MeetHandler};
 use crate::raft::{Consensus, Incarnation, Member, MemberId};
 use crate::service::Invitation;
 use bytes::Bytes;
@@ -28,11 +28,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// The most members that are remembered while a cluster forms.
-const MET_MAX: usize = 64;
+const DISCOVERED_MAX: usize = 64;
 /// Timeout for adding a member to the cluster.
-const JOIN: Duration = Duration::from_millis(2_500);
+const JOIN_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The poll interval while waiting for a new member to appear in the local membership.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A member's description of itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,12 +50,12 @@ pub(super) struct Card {
 
 impl Card {
     /// Builds the membership entry. It identifies the member by `key`, or else by its incarnation number.
-    pub(super) fn member(&self, key: Option<u128>) -> Member {
+    pub(super) fn to_member(&self, key: Option<u128>) -> Member {
         Member {
             name: self.name.clone(),
             peer_url: self.peer_url.clone(),
             client_url: self.client_url.clone(),
-            incarnation: key.map_or(self.incarnation.into(), Incarnation::of_key),
+            incarnation: key.map_or(self.incarnation.into(), Incarnation::from_key_hash),
         }
     }
 }
@@ -123,40 +123,40 @@ pub(super) struct Told {
 }
 
 impl Asked {
-    pub(super) fn of(question: Question) -> Self {
+    pub(super) fn new(question: Question) -> Self {
         Self { question, proof: None, token: None, members: Vec::new() }
     }
 }
 
 impl Told {
-    pub(super) fn of(answer: Answer) -> Self {
+    pub(super) fn new(answer: Answer) -> Self {
         Self { answer, proof: None, met: Met::default() }
     }
 }
 
 /// The sender of a request.
 #[derive(Debug, Clone, Copy)]
-struct Visitor {
+struct Requester {
     /// The hash of the key that it presented. `None` without TLS.
     key: Option<u128>,
     /// Whether it proved that it has this member's cluster secret.
-    is_proven: bool,
+    has_proven_secret: bool,
 }
 
 /// Handles requests to form or join a cluster. Cheap to clone.
 #[derive(Debug, Clone)]
-pub(super) struct Reception(Arc<Inner>);
+pub(super) struct JoinHandler(Arc<Inner>);
 
 struct Inner {
     data: Arc<DataDir>,
     tasks: TaskSet,
-    /// This member's card. `Reception::card` fills in the cluster fields from the identity.
+    /// This member's card. `JoinHandler::own_card` fills in the cluster fields from the identity.
     card: Card,
     /// Whether a founder may adopt this member into a new cluster.
-    adoptable: bool,
+    is_adoptable: bool,
     identity: watch::Sender<Identity>,
-    pass: Pass,
-    met: Mutex<BTreeMap<MemberId, Card>>,
+    credentials: Credentials,
+    discovered: Mutex<BTreeMap<MemberId, Card>>,
     restore: Mutex<RestoreState>,
     /// The latest `Expect` message from another cluster.
     expectation: watch::Sender<Option<Expectation>>,
@@ -171,11 +171,11 @@ impl fmt::Debug for Inner {
 
 /// This member's credentials, which it uses to check joining members and to endorse them.
 #[derive(Debug, Clone)]
-pub(super) struct Pass {
+pub(super) struct Credentials {
     pub(super) key: Arc<MemberKey>,
     pub(super) secret: Option<Secret>,
     /// Whether the peer port requires a certificate from the members' CA.
-    pub(super) is_by_authority: bool,
+    pub(super) uses_peer_ca: bool,
     pub(super) clock: Arc<dyn Clock>,
     /// A random number that identifies this process.
     pub(super) session: u64,
@@ -183,18 +183,18 @@ pub(super) struct Pass {
 
 /// This member's name and URLs.
 #[derive(Debug, Clone)]
-pub(super) struct Reachable {
+pub(super) struct NameAndUrls {
     pub(super) name: String,
     pub(super) peer_url: String,
     pub(super) client_url: String,
 }
 
-impl Reception {
+impl JoinHandler {
     pub(super) fn new(
         data: Arc<DataDir>,
         identity: Identity,
-        at: Reachable,
-        pass: Pass,
+        at: NameAndUrls,
+        pass: Credentials,
         adoptable: bool,
         restore: RestoreState,
         tasks: TaskSet,
@@ -214,10 +214,10 @@ impl Reception {
             data,
             tasks,
             card,
-            adoptable,
+            is_adoptable: adoptable,
             identity,
-            pass,
-            met,
+            credentials: pass,
+            discovered: met,
             restore,
             expectation: watch::Sender::new(None),
             consensus,
@@ -229,11 +229,11 @@ impl Reception {
     }
 
     /// Starts accepting join requests.
-    pub(super) fn open(&self, consensus: Consensus) {
+    pub(super) fn accept_joins(&self, consensus: Consensus) {
         self.0.consensus.get_or_init(|| consensus);
     }
 
-    pub(super) fn card(&self) -> Card {
+    pub(super) fn own_card(&self) -> Card {
         let identity = self.identity();
         let begun =
             identity.bootstrapped || self.0.consensus.get().is_some_and(|inside| inside.state().last_log.is_some());
@@ -241,10 +241,10 @@ impl Reception {
     }
 
     /// Notes another member that has no cluster yet.
-    pub(super) fn meet(&self, card: Card) {
-        let mut met = self.0.met.lock();
+    pub(super) fn record_discovered_member(&self, card: Card) {
+        let mut met = self.0.discovered.lock();
         let known = met.contains_key(&card.node_id);
-        if card.node_id != self.0.card.node_id && (known || met.len() < MET_MAX) {
+        if card.node_id != self.0.card.node_id && (known || met.len() < DISCOVERED_MAX) {
             met.insert(card.node_id, card);
         }
     }
@@ -253,95 +253,100 @@ impl Reception {
         self.0.expectation.subscribe()
     }
 
-    pub(super) fn met(&self) -> Vec<Card> {
-        self.0.met.lock().values().cloned().collect()
+    pub(super) fn discovered_members(&self) -> Vec<Card> {
+        self.0.discovered.lock().values().cloned().collect()
     }
 
     /// Returns the identity if it is bound to a cluster.
-    pub(super) fn adopted(&self) -> Option<Identity> {
+    pub(super) fn identity_if_in_cluster(&self) -> Option<Identity> {
         Some(self.identity()).filter(|identity| identity.cluster_id != 0)
     }
 
-    pub(super) async fn wait_adopted(&self, within: Duration) {
+    pub(super) async fn wait_for_adoption(&self, within: Duration) {
         let mut identity = self.0.identity.subscribe();
-        // The result is not needed, because the caller checks `adopted` again.
+        // The result is not needed, because the caller checks `identity_if_in_cluster` again.
         drop(tokio::time::timeout(within, identity.wait_for(|identity| identity.cluster_id != 0)).await);
     }
 
     /// Replaces the identity in memory. It must have been saved already.
-    fn become_(&self, identity: Identity) {
+    fn set_identity(&self, identity: Identity) {
         self.0.identity.send_replace(identity);
     }
 
     pub(super) fn save_identity(&self, identity: Identity) -> Result<(), NodeError> {
         self.0.data.save(&identity)?;
-        self.become_(identity);
+        self.set_identity(identity);
         Ok(())
     }
 
-    async fn bind(&self, identity: Identity, met: Met) -> Result<(), NodeError> {
+    async fn save_identity_and_peers(&self, identity: Identity, met: Met) -> Result<(), NodeError> {
         let (data, saved) = (self.0.data.clone(), identity.clone());
         let save = move || {
             met.save(&data.root)?;
             data.save(&saved).map_err(NodeError::from)
         };
-        match self.0.tasks.blocking(save).await {
+        match self.0.tasks.run_blocking(save).await {
             Some(result) => result?,
-            None => return Err(super::error::setting("saving the identity panicked".to_owned())),
+            None => return Err(super::error::setting_error("saving the identity panicked".to_owned())),
         }
-        self.become_(identity);
+        self.set_identity(identity);
         Ok(())
     }
 
     /// Saves that this member joined `cluster_id` as `node_id`, and returns the new identity.
-    pub(super) async fn joined(&self, cluster_id: u64, node_id: MemberId, met: Met) -> Result<Identity, NodeError> {
+    pub(super) async fn record_join(
+        &self,
+        cluster_id: u64,
+        node_id: MemberId,
+        met: Met,
+    ) -> Result<Identity, NodeError> {
         let identity = Identity { cluster_id, node_id, ..self.identity() };
-        self.bind(identity.clone(), met).await?;
+        self.save_identity_and_peers(identity.clone(), met).await?;
         Ok(identity)
     }
 
-    pub(super) fn meeting(&self) -> Meeting {
+    pub(super) fn to_peer_callback(&self) -> MeetHandler {
         let this = self.clone();
         Arc::new(move |question: Bytes, key| {
             let this = this.clone();
-            Box::pin(async move { this.hear(&question, key).await })
+            Box::pin(async move { this.handle_request(&question, key).await })
         })
     }
 
     /// Decodes, authenticates and answers a request. Plaintext requests use the wire format of releases without TLS.
-    async fn hear(&self, question: &Bytes, key: Option<u128>) -> Result<Bytes, String> {
-        let Pass { key: own, secret, .. } = &self.0.pass;
+    async fn handle_request(&self, question: &Bytes, key: Option<u128>) -> Result<Bytes, String> {
+        let Credentials { key: own, secret, .. } = &self.0.credentials;
         let failed = |fault: crate::model::Fault| fault.to_string();
         let Some(key) = key else {
-            if self.speaks_only_tls() {
+            if self.requires_tls() {
                 return Err(
                     "members speak TLS to each other here, and who asks does not: is its release too old?".into()
                 );
             }
-            let asked = Asked::of(codec::decode("peer's question", question).map_err(failed)?);
-            let told = self.answer(asked, Visitor { key: None, is_proven: false }).await?;
+            let asked = Asked::new(codec::decode("peer's question", question).map_err(failed)?);
+            let told = self.dispatch_request(asked, Requester { key: None, has_proven_secret: false }).await?;
             return codec::encode(&told.answer).map(Bytes::from).map_err(failed);
         };
         let asked: Asked = codec::decode("peer's question", question).map_err(failed)?;
-        let is_proven = secret.as_ref().is_some_and(|secret| secret.is_proven(asked.proof, key, own.hash()));
+        let is_proven = secret.as_ref().is_some_and(|secret| secret.verify_proof(asked.proof, key, own.hash()));
         let forms = !matches!(asked.question, Question::Join(_) | Question::Session);
         if forms && secret.is_some() && !is_proven {
             return Err(format!("{} is given only to who has the same --cluster-secret-file", self.0.card.name));
         }
-        let mut told = self.answer(asked, Visitor { key: Some(key), is_proven }).await?;
-        told.proof = secret.as_ref().and_then(|secret| secret.proof(own.hash(), key));
+        let mut told = self.dispatch_request(asked, Requester { key: Some(key), has_proven_secret: is_proven }).await?;
+        told.proof = secret.as_ref().and_then(|secret| secret.create_proof(own.hash(), key));
         codec::encode(&told).map(Bytes::from).map_err(failed)
     }
 
-    fn speaks_only_tls(&self) -> bool {
+    fn requires_tls(&self) -> bool {
         let id = self.identity().node_id;
         let own = self.0.consensus.get().and_then(|inside| inside.roster().get(id));
-        self.0.pass.secret.is_some() || own.is_some_and(|own| own.incarnation.key().is_some())
+        self.0.credentials.secret.is_some() || own.is_some_and(|own| own.incarnation.key_hash().is_some())
     }
 
-    async fn answer(&self, asked: Asked, visitor: Visitor) -> Result<Told, String> {
+    async fn dispatch_request(&self, asked: Asked, visitor: Requester) -> Result<Told, String> {
         match asked.question {
-            Question::Describe(_) if matches!(self.report().stage, Stage::Waiting | Stage::Starting) => {
+            Question::Describe(_) if matches!(self.restore_report().stage, Stage::Waiting | Stage::Starting) => {
                 Err(format!("{} was restored from a backup, and does not serve yet", self.0.card.name))
             }
             Question::Expect(expectation) => {
@@ -350,26 +355,28 @@ impl Reception {
                 {
                     self.0.expectation.send_replace(Some(expectation));
                 }
-                Ok(Told::of(Answer::Noted))
+                Ok(Told::new(Answer::Noted))
             }
-            Question::Report(other) => Ok(self.answer_report(&other, visitor)),
-            Question::JoinRestored(other) => self.welcome_restored(other, visitor).await,
+            Question::Report(other) => Ok(self.handle_restore_report(&other, visitor)),
+            Question::JoinRestored(other) => self.handle_restored_join(other, visitor).await,
             Question::Describe(card) => {
-                if self.0.adoptable && card.cluster_id == 0 {
-                    self.meet(card);
+                if self.0.is_adoptable && card.cluster_id == 0 {
+                    self.record_discovered_member(card);
                 }
-                Ok(Told::of(Answer::Card { card: self.card(), others: self.met() }))
+                Ok(Told::new(Answer::Card { card: self.own_card(), others: self.discovered_members() }))
             }
             Question::Adopt { cluster_id, node_id, incarnation, founder } => {
                 let met = Met { members: asked.members, ..Met::default() };
-                self.adopt(cluster_id, node_id, incarnation, &founder, met).await.map(|()| Told::of(Answer::Adopted))
+                self.handle_adopt(cluster_id, node_id, incarnation, &founder, met)
+                    .await
+                    .map(|()| Told::new(Answer::Adopted))
             }
-            Question::Join(card) => self.welcome(card, asked.token.as_deref(), visitor).await,
-            Question::Session => Ok(Told::of(Answer::Session(self.0.pass.session))),
+            Question::Join(card) => self.handle_join(card, asked.token.as_deref(), visitor).await,
+            Question::Session => Ok(Told::new(Answer::Session(self.0.credentials.session))),
         }
     }
 
-    async fn adopt(
+    async fn handle_adopt(
         &self,
         cluster_id: u64,
         node_id: MemberId,
@@ -390,18 +397,18 @@ impl Reception {
                 self.0.card.name, own.cluster_id
             ));
         }
-        if !self.0.adoptable {
+        if !self.0.is_adoptable {
             return Err(format!("{} is not waiting for a cluster to be founded", self.0.card.name));
         }
         let identity = Identity { cluster_id, ..own };
         let by_key = !met.members.is_empty();
-        self.bind(identity, met).await.map_err(|error| error.to_string())?;
+        self.save_identity_and_peers(identity, met).await.map_err(|error| error.to_string())?;
         let cluster = format!("{cluster_id:x}");
         tracing::info!(cluster, founder, by_key, "joined a newly founded cluster");
         Ok(())
     }
 
-    async fn welcome(&self, card: Card, token: Option<&str>, visitor: Visitor) -> Result<Told, String> {
+    async fn handle_join(&self, card: Card, token: Option<&str>, visitor: Requester) -> Result<Told, String> {
         let Some(consensus) = self.0.consensus.get() else {
             return Err(format!("{} has not joined a cluster itself yet", self.0.card.name));
         };
@@ -411,45 +418,46 @@ impl Reception {
         }
         let (cluster_id, members) = (self.identity().cluster_id, consensus.roster().list());
         // While members are identified by incarnation number, one of them may run a release without keys.
-        let key = visitor.key.filter(|_| self.speaks_by_key(&members));
-        let member = card.member(key);
-        let is_known = members.values().any(|known| known.incarnation.is(member.incarnation));
-        let place = if is_known { None } else { self.let_in(token, visitor, consensus, &members).await? };
-        let joined = consensus.membership().add_joining(place.unwrap_or(card.node_id), member, JOIN).await;
+        let key = visitor.key.filter(|_| self.is_identified_by_key(&members));
+        let member = card.to_member(key);
+        let is_known = members.values().any(|known| known.incarnation.is_same_directory(member.incarnation));
+        let place = if is_known { None } else { self.authorize_join(token, visitor, consensus, &members).await? };
+        let joined = consensus.membership().add_joining(place.unwrap_or(card.node_id), member, JOIN_TIMEOUT).await;
         let refused = |failure: crate::model::Failure| match failure {
             crate::model::Failure::Unavailable { why: Why::NoLeader, .. } => "the cluster has no leader now".to_owned(),
             other => other.to_string(),
         };
         let node_id = joined.map_err(refused)?;
-        let mut told = Told::of(Answer::Welcome { cluster_id, node_id });
+        let mut told = Told::new(Answer::Welcome { cluster_id, node_id });
         if let Some(key) = key {
-            told.met = self.introduce(consensus, node_id, key).await?;
+            told.met = self.build_introduction(consensus, node_id, key).await?;
         }
         Ok(told)
     }
 
-    fn speaks_by_key(&self, members: &BTreeMap<MemberId, Member>) -> bool {
-        members.get(&self.identity().node_id).is_some_and(|own| own.incarnation.key().is_some())
+    fn is_identified_by_key(&self, members: &BTreeMap<MemberId, Member>) -> bool {
+        members.get(&self.identity().node_id).is_some_and(|own| own.incarnation.key_hash().is_some())
     }
 
     /// Checks that a new member may join. Returns the member id that its join token names, if it has one.
-    async fn let_in(
+    async fn authorize_join(
         &self,
         token: Option<&str>,
-        visitor: Visitor,
+        visitor: Requester,
         consensus: &Consensus,
         members: &BTreeMap<MemberId, Member>,
     ) -> Result<Option<MemberId>, String> {
         if let (Some(token), Some(key)) = (token, visitor.key) {
-            let (invitation, now) = (Invitation::read(token)?, Duration::from_millis(self.0.pass.clock.wall_ms()));
+            let (invitation, now) =
+                (Invitation::parse(token)?, Duration::from_millis(self.0.credentials.clock.wall_ms()));
             invitation.check(self.identity().cluster_id, members, key, now)?;
             return Ok(Some(invitation.place));
         }
         // Authentication may have been turned on a moment ago.
-        consensus.read_barrier(JOIN).await.map_err(|failure| failure.to_string())?;
-        let (is_auth_enabled, _) = consensus.reader().view().auth();
-        let Pass { secret, is_by_authority, .. } = &self.0.pass;
-        if visitor.is_proven || *is_by_authority || (secret.is_none() && !is_auth_enabled) {
+        consensus.read_barrier(JOIN_TIMEOUT).await.map_err(|failure| failure.to_string())?;
+        let (is_auth_enabled, _) = consensus.reader().view().auth_status();
+        let Credentials { secret, uses_peer_ca: is_by_authority, .. } = &self.0.credentials;
+        if visitor.has_proven_secret || *is_by_authority || (secret.is_none() && !is_auth_enabled) {
             return Ok(None);
         }
         Err("this cluster takes nobody in unasked: start the new member with the command that `tenure member add` prints, with the cluster's --cluster-secret-file, or with a certificate by --peer-tls-cert if all members have one".to_owned())
@@ -457,19 +465,19 @@ impl Reception {
 
     /// Builds what a new member needs until it has the membership: the members' keys, and an introduction for members
     /// that do not know it yet.
-    async fn introduce(&self, consensus: &Consensus, id: MemberId, key: u128) -> Result<Met, String> {
+    async fn build_introduction(&self, consensus: &Consensus, id: MemberId, key: u128) -> Result<Met, String> {
         let hears = async {
-            while consensus.roster().get(id).and_then(|member| member.incarnation.key()) != Some(key) {
-                tokio::time::sleep(LOOK).await;
+            while consensus.roster().get(id).and_then(|member| member.incarnation.key_hash()) != Some(key) {
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        tokio::time::timeout(JOIN, hears).await.map_err(|_| format!("{} is behind", self.0.card.name))?;
+        tokio::time::timeout(JOIN_TIMEOUT, hears).await.map_err(|_| format!("{} is behind", self.0.card.name))?;
         let (at, members) = (consensus.roster().latest_index(), consensus.roster().list());
         let data = self.0.data.clone();
-        let own = self.0.tasks.blocking(move || Met::load(&data.root)).await;
-        let own = own.and_then(Result::ok).unwrap_or_default().introduction();
-        let introduction = Introduction::by(&self.0.pass.key, &own, self.identity().cluster_id, key, at);
-        let introduction = introduction.map_err(|error| error.to_string())?.text();
-        Ok(Met { members: members.values().filter_map(|member| member.incarnation.key()).collect(), introduction })
+        let own = self.0.tasks.run_blocking(move || Met::load(&data.root)).await;
+        let own = own.and_then(Result::ok).unwrap_or_default().parse_introduction();
+        let introduction = Introduction::issue(&self.0.credentials.key, &own, self.identity().cluster_id, key, at);
+        let introduction = introduction.map_err(|error| error.to_string())?.to_base64();
+        Ok(Met { members: members.values().filter_map(|member| member.incarnation.key_hash()).collect(), introduction })
     }
 }

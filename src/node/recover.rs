@@ -6,8 +6,8 @@
 //! new ids, so returning members of the old one cannot talk to it.
 
 use super::identity::DataDir;
-use super::restore::{self, Outcome, Plan, RestoreError, Source, Target};
-use super::stores::with_log;
+use super::restore::{self, Outcome, Plan, RestoreError, Source, TargetDir};
+use super::stores::with_offline_log;
 use crate::env::SystemEntropy;
 use crate::machine::Machines;
 use crate::model::{Fault, Revision};
@@ -52,18 +52,18 @@ pub fn recover_offline(from: &Path, into: &Path, name: &str) -> Result<RecoverRe
 /// # Errors
 /// As `recover_offline`.
 pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
-    let target = Target::create(into)?;
+    let target = TargetDir::create(into)?;
     if !from.join("IDENTITY").exists() {
         return Err(RestoreError::Io(format!("{} is no member's data directory: it has no IDENTITY", from.display())));
     }
     let old = DataDir::open(from)?;
-    let cluster_id = old.identity(&SystemEntropy)?.cluster_id;
+    let cluster_id = old.load_or_create_identity(&SystemEntropy)?.cluster_id;
     let store = restore::open_store(target.open_engine()?)?;
-    let (state, source) = rebuild_state(&old, cluster_id, store).map_err(RestoreError::reading)?;
+    let (state, source) = rebuild_state(&old, cluster_id, store).map_err(RestoreError::from_read_fault)?;
     if state.applied().is_none() {
         return Err(RestoreError::Io(format!("{} holds no log and no snapshot", from.display())));
     }
-    target.write(state, source, plan)
+    target.write_state(state, source, plan)
 }
 
 /// Builds the state at the end of the member's log.
@@ -77,7 +77,7 @@ fn rebuild_state(old: &DataDir, cluster_id: u64, store: Arc<BlockStore>) -> Resu
         Some((_, reader)) => Machines::restore(store, &options, reader)?,
         None => Machines::new(store, &options),
     };
-    let stopped_at = with_log(old, |wal| replay_with_restores(wal, &snapshots, &options, &mut state))?;
+    let stopped_at = with_offline_log(old, |wal| replay_with_restores(wal, &snapshots, &options, &mut state))?;
     let source = Source { stopped_at, ..Source::new(cluster_id, &state) };
     Ok((state, source))
 }

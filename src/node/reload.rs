@@ -15,13 +15,13 @@ use tokio::signal::unix::Signal;
 use tokio::sync::{Notify, watch};
 
 /// Timeout for changing the replicated quota.
-const QUOTA_WITHIN: Duration = Duration::from_secs(10);
+const QUOTA_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reads the settings again from the same sources as at startup.
 pub type Reread = Box<dyn Fn() -> Result<Checked, ConfigError> + Send + Sync>;
 
 /// The components that a reload updates.
-pub(super) struct Parts {
+pub(super) struct Targets {
     pub(super) settings: watch::Sender<Checked>,
     pub(super) auto_compact: watch::Sender<AutoCompact>,
     pub(super) shown: watch::Sender<serde_json::Value>,
@@ -29,21 +29,21 @@ pub(super) struct Parts {
     pub(super) service: Service,
     pub(super) disk: DiskStall,
     /// Wakes the tasks that reopen their own files: certificates and the audit log.
-    pub(super) files: Vec<Arc<Notify>>,
+    pub(super) reopen_signals: Vec<Arc<Notify>>,
 }
 
-impl fmt::Debug for Parts {
+impl fmt::Debug for Targets {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Parts").finish_non_exhaustive()
     }
 }
 
 /// Reloads the settings on every SIGHUP until stopped.
-pub(super) async fn run(mut hangup: Signal, reread: Reread, parts: Parts) {
+pub(super) async fn reload_on_sighup(mut hangup: Signal, reread: Reread, parts: Targets) {
     while hangup.recv().await.is_some() {
-        parts.files.iter().for_each(|one| one.notify_one());
+        parts.reopen_signals.iter().for_each(|one| one.notify_one());
         match reread() {
-            Ok(new) => parts.apply(new).await,
+            Ok(new) => parts.apply_settings(new).await,
             Err(error) => {
                 for problem in error.problems {
                     tracing::error!(problem, "SIGHUP: the settings are invalid, so nothing has changed");
@@ -53,23 +53,23 @@ pub(super) async fn run(mut hangup: Signal, reread: Reread, parts: Parts) {
     }
 }
 
-impl Parts {
-    async fn apply(&self, new: Checked) {
+impl Targets {
+    async fn apply_settings(&self, new: Checked) {
         for warning in &new.warnings {
             tracing::warn!("{warning}");
         }
         let mut now = self.settings.borrow().clone();
-        let new = new.bound(now.listen_client);
+        let new = new.with_bound_port(now.listen_client);
         let mut changes = 0_u32;
         for key in KEYS {
-            let (Some(before), Some(after)) = (entry(&now, key), entry(&new, key)) else { continue };
+            let (Some(before), Some(after)) = (find_setting(&now, key), find_setting(&new, key)) else { continue };
             let (from, to) = (before.value.clone(), after.clone());
             if from != to.value {
                 if !key.live {
                     tracing::warn!(setting = key.name, from, to = to.value, "changed, but only a restart applies it");
                     continue;
                 }
-                if let Err(problem) = self.change(key.name, &mut now, &new).await {
+                if let Err(problem) = self.apply_setting(key.name, &mut now, &new).await {
                     tracing::warn!(setting = key.name, from, to = to.value, problem, "could not apply the setting");
                     continue;
                 }
@@ -79,24 +79,24 @@ impl Parts {
             now.shown.iter_mut().filter(|shown| shown.name == key.name).for_each(|shown| *shown = to.clone());
         }
         tracing::info!(changes, "SIGHUP: settings reloaded");
-        self.shown.send_replace(shown(&now));
+        self.shown.send_replace(settings_to_json(&now));
         self.settings.send_replace(now);
     }
 
-    async fn change(&self, name: &str, now: &mut Checked, new: &Checked) -> Result<(), String> {
+    async fn apply_setting(&self, name: &str, now: &mut Checked, new: &Checked) -> Result<(), String> {
         match name {
             "log-level" => {
                 self.logs.set(&new.log_level).map_err(|error| error.to_string())?;
                 now.log_level.clone_from(&new.log_level);
             }
             "quota-bytes" => {
-                let context = Context::system(QUOTA_WITHIN);
+                let context = Context::system(QUOTA_CHANGE_TIMEOUT);
                 let set = self.service.settings().set_quota(&context, new.quota_bytes).await;
                 set.map_err(|failure| failure.to_string())?;
                 now.quota_bytes = new.quota_bytes;
             }
             "auto-compact" => {
-                self.auto_compact.send_replace(auto_compact(new));
+                self.auto_compact.send_replace(to_compaction_policy(new));
                 now.auto_compact = new.auto_compact;
             }
             "admission-bytes" => {
@@ -115,11 +115,11 @@ impl Parts {
     }
 }
 
-fn entry<'a>(settings: &'a Checked, key: &KeyDef) -> Option<&'a ShownSetting> {
+fn find_setting<'a>(settings: &'a Checked, key: &KeyDef) -> Option<&'a ShownSetting> {
     settings.shown.iter().find(|shown| shown.name == key.name)
 }
 
-pub(super) fn auto_compact(settings: &Checked) -> AutoCompact {
+pub(super) fn to_compaction_policy(settings: &Checked) -> AutoCompact {
     match settings.auto_compact {
         config::AutoCompact::Off => AutoCompact::Off,
         config::AutoCompact::Room => AutoCompact::KeepRoom,
@@ -129,6 +129,6 @@ pub(super) fn auto_compact(settings: &Checked) -> AutoCompact {
 }
 
 /// Returns the effective settings and their sources, for display.
-pub(super) fn shown(settings: &Checked) -> serde_json::Value {
+pub(super) fn settings_to_json(settings: &Checked) -> serde_json::Value {
     serde_json::json!({ "settings": settings.shown })
 }

@@ -10,11 +10,11 @@
 use super::identity::{DataDir, Identity, IdentityError};
 use super::privacy::RESTORE_MARK;
 use super::restore_mark::{Mark, Origin};
-use crate::backup::Moment;
-use crate::env::{Clock as _, SystemClock, SystemEntropy, moment};
+use crate::backup::RestorePoint;
+use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
 use crate::machine::{self, LeasePolicy, Machines};
 use crate::model::{Fault, LogPosition, Revision, codec};
-use crate::raft::{Member, Seed, plant_with};
+use crate::raft::{Member, Seed, seed_cluster_with_policy};
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::engine::Engine;
 use crate::storage::memory::MemoryEngine;
@@ -84,7 +84,7 @@ pub struct Outcome {
 #[non_exhaustive]
 pub struct Source {
     pub cluster_id: u64,
-    pub moment: Moment,
+    pub moment: RestorePoint,
     /// The last log entry in it.
     pub last: LogPosition,
     /// The size of the snapshot file. 0 for other sources.
@@ -96,7 +96,7 @@ pub struct Source {
 impl Source {
     pub(super) fn new(cluster_id: u64, state: &Machines) -> Self {
         let view = state.reader().view();
-        let moment = Moment { revision: view.revision(), at_ms: view.now_ms(), entries: 0 };
+        let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries: 0 };
         Self { cluster_id, moment, last: state.applied().unwrap_or_default(), file_bytes: 0, stopped_at: None }
     }
 }
@@ -139,7 +139,7 @@ pub enum RestoreError {
 
 impl RestoreError {
     /// Converts a fault from reading the source.
-    pub(super) fn reading(fault: Fault) -> Self {
+    pub(super) fn from_read_fault(fault: Fault) -> Self {
         match fault {
             Fault::Corrupt { what, detail } => Self::BadSnapshot(format!("{what}: {detail}")),
             Fault::Io { .. } | Fault::Invariant(_) => Self::Io(fault.to_string()),
@@ -147,7 +147,7 @@ impl RestoreError {
     }
 
     /// Converts a fault from writing the target directory.
-    pub(super) fn writing(fault: &Fault) -> Self {
+    pub(super) fn from_write_fault(fault: &Fault) -> Self {
         Self::Io(fault.to_string())
     }
 }
@@ -157,8 +157,8 @@ impl RestoreError {
 /// # Errors
 /// If the file cannot be read or is damaged anywhere.
 pub fn inspect(file: &Path) -> Result<SnapshotReport, RestoreError> {
-    let summary = verify_file(&RealDisk, file).map_err(RestoreError::reading)?;
-    let machine = load(file, Arc::new(MemoryEngine::new()))?;
+    let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+    let machine = load_snapshot_file(file, Arc::new(MemoryEngine::new()))?;
     let view = machine.reader().view();
     Ok(SnapshotReport {
         revision: summary.meta.revision,
@@ -186,50 +186,54 @@ pub fn restore_offline(file: &Path, data_dir: &Path, options: &RestoreOptions) -
 /// # Errors
 /// As `restore_offline`.
 pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
-    let target = Target::create(data_dir)?;
-    let summary = verify_file(&RealDisk, file).map_err(RestoreError::reading)?;
-    let state = load(file, target.open_engine()?)?;
+    let target = TargetDir::create(data_dir)?;
+    let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+    let state = load_snapshot_file(file, target.open_engine()?)?;
     let source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
     target.mark_restored(&state, &source, plan)?;
-    target.write(state, source, plan)
+    target.write_state(state, source, plan)
 }
 
-fn load(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, RestoreError> {
-    let blocks = read_file(&RealDisk, file).map_err(RestoreError::reading)?;
-    Machines::restore(open_store(engine)?, &machine_options(), blocks).map_err(RestoreError::reading)
+fn load_snapshot_file(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, RestoreError> {
+    let blocks = read_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
+    Machines::restore(open_store(engine)?, &machine_options(), blocks).map_err(RestoreError::from_read_fault)
 }
 
 pub(super) fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, RestoreError> {
     // Every fault is also returned to the caller.
     let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while loading the state"));
-    BlockStore::new(engine, BlockOptions::new(told)).map(Arc::new).map_err(|fault| RestoreError::writing(&fault))
+    BlockStore::new(engine, BlockOptions::new(told))
+        .map(Arc::new)
+        .map_err(|fault| RestoreError::from_write_fault(&fault))
 }
 
 pub(super) fn machine_options() -> machine::Options {
     machine::Options { value_cache_bytes: VALUE_CACHE_BYTES, ..machine::Options::default() }
 }
 
-/// A data directory that is being made. Dropping it before `write` has succeeded removes what was written.
-pub(super) struct Target {
+/// A data directory that is being made. Dropping it before `write_state` has succeeded removes what was written.
+pub(super) struct TargetDir {
     data: DataDir,
-    was_there: bool,
+    existed_before: bool,
     is_complete: bool,
 }
 
-impl Target {
+impl TargetDir {
     pub(super) fn create(dir: &Path) -> Result<Self, RestoreError> {
-        refuse_non_empty(dir)?;
+        require_empty_dir(dir)?;
         let was_there = dir.exists();
-        Ok(Self { data: DataDir::open(dir)?, was_there, is_complete: false })
+        Ok(Self { data: DataDir::open(dir)?, existed_before: was_there, is_complete: false })
     }
 
     /// A place for files that are needed only while the state is loaded.
-    pub(super) fn scratch(&self) -> PathBuf {
+    pub(super) fn scratch_dir(&self) -> PathBuf {
         self.data.state().join("restore")
     }
 
     pub(super) fn open_engine(&self) -> Result<Arc<dyn Engine>, RestoreError> {
-        Ok(Arc::new(SledEngine::fresh(&self.scratch()).map_err(|fault| RestoreError::writing(&fault))?))
+        Ok(Arc::new(
+            SledEngine::wipe_and_open(&self.scratch_dir()).map_err(|fault| RestoreError::from_write_fault(&fault))?,
+        ))
     }
 
     /// Marks the directory as restored, so that its member looks for peers with the same origin before it serves.
@@ -238,21 +242,26 @@ impl Target {
         voters.sort();
         let backup = (source.cluster_id, state.state_hash(), state.root_password_hash());
         let options = (&voters, &plan.initial_cluster_token, plan.keep_leases, plan.choose_revision_bump());
-        let described = codec::encode(&(backup, options)).map_err(|fault| RestoreError::writing(&fault))?;
-        let Moment { revision, at_ms, .. } = source.moment;
+        let described = codec::encode(&(backup, options)).map_err(|fault| RestoreError::from_write_fault(&fault))?;
+        let RestorePoint { revision, at_ms, .. } = source.moment;
         let origin = Origin {
             secret: Sha256::digest(described).into(),
-            label: format!("cluster {:x} at revision {revision} ({})", source.cluster_id, moment(at_ms)),
-            is_auth_enabled: state.reader().view().auth().0,
+            label: format!("cluster {:x} at revision {revision} ({})", source.cluster_id, format_timestamp(at_ms)),
+            is_auth_enabled: state.reader().view().auth_status().0,
             voters,
         };
         Mark::new(origin).save(&self.data).map_err(|error| RestoreError::Io(error.to_string()))
     }
 
-    pub(super) fn write(mut self, mut state: Machines, source: Source, plan: &Plan) -> Result<Outcome, RestoreError> {
-        let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).founding(&SystemEntropy) };
-        let policy = LeasePolicy::from_flag(plan.keep_leases);
-        let left_out = state.count_left_out(policy, None);
+    pub(super) fn write_state(
+        mut self,
+        mut state: Machines,
+        source: Source,
+        plan: &Plan,
+    ) -> Result<Outcome, RestoreError> {
+        let identity = Identity { bootstrapped: true, ..Identity::fresh(&SystemEntropy).into_founder(&SystemEntropy) };
+        let policy = LeasePolicy::from_keep_flag(plan.keep_leases);
+        let left_out = state.count_dropped_by_restore(policy, None);
         let seed = Seed {
             cluster_id: identity.cluster_id,
             id: identity.node_id,
@@ -260,20 +269,26 @@ impl Target {
             created_wall_ms: SystemClock::new().wall_ms(),
             revision_bump: plan.choose_revision_bump(),
         };
-        let planted = super::stores::with_log(&self.data, |wal| {
-            plant_with(policy, seed, &mut state, wal, &SnapshotStore::open(Arc::new(RealDisk), self.data.snapshot())?)
+        let planted = super::stores::with_offline_log(&self.data, |wal| {
+            seed_cluster_with_policy(
+                policy,
+                seed,
+                &mut state,
+                wal,
+                &SnapshotStore::open(Arc::new(RealDisk), self.data.snapshot())?,
+            )
         });
-        let revision = planted.map_err(|fault| RestoreError::writing(&fault))?.meta.revision;
+        let revision = planted.map_err(|fault| RestoreError::from_write_fault(&fault))?.meta.revision;
         self.data.save(&identity)?;
         self.is_complete = true;
-        Ok(Outcome { source, revision, keys: state.keys(), left_out })
+        Ok(Outcome { source, revision, keys: state.count_keys(), left_out })
     }
 }
 
-impl Drop for Target {
+impl Drop for TargetDir {
     /// Ignores errors: leftover files only keep the next restore from using this directory.
     fn drop(&mut self) {
-        drop(std::fs::remove_dir_all(self.scratch()));
+        drop(std::fs::remove_dir_all(self.scratch_dir()));
         if self.is_complete {
             return;
         }
@@ -283,14 +298,14 @@ impl Drop for Target {
         for file in [RESTORE_MARK, "LOCK"] {
             drop(std::fs::remove_file(self.data.root.join(file)));
         }
-        if !self.was_there {
+        if !self.existed_before {
             drop(std::fs::remove_dir(&self.data.root));
         }
     }
 }
 
 /// Fails unless the directory is missing or empty, so that no data is overwritten.
-fn refuse_non_empty(data_dir: &Path) -> Result<(), RestoreError> {
+fn require_empty_dir(data_dir: &Path) -> Result<(), RestoreError> {
     let failed = |error: std::io::Error| RestoreError::Io(format!("{}: {error}", data_dir.display()));
     let entries = match std::fs::read_dir(data_dir) {
         Ok(entries) => entries,

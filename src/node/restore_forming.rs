@@ -8,13 +8,13 @@
 //! itself to one cluster only, so at most one cluster can elect a leader. Without that flag a member starts alone if it
 //! must, and `watch_for_split` keeps asking. This module must not know what is on disk.
 
-use super::asker::{Asker, Heard};
+use super::asker::{FormingClient, PeerResponse};
 use super::config::Forming;
-use super::error::{NodeError, setting};
+use super::error::{NodeError, setting_error};
 use super::identity::Identity;
 use super::keys::Met;
-use super::progress::Progress;
-use super::reception::{Answer, Question, Reception, Report, Stage, Told};
+use super::progress::WaitLogger;
+use super::reception::{Answer, JoinHandler, Question, Report, Stage, Told};
 use super::restore_mark::{Contact, Mark, Origin, Phase};
 use crate::raft::{Consensus, Member, MemberId};
 use crate::service::Service;
@@ -23,16 +23,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long a founder waits for members that it could do without.
-const GRACE: Duration = Duration::from_secs(3);
-/// With `GRACE`, this keeps a start alone below ten seconds even if the other hosts drop all packets.
-const ASK_TIMEOUT: Duration = Duration::from_millis(1_500);
-const ASK_PAUSE: Duration = Duration::from_millis(200);
-const WATCH_PAUSE: Duration = Duration::from_secs(1);
+const GRACE_PERIOD: Duration = Duration::from_secs(3);
+/// With `GRACE_PERIOD`, this keeps a start alone below ten seconds even if the other hosts drop all packets.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_500);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const SPLIT_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The alarm ends when the other cluster has been silent for this long.
-const SPLIT_SILENCE: Duration = Duration::from_secs(10);
+const SPLIT_ALARM_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long we keep contacting a configured member that has not joined. After that, having restored the same backup
 /// no longer lets it join.
-const AWAITED_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
+const LATE_JOIN_WINDOW: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// Another member that answered.
 struct Peer {
@@ -50,10 +50,15 @@ struct Survey {
     failures: Vec<String>,
 }
 
-async fn survey_peers(contacts: &[Contact], reception: &Reception, asker: &Asker) -> Survey {
+async fn survey_peers(contacts: &[Contact], reception: &JoinHandler, asker: &FormingClient) -> Survey {
     let asked = contacts.iter().map(|contact| async move {
-        match tokio::time::timeout(ASK_TIMEOUT, asker.ask(&contact.url, Question::Report(reception.report()))).await {
-            Ok(Ok(Heard { told: Told { answer: Answer::Report(report), .. }, key: Some(key) })) => {
+        match tokio::time::timeout(
+            REQUEST_TIMEOUT,
+            asker.send_question(&contact.url, Question::Report(reception.restore_report())),
+        )
+        .await
+        {
+            Ok(Ok(PeerResponse { response: Told { answer: Answer::Report(report), .. }, key: Some(key) })) => {
                 let has_same_origin = reception.compare_origin(&report, key);
                 Ok(Peer { contact: contact.clone(), report, key, has_same_origin })
             }
@@ -73,7 +78,7 @@ async fn survey_peers(contacts: &[Contact], reception: &Reception, asker: &Asker
     survey
 }
 
-fn list_others(members: &[(String, String)], own_name: &str) -> Vec<Contact> {
+fn list_other_members(members: &[(String, String)], own_name: &str) -> Vec<Contact> {
     let others = members.iter().filter(|(name, _)| name != own_name);
     others.map(|(name, url)| Contact { name: Some(name.clone()), url: url.clone() }).collect()
 }
@@ -81,14 +86,14 @@ fn list_others(members: &[(String, String)], own_name: &str) -> Vec<Contact> {
 enum Decision<'a> {
     Join(&'a Peer),
     /// Start the cluster, with these peers as voters too.
-    Found(Vec<&'a Peer>),
+    FoundCluster(Vec<&'a Peer>),
     Wait(String),
     /// This member was restored differently from this peer, which already serves or has the lower name.
-    Refuse(&'a Peer),
+    Reject(&'a Peer),
 }
 
 /// The inputs to a restored member's decision, apart from its peers' answers.
-struct Rules<'a> {
+struct FoundingRules<'a> {
     origin: &'a Origin,
     name: &'a str,
     key: u128,
@@ -96,14 +101,14 @@ struct Rules<'a> {
     are_peers_verified: bool,
 }
 
-impl Rules<'_> {
-    fn decide<'a>(&self, Survey { peers, failures }: &'a Survey, waited: Duration) -> Decision<'a> {
+impl FoundingRules<'_> {
+    fn decide_to_found_or_join<'a>(&self, Survey { peers, failures }: &'a Survey, waited: Duration) -> Decision<'a> {
         let at = |stage| peers.iter().filter(move |peer| peer.report.stage == stage);
         if let Some(peer) = at(Stage::Serving).find(|peer| peer.has_same_origin) {
             return Decision::Join(peer);
         }
         if let Some(peer) = at(Stage::Serving).find(|peer| peer.report.is_awaiting_you) {
-            return Decision::Refuse(peer);
+            return Decision::Reject(peer);
         }
         let is_lower = |peer: &&Peer| (peer.report.card.name.as_str(), peer.key) < (self.name, self.key);
         for peer in at(Stage::Starting).chain(at(Stage::Waiting).filter(is_lower)) {
@@ -112,21 +117,21 @@ impl Rules<'_> {
             }
             // With named voters, the majority decides which origin counts.
             if self.origin.voters.is_empty() {
-                return Decision::Refuse(peer);
+                return Decision::Reject(peer);
             }
         }
-        let present: Vec<&Peer> = peers.iter().filter(|peer| self.find_objection(peer).is_none()).collect();
+        let present: Vec<&Peer> = peers.iter().filter(|peer| self.find_reason_to_exclude(peer).is_none()).collect();
         let absent: Vec<String> =
-            peers.iter().filter_map(|peer| self.find_objection(peer)).chain(failures.clone()).collect();
+            peers.iter().filter_map(|peer| self.find_reason_to_exclude(peer)).chain(failures.clone()).collect();
         let has_majority = present.len() + 1 > self.origin.voters.len() / 2;
-        if has_majority && (absent.is_empty() || waited >= GRACE) {
-            return Decision::Found(present);
+        if has_majority && (absent.is_empty() || waited >= GRACE_PERIOD) {
+            return Decision::FoundCluster(present);
         }
         Decision::Wait(format!("restored from a backup, and waiting for other members: {}", absent.join("; ")))
     }
 
     /// Returns the reason why a peer cannot be one of the initial voters, if there is one.
-    fn find_objection(&self, peer: &Peer) -> Option<String> {
+    fn find_reason_to_exclude(&self, peer: &Peer) -> Option<String> {
         let Report { card, stage, label, .. } = &peer.report;
         let objection = match stage {
             _ if peer.contact.name.as_ref() != Some(&card.name) => "is not listed there by --initial-cluster",
@@ -144,28 +149,32 @@ impl Rules<'_> {
 }
 
 /// Waits until a restored member has founded or joined its cluster. Returns at once for any other member.
-pub(super) async fn settle(forming: &Forming, reception: &Reception, asker: &Asker) -> Result<(), NodeError> {
-    let Some(mut mark) = reception.mark().filter(Mark::is_undecided) else { return Ok(()) };
-    let (name, tls) = (reception.card().name, &asker.settings.tls);
+pub(super) async fn found_or_join_restored_cluster(
+    forming: &Forming,
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<(), NodeError> {
+    let Some(mut mark) = reception.restore_mark().filter(Mark::is_undecided) else { return Ok(()) };
+    let (name, tls) = (reception.own_card().name, &asker.settings.tls);
     mark.awaited = list_contacts(&mark, forming, &name)?;
     let are_peers_verified = asker.secret.is_some() || tls.is_by_authority;
-    let rules = Rules { origin: &mark.origin, name: &name, key: tls.key().hash(), are_peers_verified };
-    let (began, mut progress, mut is_founding) = (asker.clock.monotonic(), Progress::new(asker), false);
+    let rules = FoundingRules { origin: &mark.origin, name: &name, key: tls.key().hash(), are_peers_verified };
+    let (began, mut progress, mut is_founding) = (asker.clock.monotonic(), WaitLogger::new(asker), false);
     mark.phase = loop {
         let survey = survey_peers(&mark.awaited, reception, asker).await;
-        let decision = rules.decide(&survey, asker.clock.monotonic().saturating_sub(began));
-        let was_founding = std::mem::replace(&mut is_founding, matches!(decision, Decision::Found(_)));
+        let decision = rules.decide_to_found_or_join(&survey, asker.clock.monotonic().saturating_sub(began));
+        let was_founding = std::mem::replace(&mut is_founding, matches!(decision, Decision::FoundCluster(_)));
         reception.set_founding(is_founding);
         match decision {
-            Decision::Found(present) if was_founding => break plan_founding(&mark, &present, reception, asker),
-            Decision::Found(_) => continue,
-            Decision::Join(peer) => match ask_for_place(peer, reception, asker).await? {
-                Place::Given { identity, met } => break Phase::Joining { identity, met },
-                Place::NotYet(why) => progress.say(why),
+            Decision::FoundCluster(present) if was_founding => break plan_founding(&mark, &present, reception, asker),
+            Decision::FoundCluster(_) => continue,
+            Decision::Join(peer) => match request_to_join(peer, reception, asker).await? {
+                JoinOutcome::Accepted { identity, met } => break Phase::Joining { identity, met },
+                JoinOutcome::NotYet(why) => progress.log_reason(why),
             },
-            Decision::Wait(why) => progress.say(why),
-            Decision::Refuse(Peer { report, .. }) => {
-                return Err(setting(format!(
+            Decision::Wait(why) => progress.log_reason(why),
+            Decision::Reject(Peer { report, .. }) => {
+                return Err(setting_error(format!(
                     "{other} was restored from another backup or with other options: {other} from {}, this member from {}\nhint: empty this data directory, and restore the same backup with the same options as for {other}",
                     report.label,
                     mark.origin.label,
@@ -173,36 +182,38 @@ pub(super) async fn settle(forming: &Forming, reception: &Reception, asker: &Ask
                 )));
             }
         }
-        tokio::time::sleep(ASK_PAUSE).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     };
-    reception.update_mark(mark).await
+    reception.save_and_apply_mark(mark).await
 }
 
 fn list_contacts(mark: &Mark, forming: &Forming, name: &str) -> Result<Vec<Contact>, NodeError> {
     let voters = &mark.origin.voters;
     match forming {
-        _ if mark.voter_url(name).is_some() => Ok(list_others(voters, name)),
+        _ if mark.voter_url(name).is_some() => Ok(list_other_members(voters, name)),
         _ if !voters.is_empty() => {
             let names: Vec<&str> = voters.iter().map(|(name, _)| name.as_str()).collect();
-            Err(setting(format!(
+            Err(setting_error(format!(
                 "this data directory was restored for the members {}, but this one is called {name}\nhint: start it with the --name that you restored it with",
                 names.join(", ")
             )))
         }
         Forming::Alone => Ok(Vec::new()),
-        Forming::Static(members) => Ok(list_others(members, name)),
+        Forming::Static(members) => Ok(list_other_members(members, name)),
         Forming::Expect { join: urls, .. } | Forming::Join(urls) => {
             Ok(urls.iter().map(|url| Contact { name: None, url: url.clone() }).collect())
         }
     }
 }
 
-fn plan_founding(mark: &Mark, present: &[&Peer], reception: &Reception, asker: &Asker) -> Phase {
-    let own = reception.card();
+fn plan_founding(mark: &Mark, present: &[&Peer], reception: &JoinHandler, asker: &FormingClient) -> Phase {
+    let own = reception.own_card();
     let mut voters: BTreeMap<MemberId, Member> =
-        [(own.node_id, own.member(Some(asker.settings.tls.key().hash())))].into();
+        [(own.node_id, own.to_member(Some(asker.settings.tls.key().hash())))].into();
     voters.extend(
-        present.iter().map(|Peer { report, key, .. }| (report.card.restored_id(*key), report.card.member(Some(*key)))),
+        present
+            .iter()
+            .map(|Peer { report, key, .. }| (report.card.restored_member_id(*key), report.card.to_member(Some(*key)))),
     );
     for (name, url) in &mark.origin.voters {
         if voters.values().all(|voter| voter.name != *name) {
@@ -222,52 +233,63 @@ fn plan_founding(mark: &Mark, present: &[&Peer], reception: &Reception, asker: &
 }
 
 /// A restored cluster's answer to a member that wants to join it.
-pub(super) enum Place {
-    Given { identity: Identity, met: Met },
+pub(super) enum JoinOutcome {
+    Accepted { identity: Identity, met: Met },
     NotYet(String),
 }
 
-async fn ask_for_place(peer: &Peer, reception: &Reception, asker: &Asker) -> Result<Place, NodeError> {
+async fn request_to_join(
+    peer: &Peer,
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<JoinOutcome, NodeError> {
     let (url, other) = (&peer.contact.url, &peer.report.card.name);
-    let why = match asker.ask(url, Question::JoinRestored(reception.report())).await {
+    let why = match asker.send_question(url, Question::JoinRestored(reception.restore_report())).await {
         Ok(heard) if heard.key != Some(peer.key) => "it has another key now".to_owned(),
-        Ok(Heard { told: Told { answer: Answer::Welcome { cluster_id, node_id }, met, .. }, .. }) => {
+        Ok(PeerResponse { response: Told { answer: Answer::Welcome { cluster_id, node_id }, met, .. }, .. }) => {
             tracing::info!(cluster = format!("{cluster_id:x}"), through = other, "joining the restored cluster");
             let identity =
                 Identity { cluster_id, node_id, bootstrapped: false, founder: false, ..reception.identity() };
-            return Ok(Place::Given { identity, met });
+            return Ok(JoinOutcome::Accepted { identity, met });
         }
         Ok(_) => {
-            return Err(setting(format!(
+            return Err(setting_error(format!(
                 "{other} serves a restored cluster that has a member called {} already, with another data directory\nhint: remove that member with `tenure member remove`, then start this one with an empty --data-dir and --join {url}",
-                reception.card().name
+                reception.own_card().name
             )));
         }
         Err(why) => why,
     };
-    Ok(Place::NotYet(format!("waiting for {other} to admit this member to the restored cluster ({why})")))
+    Ok(JoinOutcome::NotYet(format!("waiting for {other} to admit this member to the restored cluster ({why})")))
 }
 
 /// Asks a restored cluster to admit this empty member. Returns `None` if no peer in `members` is forming such a cluster
 /// or waiting for this member.
-pub(super) async fn find_place(
+pub(super) async fn try_join_restored_cluster(
     members: &[(String, String)],
-    reception: &Reception,
-    asker: &Asker,
-) -> Result<Option<Place>, NodeError> {
-    let Survey { peers, .. } = survey_peers(&list_others(members, &reception.card().name), reception, asker).await;
+    reception: &JoinHandler,
+    asker: &FormingClient,
+) -> Result<Option<JoinOutcome>, NodeError> {
+    let Survey { peers, .. } =
+        survey_peers(&list_other_members(members, &reception.own_card().name), reception, asker).await;
     if let Some(peer) = peers.iter().find(|peer| peer.report.stage == Stage::Serving && peer.report.is_awaiting_you) {
-        return ask_for_place(peer, reception, asker).await.map(Some);
+        return request_to_join(peer, reception, asker).await.map(Some);
     }
     let restored = peers.iter().find(|peer| matches!(peer.report.stage, Stage::Waiting | Stage::Starting));
-    Ok(restored
-        .map(|peer| Place::NotYet(format!("waiting for {} to start the restored cluster", peer.report.card.name))))
+    Ok(restored.map(|peer| {
+        JoinOutcome::NotYet(format!("waiting for {} to start the restored cluster", peer.report.card.name))
+    }))
 }
 
 /// Keeps asking the members that have not arrived, and raises an alarm while one of them serves a second cluster.
-pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensus: Consensus, service: Service) {
+pub(super) async fn watch_for_split(
+    reception: JoinHandler,
+    asker: FormingClient,
+    consensus: Consensus,
+    service: Service,
+) {
     let (began, mut twin_heard_at) = (asker.clock.monotonic(), None);
-    while let Some(mut mark) = reception.mark() {
+    while let Some(mut mark) = reception.restore_mark() {
         let Survey { peers, .. } = survey_peers(&mark.awaited, &reception, &asker).await;
         let (own, members, before) = (reception.identity(), consensus.roster().list(), mark.awaited.len());
         let is_ours = |Report { card, stage, .. }: &Report| {
@@ -278,17 +300,17 @@ pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensu
             // A named voter that is no longer in the membership has been removed.
             mark.awaited.retain(|contact| members.values().any(|member| contact.name.as_ref() == Some(&member.name)));
         }
-        let is_overdue = asker.clock.monotonic().saturating_sub(began) > AWAITED_MAX;
+        let is_overdue = asker.clock.monotonic().saturating_sub(began) > LATE_JOIN_WINDOW;
         if is_overdue && mark.origin.voters.is_empty() && twin_heard_at.is_none() {
             mark.awaited.clear();
         }
         if mark.awaited.len() < before
-            && let Err(error) = reception.update_mark(mark).await
+            && let Err(error) = reception.save_and_apply_mark(mark).await
         {
             tracing::warn!(%error, "could not save which members have joined");
         }
         let now = asker.clock.monotonic();
-        if let Some(twin) = reception.take_twin()
+        if let Some(twin) = reception.take_split_cluster_member()
             && twin_heard_at.replace(now).is_none()
         {
             let (member, url, cluster) = (twin.name, twin.peer_url, format!("{:x}", twin.cluster_id));
@@ -299,8 +321,8 @@ pub(super) async fn watch_for_split(reception: Reception, asker: Asker, consensu
                 "one restore has made two clusters, and both accept writes: run `tenure doctor`"
             );
         }
-        twin_heard_at.take_if(|heard_at| now.saturating_sub(*heard_at) > SPLIT_SILENCE);
-        service.health().set_split_alarm(twin_heard_at.is_some());
-        tokio::time::sleep(WATCH_PAUSE).await;
+        twin_heard_at.take_if(|heard_at| now.saturating_sub(*heard_at) > SPLIT_ALARM_TIMEOUT);
+        service.health().set_split_restore_alarm(twin_heard_at.is_some());
+        tokio::time::sleep(SPLIT_POLL_INTERVAL).await;
     }
 }

@@ -4,14 +4,14 @@
 //! out can be repeated. A crash therefore leaves the directory undecided, or the next start finishes the work. It must
 //! not know how members reach that decision.
 
-use super::error::{NodeError, io_error, setting};
+use super::error::{NodeError, io_error, setting_error};
 use super::identity::{DataDir, Identity};
 use super::keys::Met;
 use super::privacy::RESTORE_MARK;
 use super::secret::{Proof, Secret};
 use super::{certificates, stores};
 use crate::model::codec;
-use crate::raft::{Member, MemberId, plant_voters};
+use crate::raft::{Member, MemberId, write_initial_voters};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -33,12 +33,12 @@ pub(super) struct Origin {
 
 impl Origin {
     /// Creates a proof of this origin that is valid only for the member with this key.
-    pub(super) fn prove(&self, key: u128) -> Option<Proof> {
-        Secret::from_digest(self.secret).proof(key, key)
+    pub(super) fn create_proof(&self, key: u128) -> Option<Proof> {
+        Secret::from_digest(self.secret).create_proof(key, key)
     }
 
-    pub(super) fn is_proven(&self, proof: Option<Proof>, key: u128) -> bool {
-        Secret::from_digest(self.secret).is_proven(proof, key, key)
+    pub(super) fn verify_proof(&self, proof: Option<Proof>, key: u128) -> bool {
+        Secret::from_digest(self.secret).verify_proof(proof, key, key)
     }
 }
 
@@ -89,23 +89,24 @@ impl Mark {
         let mark = bytes.strip_prefix(&[FORMAT]).and_then(|bytes| codec::decode::<Self>(RESTORE_MARK, bytes).ok());
         let mut mark = mark.ok_or_else(|| {
             let hint = "delete that file if this member has served since its restore; otherwise restore it again";
-            setting(format!("{} is damaged, or from a later release\nhint: {hint}", path.display()))
+            setting_error(format!("{} is damaged, or from a later release\nhint: {hint}", path.display()))
         })?;
-        mark.carry_out(data)?;
+        mark.apply_decision(data)?;
         Ok(Some(mark))
     }
 
     pub(super) fn save(&self, data: &DataDir) -> Result<(), NodeError> {
         let bytes = [vec![FORMAT], codec::encode(self)?].concat();
-        certificates::write(&data.root.join(RESTORE_MARK), bytes).map_err(|error| setting(error.to_string()))
+        certificates::write_private_file(&data.root.join(RESTORE_MARK), bytes)
+            .map_err(|error| setting_error(error.to_string()))
     }
 
     /// Carries out a decision that has been saved.
-    pub(super) fn carry_out(&mut self, data: &DataDir) -> Result<(), NodeError> {
+    pub(super) fn apply_decision(&mut self, data: &DataDir) -> Result<(), NodeError> {
         match &self.phase {
             Phase::Undecided | Phase::Settled => return Ok(()),
             Phase::Founding { founder, voters } => {
-                stores::with_log(data, |wal| plant_voters(wal, *founder, voters.clone()))?
+                stores::with_offline_log(data, |wal| write_initial_voters(wal, *founder, voters.clone()))?
             }
             Phase::Joining { identity, met } => {
                 data.discard_state()?;
@@ -121,7 +122,7 @@ impl Mark {
         matches!(self.phase, Phase::Undecided)
     }
 
-    pub(super) fn is_awaiting(&self, name: &str) -> bool {
+    pub(super) fn is_awaiting_member(&self, name: &str) -> bool {
         self.awaited.iter().any(|contact| contact.name.as_deref() == Some(name))
     }
 
@@ -140,7 +141,7 @@ mod tests {
     fn a_join_that_a_crash_interrupted_is_finished_once() {
         let (dir, entropy) = (tempfile::tempdir().unwrap(), SeededEntropy::new(1));
         let data = DataDir::open(dir.path()).unwrap();
-        let identity = Identity { cluster_id: 7, ..data.identity(&entropy).unwrap() };
+        let identity = Identity { cluster_id: 7, ..data.load_or_create_identity(&entropy).unwrap() };
         let origin = Origin { secret: [1; 32], label: String::new(), is_auth_enabled: false, voters: Vec::new() };
         let phase = Phase::Joining { identity: identity.clone(), met: Met::default() };
         Mark { phase, ..Mark::new(origin) }.save(&data).unwrap();
@@ -150,7 +151,7 @@ mod tests {
         for is_kept in [false, true] {
             std::fs::write(&state, "").unwrap();
             assert!(!Mark::load(&data).unwrap().unwrap().is_undecided());
-            assert_eq!((data.identity(&entropy).unwrap(), state.exists()), (identity.clone(), is_kept));
+            assert_eq!((data.load_or_create_identity(&entropy).unwrap(), state.exists()), (identity.clone(), is_kept));
         }
     }
 }

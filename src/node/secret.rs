@@ -2,7 +2,7 @@
 //!
 //! Invariant: a proof is valid only for the two keys that it was made for, so a man in the middle cannot reuse it.
 
-use super::error::{NodeError, setting};
+use super::error::{NodeError, setting_error};
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use std::fmt;
@@ -29,7 +29,7 @@ impl Secret {
 
     /// Reads the secret from a file, and trims the whitespace that editors leave around it.
     pub(super) fn read(path: &Path) -> Result<Self, NodeError> {
-        let wrong = |why: String| setting(format!("cluster-secret-file: {}: {why}", path.display()));
+        let wrong = |why: String| setting_error(format!("cluster-secret-file: {}: {why}", path.display()));
         let bytes = crate::env::read_small_file(path).map_err(|error| wrong(error.to_string()))?;
         let secret = bytes.trim_ascii();
         if secret.len() < BYTES_MIN {
@@ -39,7 +39,7 @@ impl Secret {
         Ok(Self(secret.to_vec()))
     }
 
-    fn code(&self, from: u128, to: u128) -> Option<Hmac<Sha256>> {
+    fn build_hmac(&self, from: u128, to: u128) -> Option<Hmac<Sha256>> {
         let mut code = Hmac::new_from_slice(&self.0).ok()?;
         code.update(b"tenure: same cluster");
         code.update(&from.to_be_bytes());
@@ -48,12 +48,12 @@ impl Secret {
     }
 
     /// Creates a proof from the member with key `from` to the member with key `to`.
-    pub(super) fn proof(&self, from: u128, to: u128) -> Option<Proof> {
-        self.code(from, to).map(|code| code.finalize().into_bytes().into())
+    pub(super) fn create_proof(&self, from: u128, to: u128) -> Option<Proof> {
+        self.build_hmac(from, to).map(|code| code.finalize().into_bytes().into())
     }
 
-    pub(super) fn is_proven(&self, by: Option<Proof>, from: u128, to: u128) -> bool {
-        let (Some(proof), Some(code)) = (by, self.code(from, to)) else { return false };
+    pub(super) fn verify_proof(&self, by: Option<Proof>, from: u128, to: u128) -> bool {
+        let (Some(proof), Some(code)) = (by, self.build_hmac(from, to)) else { return false };
         code.verify_slice(&proof).is_ok()
     }
 }
@@ -63,17 +63,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_proof_is_good_for_two_keys_in_one_direction() {
+    fn proof_is_valid_only_for_its_key_pair_and_direction() {
         let dir = tempfile::tempdir().unwrap();
         let secret = |text: &str| {
             std::fs::write(dir.path().join("secret"), text).unwrap();
             Secret::read(&dir.path().join("secret"))
         };
         let ours = secret("0123456789abcdef").unwrap();
-        let proof = secret("  0123456789abcdef\r\n").unwrap().proof(1, 2);
-        assert!(ours.is_proven(proof, 1, 2));
-        assert!(!ours.is_proven(proof, 2, 1) && !ours.is_proven(proof, 1, 3) && !ours.is_proven(None, 1, 2));
-        assert!(!secret("0123456789abcdeF").unwrap().is_proven(proof, 1, 2));
+        let proof = secret("  0123456789abcdef\r\n").unwrap().create_proof(1, 2);
+        assert!(ours.verify_proof(proof, 1, 2));
+        assert!(!ours.verify_proof(proof, 2, 1) && !ours.verify_proof(proof, 1, 3) && !ours.verify_proof(None, 1, 2));
+        assert!(!secret("0123456789abcdeF").unwrap().verify_proof(proof, 1, 2));
         assert!(secret("short\n").unwrap_err().to_string().contains("at least 16 bytes"));
     }
 }

@@ -1,28 +1,28 @@
 //! The stages of a member's start, from binding its ports until Raft runs. `serve` calls them in the order of this
 //! file, which is also the order in which errors are found.
 
-use super::addresses::{self, Advertised};
-use super::asker::Asker;
+use super::addresses::{self, AdvertisedUrls};
+use super::asker::FormingClient;
 use super::certificates::PortTls;
 use super::config::{Checked, Forming};
-use super::error::{NodeError, RECOVERY, io_error, setting};
-use super::forming::{Formed, form};
+use super::error::{NodeError, RECOVERY_TIMEOUT, io_error, setting_error};
+use super::forming::{FormedCluster, form_or_join_cluster};
 use super::identity::{DataDir, Identity};
-use super::monitor::Monitor;
-use super::peer_port::{PeerPort, Serving};
-use super::reception::{Pass, Reachable, Reception, RestoreState};
+use super::monitor::MetricsPort;
+use super::peer_port::{PeerPort, RunningPeerPort};
+use super::reception::{Credentials, JoinHandler, NameAndUrls, RestoreState};
 use super::restore_mark::Mark;
 use super::secret::Secret;
-use super::signed::{self, Lookup};
+use super::signed::{self, OidcKeyFetcher};
 use super::stores::{self, Stores};
-use super::supervisor::Supervisor;
+use super::supervisor::SystemdNotifier;
 use super::{audit, fatal, keys, lobby, restore_forming, wrong_cluster};
 use crate::backup::{Place, check_key_file};
-use crate::env::{Clock, Entropy, SystemClock, SystemEntropy, TaskSet, give_way};
+use crate::env::{Clock, Entropy, SystemClock, SystemEntropy, TaskSet, yield_if_background};
 use crate::machine;
 use crate::net::tls::{MemberKey, MemberTls};
 use crate::net::{Listener, Port};
-use crate::peer::{self, Door, PeerTransport, Settings};
+use crate::peer::{self, PeerServer, PeerTransport, Settings};
 use crate::raft::{Consensus, DiskStall, Incarnation, Options, Parts};
 use crate::service::auth::jwt::OwnTokens;
 use crate::service::{Lessor, Watchers};
@@ -34,7 +34,7 @@ use std::sync::Arc;
 pub(super) struct Ports {
     pub(super) client: Listener,
     pub(super) peer: PeerPort,
-    pub(super) monitor: Monitor,
+    pub(super) monitor: MetricsPort,
     /// The configuration with the client port's actual address.
     pub(super) config: Checked,
 }
@@ -46,15 +46,20 @@ pub(super) async fn bind_ports(config: Checked) -> Result<Ports, NodeError> {
     let mut listener =
         Listener::bind(address).await.map_err(io_error(format!("listen on {address}"), "--listen-client"))?;
     for address in config.listen_client_too.clone() {
-        let both = listener.and(address, None).await;
+        let both = listener.also_bind(address, None).await;
         listener = both.map_err(io_error(format!("listen on {address}"), "--listen-client"))?;
     }
     for (name, address) in &config.listen_namespace {
-        let both = listener.and(*address, Some(Port(name.as_str().into()))).await;
+        let both = listener.also_bind(*address, Some(Port(name.as_str().into()))).await;
         listener = both.map_err(io_error(format!("listen on {address} for {name}"), "--listen-namespace"))?;
     }
-    let config = config.bound(listener.address());
-    Ok(Ports { client: listener, peer: PeerPort::bind(&config).await?, monitor: Monitor::bind(&config).await?, config })
+    let config = config.with_bound_port(listener.address());
+    Ok(Ports {
+        client: listener,
+        peer: PeerPort::bind(&config).await?,
+        monitor: MetricsPort::bind(&config).await?,
+        config,
+    })
 }
 
 /// What every later stage needs. It holds the lock on the data directory, so it must be dropped after all of them.
@@ -77,50 +82,51 @@ pub(super) fn open_data_dir(config: Checked, metrics: Metrics) -> Result<Node, N
 }
 
 /// The opened files and backup location that the settings name.
-pub(super) struct Files {
+pub(super) struct ConfiguredFiles {
     pub(super) tls: Option<PortTls>,
-    pub(super) audit_log: Option<audit::Output>,
+    pub(super) audit_log: Option<audit::AuditWriter>,
     pub(super) own_tokens: Option<Arc<OwnTokens>>,
-    pub(super) lookup: Option<Lookup>,
+    pub(super) oidc_keys: Option<OidcKeyFetcher>,
     pub(super) backup_place: Option<Place>,
 }
 
-pub(super) async fn open_files(Node { config, clock, .. }: &Node) -> Result<Files, NodeError> {
-    let tls = PortTls::load(config, &config.data_dir, clock.clone())?;
-    let audit_log = config.audit.as_ref().map(|(target, _)| audit::Output::open(target.clone())).transpose();
+pub(super) async fn open_configured_files(Node { config, clock, .. }: &Node) -> Result<ConfiguredFiles, NodeError> {
+    let tls = PortTls::load_for_client_port(config, &config.data_dir, clock.clone())?;
+    let audit_log = config.audit.as_ref().map(|(target, _)| audit::AuditWriter::open(target.clone())).transpose();
     let audit_log = audit_log.map_err(io_error("write the audit log".to_owned(), "--audit-log"))?;
-    let own_tokens = config.auth_token.as_ref().map(signed::own_tokens).transpose()?;
-    let lookup = config.oidc.clone().map(|oidc| Lookup::new(oidc, &config.data_dir, clock.clone())).transpose()?;
+    let own_tokens = config.auth_token.as_ref().map(signed::load_jwt_keys).transpose()?;
+    let lookup =
+        config.oidc.clone().map(|oidc| OidcKeyFetcher::new(oidc, &config.data_dir, clock.clone())).transpose()?;
     let backup_place = config.backup.as_ref().map(|backup| Place::create(&backup.to)).transpose();
-    let backup_place = backup_place.map_err(|error| setting(format!("--backup-to {error}")))?;
+    let backup_place = backup_place.map_err(|error| setting_error(format!("--backup-to {error}")))?;
     let key_file = config.backup.as_ref().and_then(|backup| backup.key_file.as_ref());
     if let (Some(place), Some(file)) = (&backup_place, key_file) {
-        check_key_file(file, place).await.map_err(|error| setting(format!("--backup-key-file {error}")))?;
+        check_key_file(file, place).await.map_err(|error| setting_error(format!("--backup-key-file {error}")))?;
     }
-    Ok(Files { tls, audit_log, own_tokens, lookup, backup_place })
+    Ok(ConfiguredFiles { tls, audit_log, own_tokens, oidc_keys: lookup, backup_place })
 }
 
 /// What the data directory records about this member.
-pub(super) struct Records {
+pub(super) struct MemberRecords {
     pub(super) mark: Option<Mark>,
     pub(super) out_of_service: Option<String>,
     pub(super) identity: Identity,
 }
 
-pub(super) fn read_records(Node { config, entropy, data, .. }: &Node) -> Result<Records, NodeError> {
-    Ok(Records {
+pub(super) fn load_member_records(Node { config, entropy, data, .. }: &Node) -> Result<MemberRecords, NodeError> {
+    Ok(MemberRecords {
         mark: Mark::load(data)?,
-        out_of_service: wrong_cluster::load_reason(&config.data_dir, &config.forming)?,
-        identity: data.identity(&**entropy)?,
+        out_of_service: wrong_cluster::load_out_of_service_reason(&config.data_dir, &config.forming)?,
+        identity: data.load_or_create_identity(&**entropy)?,
     })
 }
 
 /// Everything needed to call other members and to answer them.
-pub(super) struct Peers {
-    pub(super) port: Serving,
-    door: Door,
-    pub(super) reception: Reception,
-    pub(super) asker: Asker,
+pub(super) struct PeerNetwork {
+    pub(super) port: RunningPeerPort,
+    door: PeerServer,
+    pub(super) reception: JoinHandler,
+    pub(super) asker: FormingClient,
     pub(super) tls: Option<PortTls>,
     pub(super) key: Arc<MemberKey>,
     /// A random number that distinguishes this process from another one with a copy of its data directory.
@@ -132,71 +138,71 @@ pub(super) fn open_peer_port(
     port: PeerPort,
     id: Identity,
     mark: Option<Mark>,
-) -> Result<Peers, NodeError> {
+) -> Result<PeerNetwork, NodeError> {
     let Node { config, clock, entropy, metrics, tasks, data, .. } = node;
-    let key = keys::own(&config.data_dir)?;
-    let tls = PortTls::of_members(config, key.clone(), clock.clone())?;
+    let key = keys::load_or_generate_key(&config.data_dir)?;
+    let tls = PortTls::load_for_peer_port(config, key.clone(), clock.clone())?;
     let member_tls = match &tls {
-        Some(port) => MemberTls::by_authority(key.clone(), port.served()),
-        None => MemberTls::new(key.clone()).map_err(|error| setting(error.to_string()))?,
+        Some(port) => MemberTls::from_ca_config(key.clone(), port.watch_config()),
+        None => MemberTls::new(key.clone()).map_err(|error| setting_error(error.to_string()))?,
     };
     let is_by_authority = tls.is_some();
     let settings =
         Settings { tls: member_tls.clone(), election_max: config.election_timeout.max, metrics: metrics.peers.clone() };
     let secret = config.cluster_secret_file.as_deref().map(Secret::read).transpose()?;
-    let asker = Asker {
+    let asker = FormingClient {
         settings,
         clock: clock.clone(),
         entropy: entropy.clone(),
         secret: secret.clone(),
         invitation: config.join_token.clone(),
     };
-    let at = Reachable {
+    let at = NameAndUrls {
         name: config.name.clone(),
-        peer_url: port.url(config, mark.as_ref().and_then(|mark| mark.voter_url(&config.name))),
+        peer_url: port.advertised_url(config, mark.as_ref().and_then(|mark| mark.voter_url(&config.name))),
         client_url: config.advertise_client.clone(),
     };
     let adoptable = !matches!(config.forming, Forming::Alone);
     let session = entropy.next_u64();
-    let pass = Pass { key: key.clone(), secret, is_by_authority, clock: clock.clone(), session };
+    let pass = Credentials { key: key.clone(), secret, uses_peer_ca: is_by_authority, clock: clock.clone(), session };
     let restore = RestoreState::new(mark, matches!(config.forming, Forming::Static(_)));
-    let reception = Reception::new(data.clone(), id, at, pass, adoptable, restore, tasks.clone());
-    let door = Door::new(reception.meeting(), member_tls.clone(), clock.clone(), metrics.peers.clone());
+    let reception = JoinHandler::new(data.clone(), id, at, pass, adoptable, restore, tasks.clone());
+    let door = PeerServer::new(reception.to_peer_callback(), member_tls.clone(), clock.clone(), metrics.peers.clone());
     let port = port.serve(door.clone(), &member_tls);
-    Ok(Peers { port, door, reception, asker, tls, key, session })
+    Ok(PeerNetwork { port, door, reception, asker, tls, key, session })
 }
 
 /// This member's cluster identity, with its opened log and snapshots.
-pub(super) struct Joined {
-    formed: Formed,
+pub(super) struct JoinedMember {
+    formed: FormedCluster,
     stores: Stores,
     has_log: bool,
 }
 
 /// Waits until this member belongs to a cluster. Meanwhile `listener` only reports that the process is alive.
-pub(super) async fn meet_peers(
+pub(super) async fn wait_for_cluster(
     node: &Node,
-    peers: &Peers,
+    peers: &PeerNetwork,
     listener: &Listener,
-    supervisor: &Supervisor,
-) -> Result<Joined, NodeError> {
+    supervisor: &SystemdNotifier,
+) -> Result<JoinedMember, NodeError> {
     let Node { config, clock, metrics, tasks, disk, data, .. } = node;
-    let Peers { reception, asker, .. } = peers;
+    let PeerNetwork { reception, asker, .. } = peers;
     // This may change the log and the snapshots, so they are opened afterwards.
-    let settled = restore_forming::settle(&config.forming, reception, asker);
-    supervisor.patiently(lobby::beside(listener, tasks, settled)).await?;
+    let settled = restore_forming::found_or_join_restored_cluster(&config.forming, reception, asker);
+    supervisor.report_ready_if_slow(lobby::serve_while_forming(listener, tasks, settled)).await?;
     let stores = stores::open(data, clock, metrics, disk)?;
     let has_log = stores.recovered.last_index.is_some() || stores.recovered.purged.is_some();
     if reception.identity().bootstrapped && !has_log {
         return Err(NodeError::LogLost);
     }
-    let formed = form(&config.forming, has_log, reception, asker);
-    let formed = supervisor.patiently(lobby::beside(listener, tasks, formed)).await?;
-    Ok(Joined { formed, stores, has_log })
+    let formed = form_or_join_cluster(&config.forming, has_log, reception, asker);
+    let formed = supervisor.report_ready_if_slow(lobby::serve_while_forming(listener, tasks, formed)).await?;
+    Ok(JoinedMember { formed, stores, has_log })
 }
 
 /// A running Raft, and what it publishes to.
-pub(super) struct Raft {
+pub(super) struct RunningRaft {
     pub(super) consensus: Consensus,
     pub(super) transport: PeerTransport,
     pub(super) snapshots: SnapshotStore,
@@ -208,10 +214,14 @@ pub(super) struct Raft {
 }
 
 /// Starts Raft and accepts traffic from other members. A single member also waits until it has applied its log.
-pub(super) async fn start_raft(node: &Node, peers: &Peers, joined: Joined) -> Result<Raft, NodeError> {
+pub(super) async fn start_raft(
+    node: &Node,
+    peers: &PeerNetwork,
+    joined: JoinedMember,
+) -> Result<RunningRaft, NodeError> {
     let Node { config, clock, entropy, metrics, tasks, data, .. } = node;
-    let Peers { port, door, reception, asker, key, session, .. } = peers;
-    let Joined { formed: Formed { identity, members }, stores, has_log } = joined;
+    let PeerNetwork { port, door, reception, asker, key, session, .. } = peers;
+    let JoinedMember { formed: FormedCluster { identity, members }, stores, has_log } = joined;
     let history = Arc::new(LateHistory::default());
     let hubs = Hubs::new(Hub::new(history.clone(), HubOptions::default(), tasks.clone(), metrics.clone()));
     let lessor = Arc::new(Lessor::new(clock.clone()));
@@ -229,7 +239,7 @@ pub(super) async fn start_raft(node: &Node, peers: &Peers, joined: Joined) -> Re
         new_store: stores.new_store,
         machine: machine::Options {
             value_cache_bytes: config.value_cache_bytes,
-            give_way,
+            give_way: yield_if_background,
             ..machine::Options::default()
         },
         transport: Arc::new(transport.clone()),
@@ -237,32 +247,35 @@ pub(super) async fn start_raft(node: &Node, peers: &Peers, joined: Joined) -> Re
         clock: clock.clone(),
         metrics: metrics.clone(),
         tasks: tasks.clone(),
-        fatal: fatal::handler(),
+        fatal: fatal::build_fault_handler(),
     };
     let consensus = Consensus::start(raft_options(node, &identity), parts).await?;
-    port.must_serve(&consensus)?;
-    asker.refuse_copy(&consensus, identity.node_id, *session).await?;
+    port.require_bound_unless_alone(&consensus)?;
+    asker.reject_duplicate_process(&consensus, identity.node_id, *session).await?;
     let met = keys::Met::load(&config.data_dir)?;
-    transport.identify(me, met.introduction());
+    transport.set_identity(me, met.parse_introduction());
     history.set(consensus.reader());
-    tasks.spawn("watch hub", hubs.root().clone().run());
+    tasks.spawn("watch hub", hubs.default_hub().clone().run());
     let founds_alone = members.as_ref().is_some_and(|members| members.len() == 1);
     if let Some(members) = members.filter(|_| !has_log) {
         consensus.membership().bootstrap(members).await?;
     }
-    door.open(me, met.acquaintances(), Arc::new(consensus.clone()));
-    reception.open(consensus.clone());
-    let advertised = Advertised::new(config, reception.card());
-    let announced = addresses::announce(consensus.clone(), identity.clone(), advertised, asker.clone());
+    door.start_admitting(me, met.known_member_keys(), Arc::new(consensus.clone()));
+    reception.accept_joins(consensus.clone());
+    let advertised = AdvertisedUrls::new(config, reception.own_card());
+    let announced = addresses::announce_urls(consensus.clone(), identity.clone(), advertised, asker.clone());
     tasks.spawn_until_stop("own addresses", announced);
-    let own = Incarnation::of_key(key.hash());
-    tasks.spawn_until_stop("own key", keys::announce(consensus.clone(), identity.node_id, own));
-    tasks.spawn_until_stop("identity", note_begun(consensus.clone(), data.clone(), identity.clone(), tasks.clone()));
+    let own = Incarnation::from_key_hash(key.hash());
+    tasks.spawn_until_stop("own key", keys::register_member_key(consensus.clone(), identity.node_id, own));
+    tasks.spawn_until_stop(
+        "identity",
+        mark_bootstrapped(consensus.clone(), data.clone(), identity.clone(), tasks.clone()),
+    );
     // With other members, recovery needs a leader, so the start goes on and this member reports that it is not ready.
-    if (founds_alone || consensus.roster().list().len() == 1) && !consensus.wait_recovered(RECOVERY).await {
+    if (founds_alone || consensus.roster().list().len() == 1) && !consensus.wait_recovered(RECOVERY_TIMEOUT).await {
         return Err(NodeError::NotRecovered);
     }
-    Ok(Raft { consensus, transport, snapshots, lessor, hubs, identity, founds_alone })
+    Ok(RunningRaft { consensus, transport, snapshots, lessor, hubs, identity, founds_alone })
 }
 
 fn raft_options(Node { config, disk, .. }: &Node, identity: &Identity) -> Options {
@@ -278,12 +291,12 @@ fn raft_options(Node { config, disk, .. }: &Node, identity: &Identity) -> Option
 }
 
 /// Records in the identity that there is a log. It waits for an entry to be applied, which proves it durable.
-async fn note_begun(consensus: Consensus, data: Arc<DataDir>, identity: Identity, tasks: TaskSet) {
+async fn mark_bootstrapped(consensus: Consensus, data: Arc<DataDir>, identity: Identity, tasks: TaskSet) {
     let mut progress = consensus.reads().watch_applied();
     if identity.bootstrapped || progress.wait_for(|progress| progress.applied.is_some()).await.is_err() {
         return;
     }
-    let saved = tasks.blocking(move || data.save(&Identity { bootstrapped: true, ..identity })).await;
+    let saved = tasks.run_blocking(move || data.save(&Identity { bootstrapped: true, ..identity })).await;
     if let Some(Err(error)) = saved {
         tracing::warn!(%error, "could not update the identity file; the next start will retry");
     }

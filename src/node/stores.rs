@@ -3,16 +3,16 @@
 use super::error::{NodeError, io_error};
 use super::identity::DataDir;
 use super::{disk_watch, fatal};
-use crate::env::{Clock, give_way, take_turns};
+use crate::env::{Clock, sync_then_pause, yield_if_background};
 use crate::model::{Fault, limits};
 use crate::raft::{DiskStall, NewStore};
 use crate::storage::blocks::{BlockOptions, BlockStore, Rotation};
 use crate::storage::engine::Engine;
 use crate::storage::realdisk::RealDisk;
 use crate::storage::sled::SledFactory;
-use crate::storage::snapshot::{Courtesy, SnapshotStore};
+use crate::storage::snapshot::{SnapshotStore, YieldHooks};
 use crate::storage::wal::{Observer, Recovered, Wal, WalOptions};
-use crate::storage::watched::Watched;
+use crate::storage::watched::WatchdogEngine;
 use crate::telemetry::Metrics;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -31,32 +31,37 @@ pub(super) fn open(
     metrics: &Metrics,
     stall: &DiskStall,
 ) -> Result<Stores, NodeError> {
-    let fatal = fatal::handler();
+    let fatal = fatal::build_fault_handler();
     let disk = Arc::new(RealDisk);
-    let space = disk_watch::space(&data.root).map_err(io_error(format!("measure {}", data.root.display()), ""))?;
+    let space =
+        disk_watch::read_disk_space(&data.root).map_err(io_error(format!("measure {}", data.root.display()), ""))?;
     let options = WalOptions {
-        segment_bytes: disk_watch::segment_bytes(space, limits::WAL_SEGMENT_BYTES),
-        observer: Arc::new(WriteTimes {
+        segment_bytes: disk_watch::choose_segment_bytes(space, limits::WAL_SEGMENT_BYTES),
+        observer: Arc::new(LogWriteTimer {
             clock: Arc::clone(clock),
             metrics: metrics.clone(),
             stall: stall.clone(),
-            begun: Mutex::new(None),
+            started_at: Mutex::new(None),
         }),
         ..WalOptions::new(data.wal(), Arc::clone(&fatal))
     };
-    let snapshots = SnapshotStore::giving_way(disk.clone(), data.snapshot(), Courtesy { give_way, take_turns })?;
+    let snapshots = SnapshotStore::open_with_hooks(
+        disk.clone(),
+        data.snapshot(),
+        YieldHooks { give_way: yield_if_background, take_turns: sync_then_pause },
+    )?;
     let (wal, recovered) = std::thread::scope(|scope| {
         // Verify the newest snapshot in parallel. The store caches the result, including damage, for when the state is
         // loaded.
         scope.spawn(|| drop(snapshots.newest_verified()));
         Wal::open(disk, options)
     })?;
-    let new_store = new_store(data, clock, metrics)?;
+    let new_store = build_store_factory(data, clock, metrics)?;
     Ok(Stores { wal, recovered, snapshots, new_store })
 }
 
 /// Opens the log, runs `work`, and closes the log again. Raft must not be running on this directory.
-pub(super) fn with_log<T>(data: &DataDir, work: impl FnOnce(&Wal) -> Result<T, Fault>) -> Result<T, Fault> {
+pub(super) fn with_offline_log<T>(data: &DataDir, work: impl FnOnce(&Wal) -> Result<T, Fault>) -> Result<T, Fault> {
     // Every fault is also returned to the caller.
     let told = Arc::new(|fault: &Fault| tracing::debug!(%fault, "storage fault while using the log offline"));
     let opened = Wal::open(Arc::new(RealDisk), WalOptions::new(data.wal(), told));
@@ -67,12 +72,12 @@ pub(super) fn with_log<T>(data: &DataDir, work: impl FnOnce(&Wal) -> Result<T, F
 }
 
 /// Returns a factory for stores, each with a fresh engine. Wipes whatever an earlier run left in `state/`.
-fn new_store(data: &DataDir, clock: &Arc<dyn Clock>, metrics: &Metrics) -> Result<NewStore, NodeError> {
-    let fatal = fatal::handler();
+fn build_store_factory(data: &DataDir, clock: &Arc<dyn Clock>, metrics: &Metrics) -> Result<NewStore, NodeError> {
+    let fatal = fatal::build_fault_handler();
     let factory = SledFactory::new(data.state())?;
     let watching = Arc::clone(&fatal);
     let engine = move || -> Result<Arc<dyn Engine>, Fault> {
-        Ok(Arc::new(Watched::new(factory.make()?, Arc::clone(&watching))?))
+        Ok(Arc::new(WatchdogEngine::new(factory.create_engine()?, Arc::clone(&watching))?))
     };
     let engine: Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync> = Arc::new(engine);
     let (clock, metrics) = (Arc::clone(clock), metrics.clone());
@@ -93,24 +98,24 @@ fn new_store(data: &DataDir, clock: &Arc<dyn Clock>, metrics: &Metrics) -> Resul
 
 /// Times the log's writes and syncs: `storage` itself has no clock.
 #[derive(Debug)]
-struct WriteTimes {
+struct LogWriteTimer {
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     stall: DiskStall,
-    begun: Mutex<Option<Duration>>,
+    started_at: Mutex<Option<Duration>>,
 }
 
-impl Observer for WriteTimes {
+impl Observer for LogWriteTimer {
     fn started(&self) {
         self.stall.write_began();
-        *self.begun.lock() = Some(self.clock.monotonic());
+        *self.started_at.lock() = Some(self.clock.monotonic());
     }
 
     fn finished(&self, bytes: usize) {
         self.stall.write_ended();
         // The time includes `write`, where a frozen or throttled disk blocks. File maintenance reports 0 bytes and is
         // not a flush.
-        if let Some(begun) = self.begun.lock().take().filter(|_| bytes > 0) {
+        if let Some(begun) = self.started_at.lock().take().filter(|_| bytes > 0) {
             self.metrics.wal_fsync.observe(self.clock.monotonic().saturating_sub(begun).as_secs_f64());
         }
         self.metrics.wal_bytes.inc_by(u64::try_from(bytes).unwrap_or(u64::MAX));

@@ -18,18 +18,18 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// How long a start waits for other members before it reports ready. Whoever starts them may be waiting for this one.
-const PATIENCE: Duration = Duration::from_secs(10);
+const PEER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// The extension of the start timeout that we request from the manager.
-const AT_WORK: Duration = super::error::RECOVERY;
+const START_EXTENSION: Duration = super::error::RECOVERY_TIMEOUT;
 /// A start that finishes within this time requests no extension.
-const QUICK: Duration = Duration::from_secs(2);
-const PAUSE: Duration = Duration::from_millis(200);
-const READ: Duration = Duration::from_secs(1);
+const EXTEND_AFTER: Duration = Duration::from_secs(2);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const READINESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How many times we try to send a message while the manager's socket buffer is full.
-const OFFERS: usize = 20;
+const SEND_ATTEMPTS_MAX: usize = 20;
 
 #[derive(Debug, Clone)]
-pub(super) struct Supervisor {
+pub(super) struct SystemdNotifier {
     socket: Option<SocketAddr>,
     /// The watchdog timeout. The manager kills a process that is silent for this long.
     watchdog: Option<Duration>,
@@ -37,20 +37,20 @@ pub(super) struct Supervisor {
     has_started: Arc<AtomicBool>,
 }
 
-impl Supervisor {
+impl SystemdNotifier {
     /// Finds this process's service manager, and starts the watchdog and start-timeout tasks.
-    pub(super) async fn meet(tasks: &TaskSet) -> Self {
-        let supervisor = Self::found_in(|name| std::env::var_os(name));
-        tasks.spawn_until_stop("watchdog", supervisor.clone().keep_alive());
-        tasks.spawn_until_stop("start", supervisor.clone().ask_for_time());
+    pub(super) async fn start(tasks: &TaskSet) -> Self {
+        let supervisor = Self::from_env(|name| std::env::var_os(name));
+        tasks.spawn_until_stop("watchdog", supervisor.clone().ping_watchdog());
+        tasks.spawn_until_stop("start", supervisor.clone().extend_start_timeout());
         supervisor
     }
 
-    fn found_in(variable: impl Fn(&str) -> Option<OsString>) -> Self {
+    fn from_env(variable: impl Fn(&str) -> Option<OsString>) -> Self {
         let variable = |name| variable(name).filter(|value| !value.is_empty());
         let number = |name| variable(name)?.to_str()?.parse::<u64>().ok();
         let socket = variable("NOTIFY_SOCKET").and_then(|name| {
-            let known = address(name.as_bytes());
+            let known = parse_socket_address(name.as_bytes());
             known.inspect_err(|error| tracing::warn!(%error, ?name, "NOTIFY_SOCKET is not a valid address")).ok()
         });
         // Ignore watchdog variables that were inherited from another process.
@@ -59,69 +59,69 @@ impl Supervisor {
         Self { socket, watchdog, has_started: Arc::default() }
     }
 
-    /// Asks the manager to extend the start timeout, unless the start finishes within `QUICK`, as most do.
-    async fn ask_for_time(self) {
-        sleep(QUICK).await;
+    /// Asks the manager to extend the start timeout, unless the start finishes within `EXTEND_AFTER`, as most do.
+    async fn extend_start_timeout(self) {
+        sleep(EXTEND_AFTER).await;
         if !self.has_started.load(Ordering::Relaxed) {
-            self.say(&at_work()).await;
+            self.notify(&format_timeout_extension()).await;
         }
     }
 
-    async fn keep_alive(self) {
+    async fn ping_watchdog(self) {
         let Some(within) = self.watchdog else { return };
         loop {
-            self.say("WATCHDOG=1").await;
+            self.notify("WATCHDOG=1").await;
             sleep(within / 2).await;
         }
     }
 
-    /// Awaits a step that depends on other members. After `PATIENCE`, reports ready to the manager and keeps waiting.
-    pub(super) async fn patiently<T>(&self, others: impl Future<Output = T>) -> T {
+    /// Awaits a step that depends on other members. After `PEER_WAIT_MAX`, reports ready to the manager and keeps waiting.
+    pub(super) async fn report_ready_if_slow<T>(&self, others: impl Future<Output = T>) -> T {
         let mut others = pin!(others);
-        if let Ok(done) = timeout(PATIENCE, &mut others).await {
+        if let Ok(done) = timeout(PEER_WAIT_MAX, &mut others).await {
             return done;
         }
         self.has_started.store(true, Ordering::Relaxed);
-        self.say("READY=1\nSTATUS=Waiting for other members").await;
+        self.notify("READY=1\nSTATUS=Waiting for other members").await;
         others.await
     }
 
     /// Notifies the manager when the member is ready to serve, and again when it stops.
-    pub(super) async fn accompany(self, service: Service) {
+    pub(super) async fn report_ready_and_stopping(self, service: Service) {
         if self.socket.is_none() {
             return;
         }
-        service.stopping().run_until_cancelled(self.tell_when_it_serves(&service)).await;
+        service.stopping().run_until_cancelled(self.report_when_ready(&service)).await;
         service.stopping().cancelled().await;
-        self.say("STOPPING=1\nSTATUS=Stopping").await;
+        self.notify("STOPPING=1\nSTATUS=Stopping").await;
     }
 
-    async fn tell_when_it_serves(&self, service: &Service) {
+    async fn report_when_ready(&self, service: &Service) {
         loop {
             let led = async {
                 while service.membership().leader_id().is_none() {
-                    sleep(PAUSE).await;
+                    sleep(RETRY_PAUSE).await;
                 }
             };
-            self.patiently(led).await;
-            let checks = service.health().check_readiness(READ).await;
+            self.report_ready_if_slow(led).await;
+            let checks = service.health().check_readiness(READINESS_TIMEOUT).await;
             if checks.iter().all(|check| !check.vital || check.result.is_ok()) {
                 self.has_started.store(true, Ordering::Relaxed);
-                return self.say("READY=1\nSTATUS=Serving").await;
+                return self.notify("READY=1\nSTATUS=Serving").await;
             }
             // The member is catching up with the leader. A restart would only make it start over.
-            self.say(&at_work()).await;
-            sleep(PAUSE).await;
+            self.notify(&format_timeout_extension()).await;
+            sleep(RETRY_PAUSE).await;
         }
     }
 
-    async fn say(&self, state: &str) {
+    async fn notify(&self, state: &str) {
         let Some(socket) = &self.socket else { return };
-        for _ in 0..OFFERS {
-            match send(state, socket) {
+        for _ in 0..SEND_ATTEMPTS_MAX {
+            match send_datagram(state, socket) {
                 Ok(()) => return,
                 // Retry instead of blocking, so that a hung manager does not hang this member.
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => sleep(PAUSE).await,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => sleep(RETRY_PAUSE).await,
                 Err(error) => return tracing::warn!(%error, state, "cannot notify the service manager"),
             }
         }
@@ -129,12 +129,12 @@ impl Supervisor {
     }
 }
 
-fn at_work() -> String {
-    format!("EXTEND_TIMEOUT_USEC={}\nSTATUS=Starting", AT_WORK.as_micros())
+fn format_timeout_extension() -> String {
+    format!("EXTEND_TIMEOUT_USEC={}\nSTATUS=Starting", START_EXTENSION.as_micros())
 }
 
 /// Parses a socket address: a path, or an abstract socket name after `@`.
-fn address(name: &[u8]) -> io::Result<SocketAddr> {
+fn parse_socket_address(name: &[u8]) -> io::Result<SocketAddr> {
     #[cfg(target_os = "linux")]
     if let Some(name) = name.strip_prefix(b"@") {
         return <SocketAddr as std::os::linux::net::SocketAddrExt>::from_abstract_name(name);
@@ -142,7 +142,7 @@ fn address(name: &[u8]) -> io::Result<SocketAddr> {
     SocketAddr::from_pathname(std::ffi::OsStr::from_bytes(name))
 }
 
-fn send(state: &str, to: &SocketAddr) -> io::Result<()> {
+fn send_datagram(state: &str, to: &SocketAddr) -> io::Result<()> {
     let socket = UnixDatagram::unbound()?;
     socket.set_nonblocking(true)?;
     socket.send_to_addr(state.as_bytes(), to).map(drop)
@@ -156,18 +156,18 @@ mod tests {
 
     const FOREVER: Duration = Duration::from_secs(1_000_000);
 
-    fn found(variables: &[(&str, &str)]) -> Supervisor {
+    fn notifier_with_env(variables: &[(&str, &str)]) -> SystemdNotifier {
         let variables: BTreeMap<&str, &str> = variables.iter().copied().collect();
-        Supervisor::found_in(|name| variables.get(name).map(OsString::from))
+        SystemdNotifier::from_env(|name| variables.get(name).map(OsString::from))
     }
 
-    struct Manager {
+    struct FakeServiceManager {
         socket: UnixDatagram,
         name: String,
         _dir: TempDir,
     }
 
-    impl Manager {
+    impl FakeServiceManager {
         fn new() -> Self {
             let dir = TempDir::new().unwrap();
             let path = dir.path().join("notify");
@@ -176,7 +176,7 @@ mod tests {
             Self { socket, name: path.to_str().unwrap().to_owned(), _dir: dir }
         }
 
-        fn heard(&self) -> Option<String> {
+        fn receive_message(&self) -> Option<String> {
             let mut message = [0; 256];
             let length = self.socket.recv(&mut message).ok()?;
             Some(String::from_utf8(message[..length].to_vec()).unwrap())
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_process_that_is_meant_is_watched() {
+    fn watchdog_applies_only_to_the_named_process() {
         let own = std::process::id().to_string();
         let within = Some(Duration::from_secs(3));
         for (variables, watchdog) in [
@@ -196,57 +196,60 @@ mod tests {
             (&[("WATCHDOG_USEC", "soon")], None),
             (&[], None),
         ] {
-            assert_eq!(found(variables).watchdog, watchdog, "{variables:?}");
+            assert_eq!(notifier_with_env(variables).watchdog, watchdog, "{variables:?}");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_start_waits_for_others_but_not_for_ever() {
-        let manager = Manager::new();
-        let supervisor = found(&[("NOTIFY_SOCKET", &manager.name)]);
-        assert_eq!(supervisor.patiently(async { 1 }).await, 1);
-        assert_eq!(manager.heard(), None, "who is there in time is not spoken of");
-        assert!(timeout(PATIENCE / 2, supervisor.patiently(sleep(FOREVER))).await.is_err());
-        assert_eq!(manager.heard(), None);
-        assert!(timeout(PATIENCE * 2, supervisor.patiently(sleep(FOREVER))).await.is_err());
-        assert_eq!(manager.heard().unwrap(), "READY=1\nSTATUS=Waiting for other members");
+    async fn long_wait_for_peers_is_reported_as_ready() {
+        let manager = FakeServiceManager::new();
+        let supervisor = notifier_with_env(&[("NOTIFY_SOCKET", &manager.name)]);
+        assert_eq!(supervisor.report_ready_if_slow(async { 1 }).await, 1);
+        assert_eq!(manager.receive_message(), None, "who is there in time is not spoken of");
+        assert!(timeout(PEER_WAIT_MAX / 2, supervisor.report_ready_if_slow(sleep(FOREVER))).await.is_err());
+        assert_eq!(manager.receive_message(), None);
+        assert!(timeout(PEER_WAIT_MAX * 2, supervisor.report_ready_if_slow(sleep(FOREVER))).await.is_err());
+        assert_eq!(manager.receive_message().unwrap(), "READY=1\nSTATUS=Waiting for other members");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_start_that_takes_long_asks_for_time() {
-        let manager = Manager::new();
-        let supervisor = found(&[("NOTIFY_SOCKET", &manager.name)]);
-        supervisor.clone().ask_for_time().await;
-        assert!(manager.heard().unwrap().starts_with("EXTEND_TIMEOUT_USEC="));
+    async fn only_a_slow_start_extends_the_timeout() {
+        let manager = FakeServiceManager::new();
+        let supervisor = notifier_with_env(&[("NOTIFY_SOCKET", &manager.name)]);
+        supervisor.clone().extend_start_timeout().await;
+        assert!(manager.receive_message().unwrap().starts_with("EXTEND_TIMEOUT_USEC="));
         supervisor.has_started.store(true, Ordering::Relaxed);
-        supervisor.ask_for_time().await;
-        assert_eq!(manager.heard(), None);
+        supervisor.extend_start_timeout().await;
+        assert_eq!(manager.receive_message(), None);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_watchdog_hears_of_it_twice_in_its_time() {
-        let manager = Manager::new();
-        let supervisor = found(&[("NOTIFY_SOCKET", &manager.name), ("WATCHDOG_USEC", "2000000")]);
-        assert!(timeout(Duration::from_millis(3_500), supervisor.keep_alive()).await.is_err());
-        let heard: Vec<String> = std::iter::from_fn(|| manager.heard()).collect();
+    async fn watchdog_is_pinged_twice_per_timeout() {
+        let manager = FakeServiceManager::new();
+        let supervisor = notifier_with_env(&[("NOTIFY_SOCKET", &manager.name), ("WATCHDOG_USEC", "2000000")]);
+        assert!(timeout(Duration::from_millis(3_500), supervisor.ping_watchdog()).await.is_err());
+        let heard: Vec<String> = std::iter::from_fn(|| manager.receive_message()).collect();
         assert_eq!(heard, ["WATCHDOG=1"; 4], "at 0, 1, 2 and 3 s");
     }
 
     #[cfg(target_os = "linux")]
     #[tokio::test(start_paused = true)]
-    async fn a_manager_that_is_gone_or_full_stops_nothing() {
+    async fn missing_or_full_notify_socket_does_not_block() {
         use std::os::linux::net::SocketAddrExt;
         let name = format!("tenure-test-{}", std::process::id());
-        let supervisor = found(&[("NOTIFY_SOCKET", &format!("@{name}"))]);
-        supervisor.say("READY=1").await;
+        let supervisor = notifier_with_env(&[("NOTIFY_SOCKET", &format!("@{name}"))]);
+        supervisor.notify("READY=1").await;
         let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
         let mut taken = 0;
-        while send("STATUS=x", supervisor.socket.as_ref().unwrap()).is_ok() {
+        while send_datagram("STATUS=x", supervisor.socket.as_ref().unwrap()).is_ok() {
             taken += 1;
         }
         assert!(taken > 0, "an abstract name is understood");
-        supervisor.say("READY=1").await;
+        supervisor.notify("READY=1").await;
         drop(socket);
-        assert!(found(&[("NOTIFY_SOCKET", &"x".repeat(200))]).socket.is_none(), "no path of a socket is that long");
+        assert!(
+            notifier_with_env(&[("NOTIFY_SOCKET", &"x".repeat(200))]).socket.is_none(),
+            "no path of a socket is that long"
+        );
     }
 }

@@ -1,8 +1,8 @@
 //! The last stages of a member's start, none of which can fail: the service, the background tasks, and the API's state.
 
 use super::config::Backup;
-use super::signed::Lookup;
-use super::start::{Files, Node, Peers, Raft};
+use super::signed::OidcKeyFetcher;
+use super::start::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
 use super::{audit, backups, chronicle, disk_watch, facts, reload, restore_forming, wrong_cluster};
 use crate::api;
 use crate::backup::{Place, Shipper};
@@ -26,13 +26,13 @@ pub(super) struct Services {
 
 pub(super) fn start_service(
     node: &Node,
-    files: &Files,
-    peers: &Peers,
-    raft: &Raft,
+    files: &ConfiguredFiles,
+    peers: &PeerNetwork,
+    raft: &RunningRaft,
     out_of_service: Option<String>,
 ) -> Services {
     let Node { config, clock, entropy, metrics, tasks, .. } = node;
-    let Raft { consensus, snapshots, lessor, hubs, identity, .. } = raft;
+    let RunningRaft { consensus, snapshots, lessor, hubs, identity, .. } = raft;
     let member =
         service::Member { cluster_id: identity.cluster_id, id: identity.node_id, name: config.name.as_str().into() };
     let audit = match &config.audit {
@@ -56,14 +56,14 @@ pub(super) fn start_service(
             member,
             admission_bytes: config.admission_bytes,
             token_ttl: config.auth_token_ttl,
-            signed: auth::Signed {
+            signed: auth::JwtConfig {
                 own: files.own_tokens.clone(),
-                provider: files.lookup.as_ref().map(Lookup::provider),
+                provider: files.oidc_keys.as_ref().map(OidcKeyFetcher::provider),
             },
         },
     );
     service.passwords().set_policy(config.password_policy());
-    service.ports().set_own(config.listen_namespace.clone());
+    service.ports().set_own_listeners(config.listen_namespace.clone());
     if let Some(reason) = out_of_service {
         service.health().take_out_of_service(reason);
     }
@@ -71,25 +71,25 @@ pub(super) fn start_service(
 }
 
 /// The handles on the background tasks that `serve` needs.
-pub(super) struct Background {
+pub(super) struct BackgroundTasks {
     /// Cancelled to cut off all clients, if this store turns out to be in the wrong cluster.
     pub(super) disconnect: CancellationToken,
     /// Runs the audit log. It stops last, so that it records what the other tasks do as they end.
-    pub(super) auditing: TaskSet,
-    pub(super) reload: reload::Parts,
+    pub(super) audit_tasks: TaskSet,
+    pub(super) reload: reload::Targets,
 }
 
 pub(super) fn start_background_tasks(
     node: &Node,
-    files: Files,
-    peers: &mut Peers,
-    raft: &Raft,
+    files: ConfiguredFiles,
+    peers: &mut PeerNetwork,
+    raft: &RunningRaft,
     services: Services,
     logs: LogControl,
-) -> Background {
+) -> BackgroundTasks {
     let Node { config, metrics, tasks, disk, .. } = node;
-    let Peers { reception, asker, .. } = peers;
-    let Raft { consensus, identity, .. } = raft;
+    let PeerNetwork { reception, asker, .. } = peers;
+    let RunningRaft { consensus, identity, .. } = raft;
     let Services { service, audit } = services;
     let disconnect = CancellationToken::new();
     let guard = wrong_cluster::Guard {
@@ -102,10 +102,10 @@ pub(super) fn start_background_tasks(
         disconnect: disconnect.clone(),
     };
     tasks.spawn_until_stop("wrong cluster", guard.run());
-    let visits = wrong_cluster::visit_silent_members(consensus.clone(), asker.clone(), identity.cluster_id);
+    let visits = wrong_cluster::notify_unreachable_members(consensus.clone(), asker.clone(), identity.cluster_id);
     tasks.spawn_until_stop("silent members", visits);
     let (settings, in_effect) = watch::channel(config.clone());
-    let auto_compact = watch::channel(reload::auto_compact(config)).0;
+    let auto_compact = watch::channel(reload::to_compaction_policy(config)).0;
     tasks.spawn_until_stop("tokens", auth::run(service.clone()));
     let wanted = in_effect.clone();
     let wanted = move || {
@@ -122,36 +122,37 @@ pub(super) fn start_background_tasks(
     if let Some(output) = files.audit_log {
         auditing.spawn("audit log", audit::run(audit.clone(), output, reopen.clone(), auditing.clone()));
     }
-    if let Some(lookup) = files.lookup {
+    if let Some(lookup) = files.oidc_keys {
         tasks.spawn_until_stop("identity provider", lookup.run(tasks.clone()));
     }
     if let (Some(place), Some(backup)) = (files.backup_place, config.backup.clone()) {
-        tasks.spawn_until_stop("backup", build_shipper(node, raft, service.clone(), place, backup).run());
+        tasks.spawn_until_stop("backup", build_backup_shipper(node, raft, service.clone(), place, backup).run());
     }
     let split_watch =
         restore_forming::watch_for_split(reception.clone(), asker.clone(), consensus.clone(), service.clone());
     tasks.spawn_until_stop("split watch", split_watch);
-    let told = chronicle::run(consensus.clone(), service.clone(), config.election_timeout.max);
+    let told = chronicle::log_cluster_events(consensus.clone(), service.clone(), config.election_timeout.max);
     tasks.spawn_until_stop("chronicle", told);
     tasks.spawn_until_stop("lessor", lessor::run(raft.lessor.clone(), consensus.clone(), metrics.clone(), audit));
     let mut rereads = vec![reopen];
     for port in [files.tls, peers.tls.take()].into_iter().flatten() {
         let now = Arc::new(Notify::new());
-        tasks.spawn_until_stop("certificates", port.keep(service.clone(), tasks.clone(), now.clone()));
+        tasks.spawn_until_stop("certificates", port.reload_on_change(service.clone(), tasks.clone(), now.clone()));
         rereads.push(now);
     }
-    let shown = watch::channel(reload::shown(config)).0;
-    let reload = reload::Parts { settings, auto_compact, shown, logs, service, disk: disk.clone(), files: rereads };
-    Background { disconnect, auditing, reload }
+    let shown = watch::channel(reload::settings_to_json(config)).0;
+    let reload =
+        reload::Targets { settings, auto_compact, shown, logs, service, disk: disk.clone(), reopen_signals: rereads };
+    BackgroundTasks { disconnect, audit_tasks: auditing, reload }
 }
 
-fn build_shipper(node: &Node, raft: &Raft, service: Service, place: Place, backup: Backup) -> Shipper {
+fn build_backup_shipper(node: &Node, raft: &RunningRaft, service: Service, place: Place, backup: Backup) -> Shipper {
     Shipper {
         place,
         key_file: backup.key_file,
         cluster_id: raft.identity.cluster_id,
         retention: backup.retention,
-        scratch: node.config.data_dir.join(backups::SCRATCH),
+        scratch: node.config.data_dir.join(backups::SCRATCH_DIR),
         consensus: raft.consensus.clone(),
         snapshots: raft.snapshots.clone(),
         clock: node.clock.clone(),
@@ -164,14 +165,14 @@ fn build_shipper(node: &Node, raft: &Raft, service: Service, place: Place, backu
 pub(super) fn build_api_state(
     node: &Node,
     consensus: &Consensus,
-    reload: &reload::Parts,
+    reload: &reload::Targets,
     mut registry: Registry,
     listen: SocketAddr,
 ) -> api::State {
     let config = &node.config;
     let http = HttpMetrics::new(&mut registry, &api::operation_ids());
     let grpc = if config.etcd_metrics { GrpcMetrics::new(&mut registry) } else { GrpcMetrics::default() };
-    register_collectors(node, &mut registry, &reload.service, consensus);
+    register_metric_collectors(node, &mut registry, &reload.service, consensus);
     let options = api::Options {
         listen,
         cors_origins: config.cors_origin.clone(),
@@ -189,7 +190,7 @@ pub(super) fn build_api_state(
     api::State { service, registry, http, grpc, logs, clock, entropy, tasks, options }
 }
 
-fn register_collectors(node: &Node, registry: &mut Registry, service: &Service, consensus: &Consensus) {
+fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Service, consensus: &Consensus) {
     let Node { config, metrics, .. } = node;
     telemetry::process::register(registry);
     let serving = service.clone();
@@ -204,7 +205,7 @@ fn register_collectors(node: &Node, registry: &mut Registry, service: &Service, 
     let lagging = service.clone();
     telemetry::watch::register(registry, move || lagging.watches().measure_lag());
     let (known, others) = (service.clone(), consensus.clone());
-    let facts = move || facts::of(&known, &others);
+    let facts = move || facts::collect_for_metrics(&known, &others);
     telemetry::member::register(registry, metrics.peers.clone(), facts.clone());
     if config.etcd_metrics {
         telemetry::etcd::register(registry, metrics, service.header().member_id, facts);

@@ -6,10 +6,10 @@
 //! Invariants: only a store that was founded alone at this start, and still has no users
 //! or other members, stops serving; it stays stopped over restarts; no start waits for any of this.
 
-use super::asker::Asker;
+use super::asker::FormingClient;
 use super::config::Forming;
-use super::error::{NodeError, setting};
-use super::reception::{Expectation, Question, Reception};
+use super::error::{NodeError, setting_error};
+use super::reception::{Expectation, JoinHandler, Question};
 use crate::env::TaskSet;
 use crate::raft::{Consensus, Member};
 use crate::service::Service;
@@ -21,46 +21,46 @@ use tokio_util::sync::CancellationToken;
 
 /// A marker file in the data directory of a store that has stopped serving. It holds the reason.
 const FILE: &str = "WRONG-CLUSTER";
-const VISIT_EVERY: Duration = Duration::from_millis(500);
-const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+const NOTIFY_INTERVAL: Duration = Duration::from_millis(500);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The alarm of a store that goes on serving ends after this long without a visit.
-const ALARM_LASTS: Duration = Duration::from_secs(15);
+const ALARM_DURATION: Duration = Duration::from_secs(15);
 
 /// Tells whatever listens at each unreachable member's address which member we expect there. Runs until stopped.
-pub(super) async fn visit_silent_members(consensus: Consensus, asker: Asker, cluster_id: u64) {
+pub(super) async fn notify_unreachable_members(consensus: Consensus, asker: FormingClient, cluster_id: u64) {
     loop {
-        tokio::time::sleep(VISIT_EVERY).await;
+        tokio::time::sleep(NOTIFY_INTERVAL).await;
         let visit = async |Member { name, peer_url, .. }| {
             // Usually nobody listens there.
-            asker.ask(&peer_url, Question::Expect(Expectation { cluster_id, name })).await.ok();
+            asker.send_question(&peer_url, Question::Expect(Expectation { cluster_id, name })).await.ok();
         };
         // Skip members that have never joined: the address may be a typo that points to somebody else's store.
-        let silent = list_silent_members(&consensus).await.into_iter();
-        join_all(silent.filter(|member| !member.incarnation.is_expected()).map(visit)).await;
+        let silent = list_unreachable_members(&consensus).await.into_iter();
+        join_all(silent.filter(|member| !member.incarnation.is_awaiting_join()).map(visit)).await;
     }
 }
 
 /// Returns the unreachable members that this member should visit. The leader does the visits, or every member if there
 /// is none.
-async fn list_silent_members(consensus: &Consensus) -> Vec<Member> {
+async fn list_unreachable_members(consensus: &Consensus) -> Vec<Member> {
     if let Some(states) = consensus.roster().local_states() {
         return states.into_iter().filter(|state| !state.in_reach).map(|state| state.member).collect();
     }
     if consensus.state().leader.is_some() {
         return Vec::new();
     }
-    let answers = consensus.roster().describe_all(ASK_TIMEOUT).await;
-    consensus.roster().others().filter(|peer| !answers.contains_key(&peer.id)).map(|peer| peer.member).collect()
+    let answers = consensus.roster().describe_all(REQUEST_TIMEOUT).await;
+    consensus.roster().other_members().filter(|peer| !answers.contains_key(&peer.id)).map(|peer| peer.member).collect()
 }
 
 /// Returns why this store stopped serving in an earlier run, if it did.
 ///
 /// # Errors
 /// If the settings now name a cluster. They would be ignored, because the directory is not empty.
-pub(super) fn load_reason(data_dir: &Path, forming: &Forming) -> Result<Option<String>, NodeError> {
+pub(super) fn load_out_of_service_reason(data_dir: &Path, forming: &Forming) -> Result<Option<String>, NodeError> {
     let Ok(reason) = crate::env::read_small_text(data_dir.join(FILE)) else { return Ok(None) };
     if *forming != Forming::Alone {
-        return Err(setting(format!(
+        return Err(setting_error(format!(
             "{} holds a separate store that was founded by mistake\nhint: empty that directory, then run this command again",
             data_dir.display()
         )));
@@ -71,7 +71,7 @@ pub(super) fn load_reason(data_dir: &Path, forming: &Forming) -> Result<Option<S
 
 /// Raises an alarm or stops serving when another cluster expects one of its members at this address.
 pub(super) struct Guard {
-    pub(super) reception: Reception,
+    pub(super) reception: JoinHandler,
     pub(super) consensus: Consensus,
     pub(super) service: Service,
     pub(super) tasks: TaskSet,
@@ -84,9 +84,11 @@ pub(super) struct Guard {
 impl Guard {
     pub(super) async fn run(self) {
         let (mut visits, mut is_alarmed) = (self.reception.watch_expectations(), false);
-        while self.service.health().why_out_of_service().is_none() {
-            let was_alarmed =
-                std::mem::replace(&mut is_alarmed, tokio::time::timeout(ALARM_LASTS, visits.changed()).await.is_ok());
+        while self.service.health().out_of_service_reason().is_none() {
+            let was_alarmed = std::mem::replace(
+                &mut is_alarmed,
+                tokio::time::timeout(ALARM_DURATION, visits.changed()).await.is_ok(),
+            );
             self.service.health().set_wrong_cluster_alarm(is_alarmed);
             let visit = visits.borrow_and_update().clone().filter(|_| is_alarmed && !was_alarmed);
             let Some(Expectation { cluster_id, name }) = visit else { continue };
@@ -94,7 +96,7 @@ impl Guard {
                 "cluster {cluster_id:016x} expects its member {name:?} at this address, but this is a separate store"
             );
             let remedy = "If that member lost its disk, stop this process, empty its data directory, and run `tenure member replace` for it";
-            if self.is_established() {
+            if self.should_keep_serving() {
                 tracing::warn!("{problem}. {remedy}");
             } else {
                 self.stop_serving(format!("{problem}, so it has stopped serving. {remedy}. To keep this store, delete {FILE} in its data directory and restart it")).await;
@@ -102,7 +104,7 @@ impl Guard {
         }
     }
 
-    fn is_established(&self) -> bool {
+    fn should_keep_serving(&self) -> bool {
         !self.was_founded_alone_now || self.consensus.roster().list().len() > 1 || self.service.accounts().has_users()
     }
 
@@ -111,7 +113,7 @@ impl Guard {
         self.service.health().take_out_of_service(reason.clone());
         self.disconnect.cancel();
         let dir = self.data_dir.clone();
-        let saved = self.tasks.blocking(move || {
+        let saved = self.tasks.run_blocking(move || {
             let mut file = std::fs::File::create(dir.join(FILE))?;
             file.write_all(reason.as_bytes())?;
             file.sync_all()?;

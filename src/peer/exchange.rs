@@ -6,7 +6,7 @@
 //! fails as unreachable was not sent; a call that was sent occupies the server no longer than its timeout, and may be
 //! executed there even though it was cancelled here.
 
-use super::codec::{Answer, Call};
+use super::codec::{Call, CallResponse};
 use crate::raft::TransportError;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
@@ -19,7 +19,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::Status;
 
-const ENDED: &str = "the connection has ended";
+const CONNECTION_ENDED: &str = "the connection has ended";
 
 type Outcome = Result<Bytes, TransportError>;
 
@@ -33,9 +33,9 @@ struct Pending {
 #[derive(Debug, Default)]
 struct Calls {
     /// The number of the newest call.
-    last: u64,
+    last_number: u64,
     /// All calls up to this number have been sent or cancelled.
-    sent: u64,
+    sent_up_to: u64,
     pending: BTreeMap<u64, Pending>,
     ended: bool,
 }
@@ -44,7 +44,7 @@ struct Calls {
 struct Shared {
     calls: Mutex<Calls>,
     /// Notified when there is a call to send, or when the exchange has ended.
-    wanted: Notify,
+    wake_sender: Notify,
 }
 
 impl Calls {
@@ -52,19 +52,19 @@ impl Calls {
         if self.ended {
             return None;
         }
-        self.last += 1;
-        let call = Call { number: self.last, within, request };
-        self.pending.insert(self.last, Pending { call: Some(call), outcome });
-        Some(self.last)
+        self.last_number += 1;
+        let call = Call { number: self.last_number, timeout: within, request };
+        self.pending.insert(self.last_number, Pending { call: Some(call), outcome });
+        Some(self.last_number)
     }
 
     fn next_to_send(&mut self) -> Option<Call> {
-        let (number, pending) = self.pending.range_mut(self.sent + 1..).next()?;
-        self.sent = *number;
+        let (number, pending) = self.pending.range_mut(self.sent_up_to + 1..).next()?;
+        self.sent_up_to = *number;
         pending.call.take()
     }
 
-    fn answered(&mut self, Answer { number, outcome }: Answer) {
+    fn deliver_response(&mut self, CallResponse { number, outcome }: CallResponse) {
         // A cancelled call is no longer in the map, so its response is dropped.
         if let Some(pending) = self.pending.remove(&number) {
             drop(pending.outcome.send(outcome.map_err(TransportError::Failed)));
@@ -73,7 +73,7 @@ impl Calls {
 }
 
 impl Pending {
-    fn fails(&self, why: String) -> TransportError {
+    fn to_transport_error(&self, why: String) -> TransportError {
         match self.call {
             Some(_) => TransportError::Unreachable(why),
             None => TransportError::Failed(why),
@@ -82,17 +82,17 @@ impl Pending {
 }
 
 impl Shared {
-    fn end(&self, why: &str) {
+    fn fail_all_calls(&self, why: &str) {
         let pending = {
             let mut calls = self.calls.lock();
             calls.ended = true;
             std::mem::take(&mut calls.pending)
         };
         for pending in pending.into_values() {
-            let error = pending.fails(why.to_owned());
+            let error = pending.to_transport_error(why.to_owned());
             drop(pending.outcome.send(Err(error)));
         }
-        self.wanted.notify_one();
+        self.wake_sender.notify_one();
     }
 }
 
@@ -104,7 +104,7 @@ pub(super) struct Exchange {
 }
 
 /// Reads the responses of an exchange. Dropping it ends the stream.
-pub(super) struct Reading {
+pub(super) struct ResponseReader {
     shared: Arc<Shared>,
     closed: CancellationToken,
 }
@@ -115,7 +115,7 @@ impl Exchange {
     pub(super) fn new(
         stopping: &CancellationToken,
         opened: oneshot::Receiver<()>,
-    ) -> (Self, impl Stream<Item = Call> + Send + 'static, Reading) {
+    ) -> (Self, impl Stream<Item = Call> + Send + 'static, ResponseReader) {
         let (shared, closed) = (Arc::<Shared>::default(), stopping.child_token());
         let calls = stream::unfold((Arc::clone(&shared), Some(opened)), |(shared, mut opened)| async move {
             if let Some(opened) = opened.take() {
@@ -132,11 +132,11 @@ impl Exchange {
                         return Some((call, (shared, None)));
                     }
                 }
-                shared.wanted.notified().await;
+                shared.wake_sender.notified().await;
             }
         });
         let exchange = Self { shared: Arc::clone(&shared), _until_dropped: closed.clone().drop_guard() };
-        (exchange, calls, Reading { shared, closed })
+        (exchange, calls, ResponseReader { shared, closed })
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -150,62 +150,65 @@ impl Exchange {
     pub(super) async fn call(&self, request: Bytes, within: Duration) -> Outcome {
         let (outcome, told) = oneshot::channel();
         let Some(number) = self.shared.calls.lock().add(request, within, outcome) else {
-            return Err(TransportError::Unreachable(ENDED.to_owned()));
+            return Err(TransportError::Unreachable(CONNECTION_ENDED.to_owned()));
         };
-        let _given_up = GivenUp { calls: &self.shared.calls, number };
-        self.shared.wanted.notify_one();
+        let _given_up = CancelGuard { calls: &self.shared.calls, number };
+        self.shared.wake_sender.notify_one();
         match tokio::time::timeout(within, told).await {
-            Ok(told) => told.unwrap_or_else(|_| Err(TransportError::Failed(ENDED.to_owned()))),
+            Ok(told) => told.unwrap_or_else(|_| Err(TransportError::Failed(CONNECTION_ENDED.to_owned()))),
             Err(_) => {
                 let why = format!("no answer within {} ms", within.as_millis());
                 let pending = self.shared.calls.lock().pending.remove(&number);
-                Err(pending.map_or_else(|| TransportError::Failed(why.clone()), |pending| pending.fails(why.clone())))
+                Err(pending.map_or_else(
+                    || TransportError::Failed(why.clone()),
+                    |pending| pending.to_transport_error(why.clone()),
+                ))
             }
         }
     }
 }
 
 /// Removes a pending call when it is dropped.
-struct GivenUp<'a> {
+struct CancelGuard<'a> {
     calls: &'a Mutex<Calls>,
     number: u64,
 }
 
-impl Drop for GivenUp<'_> {
+impl Drop for CancelGuard<'_> {
     fn drop(&mut self) {
         self.calls.lock().pending.remove(&self.number);
     }
 }
 
-impl Reading {
+impl ResponseReader {
     /// Runs `work`, or returns `None` if the exchange is dropped or stopped first.
-    pub(super) async fn while_wanted<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+    pub(super) async fn run_until_closed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         self.closed.run_until_cancelled(work).await
     }
 
     /// Passes each response to its caller, until the stream ends.
-    pub(super) async fn read(
+    pub(super) async fn dispatch_responses(
         self,
-        answers: impl Stream<Item = Result<Answer, Status>>,
+        answers: impl Stream<Item = Result<CallResponse, Status>>,
         why: impl Fn(&Status) -> String,
     ) {
         let mut answers = pin!(answers.take_until(self.closed.cancelled()));
         while let Some(answer) = answers.next().await {
             match answer {
-                Ok(answer) => self.shared.calls.lock().answered(answer),
-                Err(status) => return self.end(&why(&status)),
+                Ok(answer) => self.shared.calls.lock().deliver_response(answer),
+                Err(status) => return self.fail_all_calls(&why(&status)),
             }
         }
     }
 
-    pub(super) fn end(&self, why: &str) {
-        self.shared.end(why);
+    pub(super) fn fail_all_calls(&self, why: &str) {
+        self.shared.fail_all_calls(why);
     }
 }
 
-impl Drop for Reading {
+impl Drop for ResponseReader {
     fn drop(&mut self) {
-        self.shared.end(ENDED);
+        self.shared.fail_all_calls(CONNECTION_ENDED);
     }
 }
 
@@ -216,30 +219,30 @@ mod tests {
     use std::pin::Pin;
     use tokio::sync::mpsc;
 
-    type Sent = Pin<Box<dyn Stream<Item = Call> + Send>>;
-    type Answers = mpsc::Sender<Result<Answer, Status>>;
+    type SentCalls = Pin<Box<dyn Stream<Item = Call> + Send>>;
+    type ResponseSender = mpsc::Sender<Result<CallResponse, Status>>;
 
     /// Creates an exchange for which the test acts as the server.
-    fn exchange() -> (Exchange, Sent, Answers, impl Future<Output = ()>) {
+    fn open_test_exchange() -> (Exchange, SentCalls, ResponseSender, impl Future<Output = ()>) {
         let (open, opened) = oneshot::channel();
         let (exchange, sent, reading) = Exchange::new(&CancellationToken::new(), opened);
         open.send(()).unwrap();
         let (answers, told) = mpsc::channel(8);
         let told = stream::unfold(told, |mut told| async move { Some((told.recv().await?, told)) });
-        (exchange, Box::pin(sent), answers, reading.read(told, |status| status.message().to_owned()))
+        (exchange, Box::pin(sent), answers, reading.dispatch_responses(told, |status| status.message().to_owned()))
     }
 
-    fn bytes(number: u64) -> Bytes {
+    fn number_to_bytes(number: u64) -> Bytes {
         number.to_string().into()
     }
 
     const LONG: Duration = Duration::from_secs(60);
 
     #[tokio::test]
-    async fn answers_in_any_order_find_their_calls() {
-        let (exchange, mut sent, answers, reading) = exchange();
+    async fn responses_are_matched_to_calls_in_any_order() {
+        let (exchange, mut sent, answers, reading) = open_test_exchange();
         let asking = async {
-            let calls = (1..=5).map(|number| exchange.call(bytes(number), LONG));
+            let calls = (1..=5).map(|number| exchange.call(number_to_bytes(number), LONG));
             let outcomes = futures_util::future::join_all(calls).await;
             drop(exchange);
             outcomes
@@ -248,7 +251,7 @@ mod tests {
             let calls: Vec<Call> = sent.by_ref().take(5).collect().await;
             for call in calls.into_iter().rev() {
                 let outcome = if call.number == 3 { Err("no".to_owned()) } else { Ok(call.request) };
-                answers.send(Ok(Answer { number: call.number, outcome })).await.unwrap();
+                answers.send(Ok(CallResponse { number: call.number, outcome })).await.unwrap();
             }
             // The stream of calls ends when the exchange is dropped.
             assert!(sent.next().await.is_none());
@@ -256,26 +259,26 @@ mod tests {
         let (outcomes, (), ()) = tokio::join!(asking, answering, reading);
         for (number, outcome) in (1..).zip(outcomes) {
             match outcome {
-                Ok(answer) => assert_eq!(answer, bytes(number)),
+                Ok(answer) => assert_eq!(answer, number_to_bytes(number)),
                 Err(error) => assert_eq!((number, error.to_string()), (3, "no".to_owned())),
             }
         }
     }
 
     #[tokio::test]
-    async fn what_is_given_up_is_not_sent_and_leaves_nothing() {
-        let (exchange, mut sent, answers, reading) = exchange();
+    async fn cancelled_call_is_not_sent_and_leaves_no_state() {
+        let (exchange, mut sent, answers, reading) = open_test_exchange();
         let mut reading = pin!(reading);
-        let mut given_up = Box::pin(exchange.call(bytes(1), LONG));
+        let mut given_up = Box::pin(exchange.call(number_to_bytes(1), LONG));
         assert!(poll!(&mut given_up).is_pending());
         drop(given_up);
-        let mut kept = Box::pin(exchange.call(bytes(2), LONG));
+        let mut kept = Box::pin(exchange.call(number_to_bytes(2), LONG));
         assert!(poll!(&mut kept).is_pending());
         let call = sent.next().await.unwrap();
-        assert_eq!((call.number, call.within), (2, LONG));
+        assert_eq!((call.number, call.timeout), (2, LONG));
         // Responses to a cancelled call and to an unknown call are ignored.
         for number in [1, 7, 2] {
-            answers.send(Ok(Answer { number, outcome: Ok(bytes(number)) })).await.unwrap();
+            answers.send(Ok(CallResponse { number, outcome: Ok(number_to_bytes(number)) })).await.unwrap();
         }
         assert!(poll!(&mut reading).is_pending());
         assert_eq!(kept.await.unwrap(), "2");
@@ -283,9 +286,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_end_tells_what_was_sent_from_what_was_not() {
-        let (exchange, mut sent, answers, reading) = exchange();
-        let (mut first, mut second) = (pin!(exchange.call(bytes(1), LONG)), pin!(exchange.call(bytes(2), LONG)));
+    async fn stream_error_distinguishes_sent_from_unsent_calls() {
+        let (exchange, mut sent, answers, reading) = open_test_exchange();
+        let (mut first, mut second) =
+            (pin!(exchange.call(number_to_bytes(1), LONG)), pin!(exchange.call(number_to_bytes(2), LONG)));
         assert!(poll!(&mut first).is_pending() && poll!(&mut second).is_pending());
         assert_eq!(sent.next().await.unwrap().number, 1);
         answers.send(Err(Status::unavailable("broken pipe"))).await.unwrap();
@@ -293,27 +297,27 @@ mod tests {
         assert!(exchange.has_ended());
         assert!(matches!(first.await, Err(TransportError::Failed(why)) if why == "broken pipe"));
         assert!(matches!(second.await, Err(TransportError::Unreachable(why)) if why == "broken pipe"));
-        assert!(matches!(exchange.call(bytes(3), LONG).await, Err(TransportError::Unreachable(_))));
+        assert!(matches!(exchange.call(number_to_bytes(3), LONG).await, Err(TransportError::Unreachable(_))));
     }
 
     #[tokio::test]
-    async fn whoever_stops_reading_ends_it() {
-        let (exchange, _sent, _answers, reading) = exchange();
-        let mut call = pin!(exchange.call(bytes(1), LONG));
+    async fn dropping_the_reader_ends_the_exchange() {
+        let (exchange, _sent, _answers, reading) = open_test_exchange();
+        let mut call = pin!(exchange.call(number_to_bytes(1), LONG));
         assert!(poll!(&mut call).is_pending());
         drop(reading);
         assert!(call.await.is_err() && exchange.has_ended());
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_was_late_and_not_sent_is_told_apart() {
+    async fn timeout_distinguishes_sent_from_unsent_calls() {
         let (open, opened) = oneshot::channel();
         let (exchange, sent, _reading) = Exchange::new(&CancellationToken::new(), opened);
         let mut sent = pin!(sent);
         assert!(poll!(sent.next()).is_pending());
-        let late = exchange.call(bytes(1), Duration::from_millis(5)).await;
+        let late = exchange.call(number_to_bytes(1), Duration::from_millis(5)).await;
         assert!(matches!(late, Err(TransportError::Unreachable(why)) if why == "no answer within 5 ms"));
-        let mut second = pin!(exchange.call(bytes(2), Duration::from_millis(5)));
+        let mut second = pin!(exchange.call(number_to_bytes(2), Duration::from_millis(5)));
         assert!(poll!(&mut second).is_pending());
         open.send(()).unwrap();
         assert_eq!(sent.next().await.unwrap().number, 2);
@@ -321,13 +325,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_opening_that_fails_was_nobody_s_call() {
+    async fn failed_open_reports_pending_calls_as_unreachable() {
         let (open, opened) = oneshot::channel();
         let (exchange, sent, reading) = Exchange::new(&CancellationToken::new(), opened);
-        let mut call = pin!(exchange.call(bytes(1), LONG));
+        let mut call = pin!(exchange.call(number_to_bytes(1), LONG));
         assert!(poll!(&mut call).is_pending());
         drop((open, sent));
-        reading.end("refused");
+        reading.fail_all_calls("refused");
         assert!(matches!(call.await, Err(TransportError::Unreachable(why)) if why == "refused"));
     }
 }

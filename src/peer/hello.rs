@@ -23,7 +23,7 @@ pub struct Identity {
 
 impl Identity {
     /// Returns the identity that this member expects `peer` to have.
-    pub(super) fn expected(self, peer: &Peer) -> Self {
+    pub(super) fn expected_for_peer(self, peer: &Peer) -> Self {
         Self { cluster_id: self.cluster_id, node_id: peer.id, incarnation: peer.member.incarnation }
     }
 }
@@ -36,18 +36,18 @@ impl fmt::Display for Identity {
 
 /// Why the handshake failed. It is reported at both ends.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Refusal(pub(super) String);
+pub(super) struct HandshakeError(pub(super) String);
 
-impl Refusal {
+impl HandshakeError {
     /// The refusal for an endpoint that does not speak the peer protocol.
-    pub(super) fn no_member() -> Self {
+    pub(super) fn not_a_peer_port() -> Self {
         let hint =
             "is one of the addresses a client port, or another program's? Members meet at the address of --listen-peer";
         Self(format!("the other end does not say who it is; {hint}"))
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for HandshakeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
@@ -61,61 +61,61 @@ pub(super) struct Hello {
 }
 
 impl Hello {
-    pub(super) fn header(&self) -> MetadataValue<Ascii> {
+    pub(super) fn to_header(self) -> MetadataValue<Ascii> {
         let text = format!("{PROTOCOL};{};{}", self.from, self.to);
         text.parse().expect("digits, dots and semicolons are visible ASCII")
     }
 
-    pub(super) fn write(header: &MetadataValue<Ascii>, metadata: &mut MetadataMap) {
+    pub(super) fn insert_header(header: &MetadataValue<Ascii>, metadata: &mut MetadataMap) {
         metadata.insert(HEADER, header.clone());
     }
 
-    pub(super) fn read(metadata: &MetadataMap) -> Result<Self, Refusal> {
-        let missing = Refusal::no_member;
+    pub(super) fn from_metadata(metadata: &MetadataMap) -> Result<Self, HandshakeError> {
+        let missing = HandshakeError::not_a_peer_port;
         let text = metadata.get(HEADER).and_then(|value| value.to_str().ok()).ok_or_else(missing)?;
         let mut parts = text.split(';');
         let version = parts.next().unwrap_or_default();
         if version != PROTOCOL.to_string() {
             let hint = "upgrade the older member";
-            return Err(Refusal(format!("peer protocol {version} meets protocol {PROTOCOL}; {hint}")));
+            return Err(HandshakeError(format!("peer protocol {version} meets protocol {PROTOCOL}; {hint}")));
         }
-        let mut identity = || parts.next().and_then(identity).ok_or_else(missing);
+        let mut identity = || parts.next().and_then(parse_identity).ok_or_else(missing);
         Ok(Self { from: identity()?, to: identity()? })
     }
 
     /// Checks that the sender is in the same cluster and means to reach this member.
-    pub(super) fn is_for(&self, me: Identity) -> Result<(), Refusal> {
+    pub(super) fn check_recipient(&self, me: Identity) -> Result<(), HandshakeError> {
         let Self { from, to } = self;
         if from.cluster_id != me.cluster_id {
             let hint = "correct the peer URLs, or give the member that came last an empty data directory";
-            return Err(Refusal(format!(
+            return Err(HandshakeError(format!(
                 "cluster id differs: member {:x} belongs to cluster {:x}, member {:x} to {:x}; {hint}",
                 from.node_id, from.cluster_id, me.node_id, me.cluster_id
             )));
         }
         if to.node_id != me.node_id {
             let hint = "two members have exchanged their peer URLs, or one is registered with another's";
-            return Err(Refusal(format!(
+            return Err(HandshakeError(format!(
                 "node id differs: member {:x} was called as member {:x}; {hint}",
                 me.node_id, to.node_id
             )));
         }
-        same_incarnation(me.node_id, me.incarnation, to.incarnation)
+        check_incarnation(me.node_id, me.incarnation, to.incarnation)
     }
 }
 
 /// Checks that a member still has the incarnation number that it joined with. Passes if the member is known by a key,
 /// or has not joined yet.
-pub(super) fn same_incarnation(id: MemberId, own: Incarnation, known: Incarnation) -> Result<(), Refusal> {
-    if own == known || known.is_expected() || known.key().is_some() || own.is_expected() {
+pub(super) fn check_incarnation(id: MemberId, own: Incarnation, known: Incarnation) -> Result<(), HandshakeError> {
+    if own == known || known.is_awaiting_join() || known.key_hash().is_some() || own.is_awaiting_join() {
         return Ok(());
     }
-    Err(Refusal(format!(
+    Err(HandshakeError(format!(
         "incarnation differs: member {id:x} runs on another data directory than the one it joined with; remove it and add it again, with an empty data directory, as a new member"
     )))
 }
 
-fn identity(text: &str) -> Option<Identity> {
+fn parse_identity(text: &str) -> Option<Identity> {
     let mut parts = text.split('.');
     let mut number = || u128::from_str_radix(parts.next()?, 16).ok();
     let (cluster, node, incarnation) = (number()?, number()?, number()?);
@@ -134,24 +134,28 @@ mod tests {
     const N2: Identity = Identity { cluster_id: 0xc, node_id: 2, incarnation: Incarnation(u128::MAX >> 2) };
 
     #[test]
-    fn what_is_written_is_read() {
+    fn hello_header_round_trips() {
         let hello = Hello { from: N1, to: N2 };
         let mut metadata = MetadataMap::new();
-        Hello::write(&hello.header(), &mut metadata);
-        assert_eq!(Hello::read(&metadata).unwrap(), hello);
-        assert_eq!(hello.is_for(N2), Ok(()));
+        Hello::insert_header(&hello.to_header(), &mut metadata);
+        assert_eq!(Hello::from_metadata(&metadata).unwrap(), hello);
+        assert_eq!(hello.check_recipient(N2), Ok(()));
     }
 
     #[test]
-    fn each_fact_that_differs_is_named() {
-        let refused = |from, to, me| Hello { from, to }.is_for(me).unwrap_err().0;
+    fn identity_mismatch_error_names_the_field() {
+        let refused = |from, to, me| Hello { from, to }.check_recipient(me).unwrap_err().0;
         let other = Identity { cluster_id: 0xd, ..N1 };
         assert!(refused(other, N2, N2).starts_with("cluster id differs"));
         assert!(refused(N1, N1, N2).starts_with("node id differs"));
         let old = Identity { incarnation: Incarnation(5), ..N2 };
         assert!(refused(N1, old, N2).starts_with("incarnation differs: member 2"));
-        let by_key = Identity { incarnation: Incarnation::of_key(5), ..N2 };
-        assert_eq!(Hello { from: N1, to: by_key }.is_for(N2), Ok(()), "the key was looked at when they connected");
+        let by_key = Identity { incarnation: Incarnation::from_key_hash(5), ..N2 };
+        assert_eq!(
+            Hello { from: N1, to: by_key }.check_recipient(N2),
+            Ok(()),
+            "the key was looked at when they connected"
+        );
     }
 
     #[test]
@@ -159,8 +163,8 @@ mod tests {
         for text in ["", "1", "1;;", "1;a.b.c;", "1;1.2.3;g.1.1", "1;1.2;1.2", "2;1.2.3;1.2.3"] {
             let mut metadata = MetadataMap::new();
             metadata.insert(HEADER, text.parse().unwrap());
-            assert!(Hello::read(&metadata).is_err(), "{text}");
+            assert!(Hello::from_metadata(&metadata).is_err(), "{text}");
         }
-        assert!(Hello::read(&MetadataMap::new()).is_err());
+        assert!(Hello::from_metadata(&MetadataMap::new()).is_err());
     }
 }

@@ -4,7 +4,7 @@
 //! during the backoff fails at once and is never sent.
 
 use crate::env::{Clock, Entropy};
-use crate::net::{HyperWire, Patience, Security, root_cause};
+use crate::net::{DialTimeouts, HyperWire, Security, root_cause};
 use parking_lot::Mutex;
 use std::fmt;
 use std::io;
@@ -16,17 +16,17 @@ use tonic::codegen::Service;
 use tonic::codegen::http::Uri;
 use tonic::transport::{Channel, Endpoint};
 
-const PAUSE_MIN: Duration = Duration::from_millis(20);
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// The HTTP/2 flow-control windows, per stream and per connection.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 
 /// The settings for opening connections and for checking that they are alive.
 #[derive(Debug, Clone)]
-pub(super) struct Care {
+pub(super) struct ConnectOptions {
     pub(super) security: Security,
-    pub(super) patience: Patience,
+    pub(super) timeouts: DialTimeouts,
     /// How often to ping the peer, whether the connection is idle or busy.
     pub(super) ping_interval: Duration,
     /// The connection is closed if a ping is not answered within this time.
@@ -47,43 +47,43 @@ impl std::error::Error for NotConnected {}
 
 /// The backoff state: when the next connection attempt is allowed.
 #[derive(Debug, Default)]
-struct Attempts {
-    failed: u32,
+struct Backoff {
+    failures: u32,
     not_before: Duration,
 }
 
 #[derive(Clone)]
 struct Dialler {
     authority: Arc<str>,
-    care: Care,
+    options: ConnectOptions,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
-    attempts: Arc<Mutex<Attempts>>,
+    backoff: Arc<Mutex<Backoff>>,
 }
 
 impl Dialler {
     async fn dial(self) -> Result<HyperWire, NotConnected> {
         let now = self.clock.monotonic();
         {
-            let attempts = self.attempts.lock();
+            let attempts = self.backoff.lock();
             if now < attempts.not_before {
                 let wait = attempts.not_before.saturating_sub(now).as_millis();
                 return Err(NotConnected(format!("{}: the next attempt is in {wait} ms", self.authority)));
             }
         }
-        match self.care.security.dial(&self.authority, self.care.patience).await {
+        match self.options.security.dial(&self.authority, self.options.timeouts).await {
             Ok(wire) => {
-                *self.attempts.lock() = Attempts::default();
+                *self.backoff.lock() = Backoff::default();
                 Ok(HyperWire::new(wire))
             }
-            Err(error) => Err(self.failed(&error)),
+            Err(error) => Err(self.record_failure(&error)),
         }
     }
 
-    fn failed(&self, error: &io::Error) -> NotConnected {
-        let mut attempts = self.attempts.lock();
-        let pause = PAUSE_MIN.saturating_mul(1 << attempts.failed.min(10)).min(PAUSE_MAX);
-        attempts.failed = attempts.failed.saturating_add(1);
+    fn record_failure(&self, error: &io::Error) -> NotConnected {
+        let mut attempts = self.backoff.lock();
+        let pause = BACKOFF_MIN.saturating_mul(1 << attempts.failures.min(10)).min(BACKOFF_MAX);
+        attempts.failures = attempts.failures.saturating_add(1);
         // Wait between half and all of the pause, so that members do not dial in lockstep.
         let jitter = pause / 2 * u32::try_from(self.entropy.next_u64() % 1000).unwrap_or(0) / 1000;
         attempts.not_before = self.clock.monotonic() + pause / 2 + jitter;
@@ -106,21 +106,27 @@ impl Service<Uri> for Dialler {
 }
 
 /// Returns a channel to `url` that connects on first use.
-pub(super) fn channel(
+pub(super) fn build_lazy_channel(
     url: &str,
-    care: Care,
+    care: ConnectOptions,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
 ) -> Result<Channel, String> {
-    let authority = authority(url)?;
-    let endpoint = endpoint(&authority, &care)?;
+    let authority = parse_authority(url)?;
+    let endpoint = build_endpoint(&authority, &care)?;
     let authority = authority.into();
-    Ok(endpoint.connect_with_connector_lazy(Dialler { authority, care, clock, entropy, attempts: Arc::default() }))
+    Ok(endpoint.connect_with_connector_lazy(Dialler {
+        authority,
+        options: care,
+        clock,
+        entropy,
+        backoff: Arc::default(),
+    }))
 }
 
 /// Returns the host and port of a peer URL. The scheme is ignored: whether members use TLS depends on what they know of
 /// each other.
-pub(super) fn authority(url: &str) -> Result<String, String> {
+pub(super) fn parse_authority(url: &str) -> Result<String, String> {
     let uri: Uri = url.parse().map_err(|error| format!("peer URL {url:?}: {error}"))?;
     match uri.authority().filter(|authority| authority.port().is_some()) {
         Some(authority) => Ok(authority.as_str().to_owned()),
@@ -128,7 +134,7 @@ pub(super) fn authority(url: &str) -> Result<String, String> {
     }
 }
 
-pub(super) fn endpoint(authority: &str, care: &Care) -> Result<Endpoint, String> {
+pub(super) fn build_endpoint(authority: &str, care: &ConnectOptions) -> Result<Endpoint, String> {
     let endpoint = Endpoint::from_shared(format!("http://{authority}")).map_err(|error| error.to_string())?;
     Ok(endpoint
         .initial_stream_window_size(STREAM_WINDOW)
@@ -139,7 +145,7 @@ pub(super) fn endpoint(authority: &str, care: &Care) -> Result<Endpoint, String>
 }
 
 /// Returns the connection error if `error` proves that the request never left this member.
-pub(super) fn never_sent(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+pub(super) fn find_connect_error(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     let mut source = Some(error);
     while let Some(error) = source {
         if let Some(NotConnected(why)) = error.downcast_ref() {

@@ -7,20 +7,22 @@
 
 mod admission;
 mod codec;
-mod door;
 mod exchange;
 mod hello;
 mod introduction;
 mod link;
+mod meet_client;
+mod server;
 mod transport;
-mod visit;
 
 #[cfg(test)]
 mod tests;
 
-pub use admission::{Acquaintances, Known};
-pub use door::{Answerer, Door, Meeting};
+#[doc(hidden)]
+pub use crate::compat::renamed::peer::*;
+pub use admission::{JoinTimeKeys, KnownMembership};
 pub use hello::Identity;
 pub use introduction::Introduction;
+pub use meet_client::MeetClient;
+pub use server::{Answerer, MeetHandler, PeerServer};
 pub use transport::{PeerTransport, Settings};
-pub use visit::Visit;

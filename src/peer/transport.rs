@@ -1,19 +1,19 @@
 //! Implements `raft::Transport` over gRPC. Each Raft stream is an HTTP/2 stream with its own flow control, deadline and
-//! end. The calls of a lane share one more stream (`exchange`).
+//! end. The calls of a lane share one more stream (`get_or_open_exchange`).
 //!
 //! Invariants: there is at most one set of connections per peer; a refused handshake is logged once, not on every
 //! attempt; dropping a stream's responses ends its requests too.
 
-use super::codec::{Call, Message, Messages};
-use super::door::{EXCHANGE, INTRODUCTION, NOT_YET, lane_path, vouch};
+use super::codec::{Call, Message, MessageCodec};
 use super::exchange::Exchange;
-use super::hello::{Hello, Identity, Refusal, same_incarnation};
+use super::hello::{HandshakeError, Hello, Identity, check_incarnation};
 use super::introduction::Introduction;
-use super::link::{Care, channel, never_sent};
+use super::link::{ConnectOptions, build_lazy_channel, find_connect_error};
+use super::server::{EXCHANGE, INTRODUCTION_HEADER, NOT_READY_MESSAGE, add_endorsement_header, lane_path};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::model::limits;
-use crate::net::tls::{Calling, MemberTls};
-use crate::net::{Patience, Security, root_cause};
+use crate::net::tls::{MemberTls, OutgoingTls};
+use crate::net::{DialTimeouts, Security, root_cause};
 use crate::raft::{Lane, Member, MemberId, Peer, Transport, TransportError};
 use crate::telemetry::peers::{PeerCalls, PeerMetrics};
 use bytes::Bytes;
@@ -35,11 +35,11 @@ use tonic::{Code, Request, Status, Streaming};
 
 /// The time allowed for opening a stream of appends, snapshot chunks or calls, even if its requests have a shorter
 /// timeout.
-const OPEN_MIN: Duration = Duration::from_secs(2);
+const OPEN_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 /// Connections to a peer that has been unused for this long are dropped when another peer's are created.
-const FORGET: Duration = Duration::from_secs(60);
+const UNUSED_PEER_TTL: Duration = Duration::from_secs(60);
 /// How long shutdown waits for the tasks that serve calls.
-const STOP: Duration = Duration::from_secs(1);
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The settings for connections to other members. The timeouts scale with `election_max`.
 #[derive(Debug, Clone)]
@@ -50,17 +50,17 @@ pub struct Settings {
 }
 
 impl Settings {
-    pub(super) fn patience(&self) -> Patience {
-        Patience {
+    pub(super) fn dial_timeouts(&self) -> DialTimeouts {
+        DialTimeouts {
             connect: (self.election_max * 2).max(Duration::from_secs(1)),
             unacknowledged: (self.election_max * 8).max(Duration::from_secs(4)),
         }
     }
 
-    pub(super) fn care(&self, security: Security) -> Care {
-        Care {
+    pub(super) fn connect_options(&self, security: Security) -> ConnectOptions {
+        ConnectOptions {
             security,
-            patience: self.patience(),
+            timeouts: self.dial_timeouts(),
             ping_interval: self.election_max.max(Duration::from_millis(200)),
             ping_timeout: (self.election_max * 4).max(Duration::from_secs(2)),
         }
@@ -92,21 +92,21 @@ struct Connections {
     hello: MetadataValue<Ascii>,
     introduction: Option<MetadataValue<Ascii>>,
     /// The TLS configuration for calls to this peer, or `None` without TLS.
-    calling: Option<Calling>,
-    append: Line,
-    control: Line,
-    snapshot: Line,
-    used: Mutex<Duration>,
+    outgoing_tls: Option<OutgoingTls>,
+    append: LaneConnection,
+    control: LaneConnection,
+    snapshot: LaneConnection,
+    last_used: Mutex<Duration>,
     removed: Arc<AtomicBool>,
     metrics: PeerMetrics,
-    calls: PeerCalls,
+    call_metrics: PeerCalls,
     /// The last problem with this peer that was logged.
-    trouble: Mutex<Option<Trouble>>,
+    last_problem: Mutex<Option<PeerProblem>>,
 }
 
 /// The connection for one lane.
 #[derive(Debug)]
-struct Line {
+struct LaneConnection {
     channel: Channel,
     /// The stream for this lane's calls, which is open or being opened.
     exchange: Mutex<Option<Arc<Exchange>>>,
@@ -114,9 +114,9 @@ struct Line {
 
 /// Why calls to a peer fail.
 #[derive(Debug, PartialEq, Eq)]
-enum Trouble {
+enum PeerProblem {
     Unreachable,
-    Refused(String),
+    Rejected(String),
 }
 
 impl PeerTransport {
@@ -135,64 +135,65 @@ impl PeerTransport {
     }
 
     /// Stops the tasks that serve calls, which fails any open calls.
-    pub async fn end(&self) {
-        self.0.tasks.stop(STOP).await;
+    pub async fn shutdown(&self) {
+        self.0.tasks.stop(STOP_TIMEOUT).await;
     }
 
     /// Sets this member's identity and the introduction that it joined with. Until then, every peer is unreachable.
-    pub fn identify(&self, me: Identity, introduction: Introduction) {
+    pub fn set_identity(&self, me: Identity, introduction: Introduction) {
         self.0.me.get_or_init(|| (me, introduction));
     }
 }
 
 impl Inner {
-    fn connections(&self, peer: &Peer) -> Result<Arc<Connections>, TransportError> {
+    fn get_or_create_connections(&self, peer: &Peer) -> Result<Arc<Connections>, TransportError> {
         let (me, introduction) =
             self.me.get().ok_or_else(|| TransportError::Unreachable("this member has no identity yet".into()))?;
         let now = self.clock.monotonic();
         let mut peers = self.peers.lock();
         let is_good = |known: &&Arc<Connections>| {
-            let is_current = |calling| self.settings.tls.still_calls_by(calling);
-            known.peer.member == peer.member && known.calling.as_ref().is_none_or(is_current)
+            let is_current = |calling| self.settings.tls.is_outgoing_tls_current(calling);
+            known.peer.member == peer.member && known.outgoing_tls.as_ref().is_none_or(is_current)
         };
         if let Some(known) = peers.get(&peer.id).filter(is_good) {
-            *known.used.lock() = now;
+            *known.last_used.lock() = now;
             return Ok(known.clone());
         }
         // A peer that is not known by a key may run a release that has no keys.
-        let key = peer.member.incarnation.key();
-        let calling = (key.is_some() || self.settings.tls.is_by_authority).then(|| self.settings.tls.calling(key));
+        let key = peer.member.incarnation.key_hash();
+        let calling =
+            (key.is_some() || self.settings.tls.is_by_authority).then(|| self.settings.tls.build_outgoing_tls(key));
         let calling = calling.transpose().map_err(|error| TransportError::Unreachable(error.to_string()))?;
         let security = calling.as_ref().map_or(Security::Plain, |calling| Security::Tls(calling.tls.clone()));
         let open = || {
-            let care = self.settings.care(security.clone());
-            let made = channel(&peer.member.peer_url, care, self.clock.clone(), self.entropy.clone());
+            let care = self.settings.connect_options(security.clone());
+            let made = build_lazy_channel(&peer.member.peer_url, care, self.clock.clone(), self.entropy.clone());
             let channel = made.map_err(TransportError::Unreachable)?;
-            Ok(Line { channel, exchange: Mutex::default() })
+            Ok(LaneConnection { channel, exchange: Mutex::default() })
         };
         let connections = Arc::new(Connections {
             me: *me,
             peer: peer.clone(),
-            hello: Hello { from: *me, to: me.expected(peer) }.header(),
-            introduction: (!introduction.is_empty()).then(|| introduction.text().parse().ok()).flatten(),
-            calling,
+            hello: Hello { from: *me, to: me.expected_for_peer(peer) }.to_header(),
+            introduction: (!introduction.is_empty()).then(|| introduction.to_base64().parse().ok()).flatten(),
+            outgoing_tls: calling,
             append: open()?,
             control: open()?,
             snapshot: open()?,
-            used: Mutex::new(now),
+            last_used: Mutex::new(now),
             removed: Arc::clone(&self.removed),
             metrics: self.settings.metrics.clone(),
-            calls: self.settings.metrics.calls_to(peer.id),
-            trouble: Mutex::new(None),
+            call_metrics: self.settings.metrics.calls_to(peer.id),
+            last_problem: Mutex::new(None),
         });
-        peers.retain(|_, known| now.saturating_sub(*known.used.lock()) < FORGET);
+        peers.retain(|_, known| now.saturating_sub(*known.last_used.lock()) < UNUSED_PEER_TTL);
         peers.insert(peer.id, connections.clone());
         Ok(connections)
     }
 }
 
 impl Connections {
-    fn line(&self, lane: Lane) -> &Line {
+    fn lane_connection(&self, lane: Lane) -> &LaneConnection {
         match lane {
             Lane::Append => &self.append,
             Lane::Control => &self.control,
@@ -201,9 +202,9 @@ impl Connections {
     }
 
     /// Opens a stream and checks that the peer has the expected identity.
-    async fn open<E: Message, D: Message>(
+    async fn open_stream<E: Message, D: Message>(
         &self,
-        line: &Line,
+        line: &LaneConnection,
         path: &'static str,
         requests: impl Stream<Item = E> + Send + 'static,
     ) -> Result<Streaming<D>, TransportError> {
@@ -212,21 +213,24 @@ impl Connections {
             .max_encoding_message_size(limits::PEER_MESSAGE_BYTES_MAX);
         grpc.ready().await.map_err(|error| TransportError::Unreachable(error.to_string()))?;
         let mut request = Request::new(requests);
-        Hello::write(&self.hello, request.metadata_mut());
+        Hello::insert_header(&self.hello, request.metadata_mut());
         if let Some(introduction) = &self.introduction {
-            request.metadata_mut().insert(INTRODUCTION, introduction.clone());
+            request.metadata_mut().insert(INTRODUCTION_HEADER, introduction.clone());
         }
-        vouch(self.calling.as_ref().and_then(|calling| calling.vouched.as_deref()), request.metadata_mut());
-        let answers = grpc.streaming(request, PathAndQuery::from_static(path), Messages::new(&self.metrics)).await;
-        let answers = answers.map_err(|status| self.failed(&status))?;
-        self.check(answers.metadata())?;
+        add_endorsement_header(
+            self.outgoing_tls.as_ref().and_then(|calling| calling.vouched.as_deref()),
+            request.metadata_mut(),
+        );
+        let answers = grpc.streaming(request, PathAndQuery::from_static(path), MessageCodec::new(&self.metrics)).await;
+        let answers = answers.map_err(|status| self.classify_status(&status))?;
+        self.check_peer_identity(answers.metadata())?;
         Ok(answers.into_inner())
     }
 
     /// Returns the stream for a lane's calls, and opens one if there is none. A separate task opens it, because the
     /// first caller may stop being polled while others wait for the same stream.
-    fn exchange(self: &Arc<Self>, lane: Lane, tasks: &TaskSet) -> Arc<Exchange> {
-        let mut known = self.line(lane).exchange.lock();
+    fn get_or_open_exchange(self: &Arc<Self>, lane: Lane, tasks: &TaskSet) -> Arc<Exchange> {
+        let mut known = self.lane_connection(lane).exchange.lock();
         if let Some(open) = known.as_ref().filter(|open| !open.has_ended()) {
             return Arc::clone(open);
         }
@@ -234,21 +238,21 @@ impl Connections {
         let (exchange, calls, reading) = Exchange::new(tasks.stopping(), opened);
         let connections = Arc::clone(self);
         tasks.spawn("calls to a peer", async move {
-            let opening = connections.open(connections.line(lane), EXCHANGE, calls);
-            let opening = reading.while_wanted(tokio::time::timeout(OPEN_MIN, opening)).await;
+            let opening = connections.open_stream(connections.lane_connection(lane), EXCHANGE, calls);
+            let opening = reading.run_until_closed(tokio::time::timeout(OPEN_TIMEOUT_MIN, opening)).await;
             let answers = match opening {
                 Some(Ok(Ok(answers))) => answers,
                 Some(Ok(Err(TransportError::Unreachable(why) | TransportError::Failed(why)))) => {
-                    return reading.end(&why);
+                    return reading.fail_all_calls(&why);
                 }
-                Some(Err(_)) => return reading.end("no answer in time"),
+                Some(Err(_)) => return reading.fail_all_calls("no answer in time"),
                 None => return,
             };
             // Don't keep the connections alive. They are dropped once they are unused, which ends the stream.
             let url = connections.peer.member.peer_url.clone();
             drop(connections);
             open.send(()).ok();
-            reading.read(answers, |status| format!("{url}: {}", told(status))).await;
+            reading.dispatch_responses(answers, |status| format!("{url}: {}", describe_status(status))).await;
         });
         Arc::clone(known.insert(Arc::new(exchange)))
     }
@@ -263,91 +267,93 @@ impl Connections {
         if request.len() > Call::REQUEST_MAX {
             return Err(TransportError::Unreachable(format!("a request of {} bytes is too long", request.len())));
         }
-        self.counted(self.exchange(lane, tasks).call(request, within).await)
+        self.count_if_failed(self.get_or_open_exchange(lane, tasks).call(request, within).await)
     }
 
     /// Counts a failed request in the peer's metrics. A failure to open the call stream is not counted itself, only
     /// each call that it fails.
-    fn counted<T>(&self, outcome: Result<T, TransportError>) -> Result<T, TransportError> {
+    fn count_if_failed<T>(&self, outcome: Result<T, TransportError>) -> Result<T, TransportError> {
         if outcome.is_err() {
-            self.calls.failures.inc();
+            self.call_metrics.failures.inc();
         }
         outcome
     }
 
     /// Checks the identity that the peer states in its response.
-    fn check(&self, metadata: &MetadataMap) -> Result<(), TransportError> {
-        let answered = Hello::read(metadata).and_then(|hello| {
-            hello.is_for(self.me)?;
-            same_incarnation(hello.from.node_id, hello.from.incarnation, self.peer.member.incarnation)
+    fn check_peer_identity(&self, metadata: &MetadataMap) -> Result<(), TransportError> {
+        let answered = Hello::from_metadata(metadata).and_then(|hello| {
+            hello.check_recipient(self.me)?;
+            check_incarnation(hello.from.node_id, hello.from.incarnation, self.peer.member.incarnation)
         });
         match answered {
             Ok(()) => {
-                if self.trouble.lock().take().is_some() {
+                if self.last_problem.lock().take().is_some() {
                     let Member { name, peer_url, .. } = &self.peer.member;
                     tracing::info!(peer = %name, url = %peer_url, "the peer is reachable again");
                 }
                 Ok(())
             }
-            Err(refusal) => Err(self.refused(refusal)),
+            Err(refusal) => Err(self.report_rejection(refusal)),
         }
     }
 
-    fn refused(&self, Refusal(why): Refusal) -> TransportError {
-        self.note(Trouble::Refused(why.clone()), &why);
+    fn report_rejection(&self, HandshakeError(why): HandshakeError) -> TransportError {
+        self.log_problem_once(PeerProblem::Rejected(why.clone()), &why);
         TransportError::Unreachable(why)
     }
 
     /// Logs a problem with the peer, unless it is the same as the last one.
-    fn note(&self, trouble: Trouble, why: &str) {
-        let mut last = self.trouble.lock();
+    fn log_problem_once(&self, trouble: PeerProblem, why: &str) {
+        let mut last = self.last_problem.lock();
         if last.as_ref() == Some(&trouble) {
             return;
         }
         let Member { name, peer_url, .. } = &self.peer.member;
         match &trouble {
-            Trouble::Unreachable => tracing::info!(peer = %name, url = %peer_url, "the peer cannot be reached: {why}"),
-            Trouble::Refused(_) => {
+            PeerProblem::Unreachable => {
+                tracing::info!(peer = %name, url = %peer_url, "the peer cannot be reached: {why}")
+            }
+            PeerProblem::Rejected(_) => {
                 tracing::warn!(peer = %name, url = %peer_url, "the handshake with the peer was rejected: {why}")
             }
         }
         *last = Some(trouble);
     }
 
-    fn failed(&self, status: &Status) -> TransportError {
+    fn classify_status(&self, status: &Status) -> TransportError {
         // The peer returns these refusals before it passes the request on, so the request had no effect.
-        if status.code() == Code::FailedPrecondition && status.message() == NOT_YET {
-            return TransportError::Unreachable(NOT_YET.to_owned());
+        if status.code() == Code::FailedPrecondition && status.message() == NOT_READY_MESSAGE {
+            return TransportError::Unreachable(NOT_READY_MESSAGE.to_owned());
         }
         if status.code() == Code::FailedPrecondition {
-            return self.refused(Refusal(status.message().to_owned()));
+            return self.report_rejection(HandshakeError(status.message().to_owned()));
         }
         // Only a leader reports a removal. Trust the report only if the peer is authenticated by its key.
-        if status.code() == Code::PermissionDenied && self.peer.member.incarnation.key().is_some() {
+        if status.code() == Code::PermissionDenied && self.peer.member.incarnation.key_hash().is_some() {
             self.removed.store(true, Ordering::Relaxed);
-            return self.refused(Refusal(status.message().to_owned()));
+            return self.report_rejection(HandshakeError(status.message().to_owned()));
         }
         // The port speaks HTTP/2 but not the peer protocol. It may be a client port.
         if status.code() == Code::Unimplemented {
-            return self.refused(Refusal::no_member());
+            return self.report_rejection(HandshakeError::not_a_peer_port());
         }
-        match never_sent(status) {
+        match find_connect_error(status) {
             Some(why) => {
-                self.note(Trouble::Unreachable, &why);
+                self.log_problem_once(PeerProblem::Unreachable, &why);
                 TransportError::Unreachable(why)
             }
-            None => TransportError::Failed(format!("{}: {}", self.peer.member.peer_url, told(status))),
+            None => TransportError::Failed(format!("{}: {}", self.peer.member.peer_url, describe_status(status))),
         }
     }
 
-    fn late(&self, timeout: Duration) -> TransportError {
+    fn timeout_error(&self, timeout: Duration) -> TransportError {
         let url = &self.peer.member.peer_url;
         TransportError::Failed(format!("{url}: no answer within {} ms", timeout.as_millis()))
     }
 }
 
 /// Returns the root cause of a status, or its message if it has none.
-pub(super) fn told(status: &Status) -> String {
+pub(super) fn describe_status(status: &Status) -> String {
     std::error::Error::source(status).map_or_else(|| status.message().to_owned(), root_cause)
 }
 
@@ -363,7 +369,7 @@ impl Transport for PeerTransport {
         request: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
-        let (connections, tasks) = (self.0.connections(&peer), self.0.tasks.clone());
+        let (connections, tasks) = (self.0.get_or_create_connections(&peer), self.0.tasks.clone());
         Box::pin(async move { connections?.call(lane, request, timeout, &tasks).await })
     }
 
@@ -374,20 +380,21 @@ impl Transport for PeerTransport {
         requests: BoxStream<'static, Bytes>,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>> {
-        let connections = self.0.connections(&peer);
-        let timeout = if lane == Lane::Control { timeout } else { timeout.max(OPEN_MIN) };
+        let connections = self.0.get_or_create_connections(&peer);
+        let timeout = if lane == Lane::Control { timeout } else { timeout.max(OPEN_TIMEOUT_MIN) };
         // Otherwise HTTP/2 would keep sending requests after the responses are dropped.
         let given_up = CancellationToken::new();
         let requests = requests.take_until(given_up.clone().cancelled_owned()).boxed();
         let given_up = given_up.drop_guard();
         Box::pin(async move {
             let connections = connections?;
-            let opening = connections.open(connections.line(lane), lane_path(lane), requests);
+            let opening = connections.open_stream(connections.lane_connection(lane), lane_path(lane), requests);
             let opened = tokio::time::timeout(timeout, opening).await;
-            let answers = connections.counted(opened.unwrap_or_else(|_| Err(connections.late(timeout))))?;
+            let answers =
+                connections.count_if_failed(opened.unwrap_or_else(|_| Err(connections.timeout_error(timeout))))?;
             let answers = answers.map(move |answer| {
                 let _until_dropped = &given_up;
-                connections.counted(answer.map_err(|status| connections.failed(&status)))
+                connections.count_if_failed(answer.map_err(|status| connections.classify_status(&status)))
             });
             Ok(answers.boxed())
         })

@@ -22,6 +22,8 @@ mod state;
 #[cfg(test)]
 pub(crate) mod tests;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::raft::*;
 pub use handle::consensus::{Consensus, Parts, StartError};
 pub use handle::integrity::Integrity;
 pub use handle::leadership::Leadership;
@@ -33,13 +35,13 @@ pub use handle::replica::State;
 pub use handle::restore::{Restores, Staged};
 pub use handle::roster::Roster;
 pub use handle::storage::Storage;
-pub use link::agreement::Standing;
+pub use link::agreement::DivergenceStatus;
 pub use protocol::incarnation::Incarnation;
 pub use protocol::message::{About, Change, MemberState};
 pub use protocol::transport::{Lane, NoPeers, Peer, Transport, TransportError};
 pub use protocol::types::{Member, MemberId};
 pub use settings::{DiskStall, Options};
-pub use snapshots::seed::{Replayed, Seed, is_restore, log_time, plant, replay, replay_entry};
-pub(crate) use snapshots::seed::{plant_voters, plant_with, replay_with_restores};
+pub use snapshots::seed::{Replayed, Seed, is_restore, log_time, replay, replay_entry, seed_cluster};
+pub(crate) use snapshots::seed::{replay_with_restores, seed_cluster_with_policy, write_initial_voters};
 pub use state::applier::{Progress, Publisher};
 pub use state::restored::NewStore;

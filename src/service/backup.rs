@@ -5,7 +5,7 @@
 //! `machine` decides how a restore changes the state.
 
 use super::questions::Question;
-use super::{Answer, Backups, Context, SnapshotStream, fault, unknown_since};
+use super::{Answer, Backups, Context, SnapshotStream, fault_to_failure, mark_outcome_unknown};
 use crate::env::TaskSet;
 use crate::machine::{FEATURE_LEVEL_0_3, LeasePolicy, LeftOut, Machines};
 use crate::model::{Failure, Fault, Rejection, Revision, Why, codec};
@@ -16,21 +16,21 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// How long the members may take to switch to the backup once it is staged on all of them.
-const ACTIVATE: Duration = Duration::from_secs(600);
+const ACTIVATE_TIMEOUT: Duration = Duration::from_secs(600);
 /// How many chunks are read ahead of a slow client.
 const CHUNKS_AHEAD: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct BackupState {
     /// Only one backup is uploaded at a time.
-    restoring: Arc<Semaphore>,
+    upload_permit: Arc<Semaphore>,
     /// Only one namespace's image is written at a time.
-    imaging: Semaphore,
+    export_permit: Semaphore,
 }
 
 impl Default for BackupState {
     fn default() -> Self {
-        Self { restoring: Arc::new(Semaphore::new(1)), imaging: Semaphore::new(1) }
+        Self { upload_permit: Arc::new(Semaphore::new(1)), export_permit: Semaphore::new(1) }
     }
 }
 
@@ -72,12 +72,12 @@ impl<T: Into<Failure>> From<T> for RestoreFailure {
     }
 }
 
-async fn blocking<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     tasks: &TaskSet,
     work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
     let panicked = || Err(Fault::Invariant("work on a backup panicked".to_owned()));
-    tasks.blocking(work).await.unwrap_or_else(panicked)
+    tasks.run_blocking(work).await.unwrap_or_else(panicked)
 }
 
 impl Upload {
@@ -85,22 +85,22 @@ impl Upload {
     /// Writing to the disk failed.
     pub async fn write(self, chunk: Bytes) -> Result<Self, Failure> {
         let Self { mut import, tasks, _alone } = self;
-        let written = blocking(&tasks, move || import.write(&chunk).map(|()| import)).await;
-        Ok(Self { import: written.map_err(|problem| fault(&problem))?, tasks, _alone })
+        let written = run_blocking(&tasks, move || import.write(&chunk).map(|()| import)).await;
+        Ok(Self { import: written.map_err(|problem| fault_to_failure(&problem))?, tasks, _alone })
     }
 }
 
 impl Backups<'_> {
     /// Streams a full image of the store, followed by its SHA-256, through a bounded channel.
     pub async fn take_snapshot(self, context: &Context) -> Result<Answer<SnapshotStream>, Failure> {
-        self.core.barrier(context).await?;
+        self.core.read_barrier(context).await?;
         let tasks = self.core.parts().tasks.clone();
         let (revision, raw) = if self.core.is_default() {
             self.snapshot_all_namespaces(context).await?
         } else {
-            self.service.disk().ensure_local_room()?;
+            self.service.disk().ensure_local_space()?;
             // One at a time, because each image is a file on this disk until it has been fetched.
-            let turn = tokio::time::timeout(context.timeout, self.state.imaging.acquire()).await;
+            let turn = tokio::time::timeout(context.timeout, self.state.export_permit.acquire()).await;
             let _turn = turn.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
             self.core.parts().consensus.storage().export_namespace(self.core.namespace.id).await?
         };
@@ -117,7 +117,7 @@ impl Backups<'_> {
                     }
                 }
             };
-            if reads.blocking(read).await.is_none() {
+            if reads.run_blocking(read).await.is_none() {
                 tracing::error!("reading a snapshot panicked");
             }
         });
@@ -129,19 +129,20 @@ impl Backups<'_> {
         let at = self.core.parts().consensus.storage().write_snapshot(context.timeout).await?;
         let (store, tasks) = (&self.core.parts().snapshots, &self.core.parts().tasks);
         let (store, id) = (store.clone(), SnapshotId { index: at.index, term: at.term });
-        let opened = tasks.blocking(move || Ok((store.read(id)?.meta().revision, store.raw(id)?))).await;
+        let opened = tasks.run_blocking(move || Ok((store.read(id)?.meta().revision, store.read_raw(id)?))).await;
         let panicked = || Err(Fault::Invariant("opening a snapshot panicked".to_owned()));
-        opened.unwrap_or_else(panicked).map_err(|problem| fault(&problem))
+        opened.unwrap_or_else(panicked).map_err(|problem| fault_to_failure(&problem))
     }
 
     /// # Errors
     /// If another backup is being uploaded, or the disk has no room.
     pub async fn begin_upload(self) -> Result<Upload, Failure> {
-        self.service.disk().ensure_local_room()?;
-        let alone = self.state.restoring.clone().try_acquire_owned();
+        self.service.disk().ensure_local_space()?;
+        let alone = self.state.upload_permit.clone().try_acquire_owned();
         let alone = alone.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
         let (store, tasks) = (self.core.parts().snapshots.clone(), self.core.parts().tasks.clone());
-        let import = blocking(&tasks, move || store.import()).await.map_err(|problem| fault(&problem))?;
+        let import =
+            run_blocking(&tasks, move || store.import()).await.map_err(|problem| fault_to_failure(&problem))?;
         Ok(Upload { import, tasks, _alone: alone })
     }
 
@@ -158,12 +159,13 @@ impl Backups<'_> {
         upload: Upload,
         without_auth: bool,
     ) -> Result<Answer<Revision>, Failure> {
-        let restored = self.restore_with(context, upload, RestoreOptions { without_auth, keep_leases: false }).await;
+        let restored =
+            self.restore_with_options(context, upload, RestoreOptions { without_auth, keep_leases: false }).await;
         let answer = restored.map_err(|failed| failed.failure)?;
         Ok(Answer::new(answer.header, answer.body.revision))
     }
 
-    pub(crate) async fn restore_with(
+    pub(crate) async fn restore_with_options(
         self,
         context: &Context,
         upload: Upload,
@@ -174,14 +176,16 @@ impl Backups<'_> {
             return Err(Rejection::Invalid { field: "keep_leases".to_owned(), problem }.into());
         }
         let Upload { import, tasks, _alone } = upload;
-        let verified = match blocking(&tasks, move || import.verify()).await {
+        let verified = match run_blocking(&tasks, move || import.verify()).await {
             Ok(verified) => verified,
             Err(problem @ Fault::Corrupt { .. }) => return Err(Rejection::BadSnapshot(problem.to_string()).into()),
-            Err(problem) => return Err(fault(&problem).into()),
+            Err(problem) => return Err(fault_to_failure(&problem).into()),
         };
         let consensus = &self.core.parts().consensus;
-        let (policy, namespace) = (LeasePolicy::from_flag(keep_leases), self.service.namespace().map(|name| &**name));
-        let inspect = |backup: &Machines| (backup.reader().view().now_ms(), backup.count_left_out(policy, namespace));
+        let (policy, namespace) =
+            (LeasePolicy::from_keep_flag(keep_leases), self.service.namespace().map(|name| &**name));
+        let inspect =
+            |backup: &Machines| (backup.reader().view().now_ms(), backup.count_dropped_by_restore(policy, namespace));
         let (staged, (backup_ms, left_out)) =
             consensus.restores().stage(verified, self.core.namespace.id, inspect).await?;
         let may_open = without_auth || staged.auth_enabled;
@@ -204,8 +208,8 @@ impl Backups<'_> {
         };
         let activate =
             if keep_leases { Question::RestoreWithLeases(staged.digest) } else { Question::Restore(staged.digest) };
-        let revision = activate.ask_leader(self.core, context.timeout.max(ACTIVATE)).await?;
-        self.core.wait_for_revision(revision, ACTIVATE).await.map_err(unknown_since)?;
+        let revision = activate.ask_leader(self.core, context.timeout.max(ACTIVATE_TIMEOUT)).await?;
+        self.core.wait_for_revision(revision, ACTIVATE_TIMEOUT).await.map_err(mark_outcome_unknown)?;
         Ok(Answer::new(self.core.header_at(revision), Restored { revision, backup_ms, left_out, missing }))
     }
 
@@ -213,7 +217,7 @@ impl Backups<'_> {
         if may_open || self.service.auth().is_enforced_by_cluster() {
             return Ok(());
         }
-        self.core.barrier(context).await?;
+        self.core.read_barrier(context).await?;
         if !self.service.auth().is_enabled() {
             return Ok(());
         }
@@ -224,8 +228,11 @@ impl Backups<'_> {
 
     pub(super) async fn activate_as_leader(self, policy: LeasePolicy, digest: [u8; 32]) -> Result<Bytes, Failure> {
         let parts = self.core.parts();
-        let revision =
-            parts.consensus.restores().activate(policy, digest, self.core.namespace.id, parts.clock.wall_ms()).await?;
+        let revision = parts
+            .consensus
+            .restores()
+            .activate_backup(policy, digest, self.core.namespace.id, parts.clock.wall_ms())
+            .await?;
         Ok(codec::encode(&revision)?.into())
     }
 }

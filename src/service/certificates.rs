@@ -25,7 +25,7 @@ pub struct Certificates {
     pub failure: Option<String>,
 }
 
-pub(super) fn trouble(ends: &[CertificateEnd], now: i64) -> Option<String> {
+pub(super) fn describe_expiry_problem(ends: &[CertificateEnd], now: i64) -> Option<String> {
     let first = ends.iter().min_by_key(|certificate| certificate.ends)?;
     let left = first.ends.saturating_sub(now);
     let (usage, subject) = (first.usage, &first.subject);
@@ -41,11 +41,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_is_an_alarm_from_two_weeks_before_the_end() {
+    fn alarm_starts_two_weeks_before_expiry() {
         let day = 24 * 3_600;
         let ending = |usage, ends| CertificateEnd { usage, subject: "CN=a".to_owned(), ends };
-        let told = |now| trouble(&[ending("client-ca", 100 * day), ending("server", 20 * day)], now);
-        assert_eq!((trouble(&[], 0), told(0), told(6 * day - 1)), (None, None, None));
+        let told = |now| describe_expiry_problem(&[ending("client-ca", 100 * day), ending("server", 20 * day)], now);
+        assert_eq!((describe_expiry_problem(&[], 0), told(0), told(6 * day - 1)), (None, None, None));
         assert_eq!(told(6 * day).unwrap(), "the server certificate of CN=a ends in 336 h");
         assert_eq!(told(20 * day).unwrap(), "the server certificate of CN=a has ended");
     }

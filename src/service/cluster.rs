@@ -2,7 +2,7 @@
 
 use super::{
     Answer, ClusterMember, ClusterReply, Context, KnownMember, MemberPatch, MemberRole, MemberStanding, Membership,
-    NewMember, millis,
+    NewMember, to_millis,
 };
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::{Failure, Outcome, Rejection, Why, limits};
@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long a member may take to report its status.
-const ABOUT: Duration = Duration::from_millis(500);
+const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for the membership change itself, once the learner has caught up.
-pub(super) const CHANGE: Duration = Duration::from_secs(5);
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Membership<'_> {
     /// Describes the cluster and its members. Works even if no other member answers.
@@ -67,15 +67,17 @@ impl Membership<'_> {
 
     async fn describe_all(self) -> Vec<ClusterMember> {
         let consensus = &self.core.parts().consensus;
-        let (states, about) =
-            tokio::join!(consensus.roster().fetch_states(ABOUT), consensus.roster().describe_all(ABOUT));
+        let (states, about) = tokio::join!(
+            consensus.roster().fetch_states(DESCRIBE_TIMEOUT),
+            consensus.roster().describe_all(DESCRIBE_TIMEOUT)
+        );
         let states: BTreeMap<u64, MemberState> =
             states.unwrap_or_default().into_iter().map(|state| (state.id, state)).collect();
         let leader = consensus.state().leader;
         let voters = consensus.roster().voters();
         let one = |(id, member): (u64, Member)| {
             let (state, about) = (states.get(&id), about.get(&id));
-            described(id, member, voters.contains(&id), leader, state, about)
+            build_cluster_member(id, member, voters.contains(&id), leader, state, about)
         };
         consensus.roster().list().into_iter().map(one).collect()
     }
@@ -90,12 +92,12 @@ impl Membership<'_> {
     /// # Errors
     /// If its name is taken, or another change is being made.
     pub async fn add(self, context: &Context, new: NewMember) -> Result<Answer<ClusterMember>, Failure> {
-        context.changes_member(&new.name)?;
-        name_fits(&new.name)?;
+        context.audit_member_change(&new.name)?;
+        validate_member_name(&new.name)?;
         let expected = Incarnation::EXPECTED;
         // Releases before that level would not recognise the member that joins in this place.
         let to_vote = new.to_vote && self.core.view().feature_level() >= OWNERS_FEATURE_LEVEL;
-        let incarnation = if to_vote { expected.to_vote() } else { expected };
+        let incarnation = if to_vote { expected.with_auto_promote() } else { expected };
         let member = Member { name: new.name, peer_url: new.peer_url, client_url: new.client_url, incarnation };
         self.apply_change(Change::Add { id: new.id, member }, context.timeout).await
     }
@@ -108,8 +110,8 @@ impl Membership<'_> {
         id_or_name: &str,
         patch: MemberPatch,
     ) -> Result<Answer<ClusterMember>, Failure> {
-        context.changes_member(id_or_name)?;
-        patch.name.as_deref().map_or(Ok(()), name_fits)?;
+        context.audit_member_change(id_or_name)?;
+        patch.name.as_deref().map_or(Ok(()), validate_member_name)?;
         let (id, _) = self.find(id_or_name)?;
         let MemberPatch { name, peer_url, client_url } = patch;
         self.apply_change(Change::Update { id, name, peer_url, client_url }, context.timeout).await
@@ -126,9 +128,9 @@ impl Membership<'_> {
         wait: Duration,
         max_lag: u64,
     ) -> Result<Answer<ClusterMember>, Failure> {
-        context.changes_member(id_or_name)?;
+        context.audit_member_change(id_or_name)?;
         let (id, _) = self.find(id_or_name)?;
-        self.apply_change(Change::Promote { id, max_lag, wait_ms: millis(wait) }, wait + CHANGE).await
+        self.apply_change(Change::Promote { id, max_lag, wait_ms: to_millis(wait) }, wait + CHANGE_TIMEOUT).await
     }
 
     /// # Errors
@@ -139,7 +141,7 @@ impl Membership<'_> {
         id_or_name: &str,
         force: bool,
     ) -> Result<Answer<ClusterMember>, Failure> {
-        context.changes_member(id_or_name)?;
+        context.audit_member_change(id_or_name)?;
         let before = self.describe(id_or_name).await?.body;
         let change = Change::Remove { id: before.id, force };
         self.core.parts().consensus.membership().change(change, context.timeout).await?;
@@ -152,7 +154,7 @@ impl Membership<'_> {
     /// If the target is not a voter, or does not take over in time.
     pub async fn transfer_leadership(self, context: &Context, to: Option<&str>) -> Result<Answer<String>, Failure> {
         if let Some(name) = to {
-            context.changes_member(name)?;
+            context.audit_member_change(name)?;
         }
         let to = to.map(|name| self.find(name)).transpose()?.map(|(id, _)| id);
         let id = self.core.parts().consensus.membership().change(Change::Lead { to }, context.timeout).await?;
@@ -176,14 +178,14 @@ impl Membership<'_> {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        match tokio::time::timeout(CHANGE, known).await {
+        match tokio::time::timeout(CHANGE_TIMEOUT, known).await {
             Ok(member) => Ok(Answer::new(self.core.header(), member)),
             Err(_) => Err(Failure::Unavailable { why: Why::Timeout, outcome: Outcome::Unknown }),
         }
     }
 }
 
-fn name_fits(name: &str) -> Result<(), Failure> {
+fn validate_member_name(name: &str) -> Result<(), Failure> {
     if (1..=limits::MEMBER_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) {
         return Ok(());
     }
@@ -191,7 +193,7 @@ fn name_fits(name: &str) -> Result<(), Failure> {
     Err(Rejection::Invalid { field: "name".to_owned(), problem }.into())
 }
 
-fn described(
+fn build_cluster_member(
     id: u64,
     member: Member,
     voter: bool,

@@ -4,9 +4,9 @@
 
 use super::audit::Audit;
 use super::lessor::Lessor;
-use super::shares::Share;
+use super::shares::NamespaceShare;
 use super::trial::DryRun;
-use super::{Answer, Consistency, Context, Header, ReadOptions, millis};
+use super::{Answer, Consistency, Context, Header, ReadOptions, to_millis};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::machine::{Reader, View};
 use crate::model::namespace::DEFAULT_ID;
@@ -51,7 +51,7 @@ struct Shared {
     parts: Parts,
     member: Member,
     /// The start time of the last read barrier that confirmed the rights.
-    rights_confirmed: Mutex<Option<Duration>>,
+    rights_confirmed_at: Mutex<Option<Duration>>,
 }
 
 #[derive(Debug)]
@@ -59,7 +59,7 @@ pub(super) struct Namespace {
     pub(super) id: NamespaceId,
     pub(super) name: Arc<str>,
     pub(super) reader: Reader,
-    pub(super) share: Arc<Share>,
+    pub(super) share: Arc<NamespaceShare>,
 }
 
 /// One member, as one namespace sees it.
@@ -71,7 +71,7 @@ pub(super) struct Core {
 
 impl Core {
     pub(super) fn new(parts: Parts, member: Member, namespace: Namespace) -> Self {
-        Self { shared: Arc::new(Shared { parts, member, rights_confirmed: Mutex::default() }), namespace }
+        Self { shared: Arc::new(Shared { parts, member, rights_confirmed_at: Mutex::default() }), namespace }
     }
 
     pub(super) fn with_namespace(&self, namespace: Namespace) -> Self {
@@ -136,7 +136,7 @@ impl Core {
     }
 
     /// Waits until this member has applied everything that a linearizable read must see.
-    pub(super) async fn barrier(&self, context: &Context) -> Result<(), Failure> {
+    pub(super) async fn read_barrier(&self, context: &Context) -> Result<(), Failure> {
         self.parts().consensus.read_barrier_in(self.namespace.id, context.timeout).await
     }
 
@@ -144,7 +144,7 @@ impl Core {
     pub(super) async fn read_view(&self, context: &Context, read: ReadOptions) -> Result<(Header, View), Failure> {
         let staleness_ms = match read.consistency {
             Consistency::Linearizable => {
-                self.barrier(context).await?;
+                self.read_barrier(context).await?;
                 self.ensure_exists()?;
                 None
             }
@@ -168,10 +168,10 @@ impl Core {
             // State that clients read here before a restart may not have been reapplied yet.
             return Err(Failure::not_proposed(Why::NotReady));
         }
-        self.ensure_sound()?;
+        self.ensure_not_diverged()?;
         let age = state.millis_since_leader_heard;
         match bound {
-            Some(bound) if age.is_none_or(|age| age > millis(bound)) => match self.barrier(context).await {
+            Some(bound) if age.is_none_or(|age| age > to_millis(bound)) => match self.read_barrier(context).await {
                 Ok(()) => Ok(Some(0)),
                 Err(_) => Err(Failure::not_proposed(Why::TooStale)),
             },
@@ -185,24 +185,24 @@ impl Core {
     /// # Errors
     /// `TooStale` if authentication is on and no leader confirms the rights.
     pub(super) async fn ensure_rights_are_current(&self, context: &Context) -> Result<(), Failure> {
-        if context.caller == Caller::System || !self.view().auth().0 {
+        if context.caller == Caller::System || !self.view().auth_status().0 {
             return Ok(());
         }
         let Parts { clock, consensus, .. } = self.parts();
-        let (began, confirmed) = (clock.monotonic(), &self.shared.rights_confirmed);
+        let (began, confirmed) = (clock.monotonic(), &self.shared.rights_confirmed_at);
         if confirmed.lock().is_some_and(|at| began.saturating_sub(at) <= consensus.election_max()) {
             return Ok(());
         }
-        self.barrier(context).await.map_err(|_| Failure::not_proposed(Why::TooStale))?;
+        self.read_barrier(context).await.map_err(|_| Failure::not_proposed(Why::TooStale))?;
         let mut confirmed = confirmed.lock();
         *confirmed = (*confirmed).max(Some(began));
         Ok(())
     }
 
     /// Refuses even stale reads if the state is known to be wrong.
-    pub(super) fn ensure_sound(&self) -> Result<(), Failure> {
+    pub(super) fn ensure_not_diverged(&self) -> Result<(), Failure> {
         self.ensure_exists()?;
-        match self.parts().consensus.integrity().standing().may_serve() {
+        match self.parts().consensus.integrity().divergence_status().may_serve() {
             true => Ok(()),
             false => Err(Failure::not_proposed(Why::Diverged)),
         }
@@ -233,7 +233,7 @@ impl Core {
                 Ok(Err(_)) => Err(Failure::not_proposed(Why::ShuttingDown)),
                 Err(_) => Err(Failure::not_proposed(Why::RevisionNotReached)),
             },
-            () = self.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
+            () = self.shutdown_token().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
         }
     }
 
@@ -248,19 +248,19 @@ impl Core {
             false => Command::Fenced { fences: context.fences.clone(), command: Box::new(command) },
         };
         // A dry run uses the namespace's own state. Everything else goes into the log that all namespaces share.
-        let command = if context.dry_run.is_some() { command } else { command.within(self.namespace.id) };
+        let command = if context.dry_run.is_some() { command } else { command.in_namespace(self.namespace.id) };
         crate::machine::validate(&command)?;
         let idempotency = idempotency.filter(|_| !mutant::is_active(Mutant::RequestIdForgotten));
         let proposal = Proposal { caller: context.caller.clone(), idempotency, command };
         if let Some(dry_run) = &context.dry_run {
-            return self.dry_run(context, &proposal, dry_run).await;
+            return self.simulate_proposal(context, &proposal, dry_run).await;
         }
-        context.may_propose(&proposal.command)?;
+        context.ensure_command_auditable(&proposal.command)?;
         let outcome = self.parts().consensus.propose(&proposal, context.timeout).await;
         let revision = |reply: &Reply| reply_revision(reply).unwrap_or_else(|| self.view().revision());
         if let Some(trail) = &context.trail {
             let reply = outcome.as_ref().ok().and_then(|outcome| outcome.result.as_ref().ok());
-            trail.proposed(&proposal.command, reply, reply.map(revision));
+            trail.record_proposal(&proposal.command, reply, reply.map(revision));
         }
         let outcome = outcome?;
         let reply = outcome.result?;
@@ -268,32 +268,32 @@ impl Core {
         Ok(Answer { header: self.header_at(revision), body: reply, replayed: outcome.replayed })
     }
 
-    async fn dry_run(
+    async fn simulate_proposal(
         &self,
         context: &Context,
         proposal: &Proposal,
         dry_run: &DryRun,
     ) -> Result<Answer<Reply>, Failure> {
         if let Some(trail) = &context.trail {
-            trail.tried();
+            trail.mark_dry_run();
         }
-        self.barrier(context).await?;
+        self.read_barrier(context).await?;
         let view = self.view();
-        let trial = view.try_out(proposal, self.parts().clock.wall_ms())?;
-        dry_run.note(&trial);
+        let trial = view.dry_run(proposal, self.parts().clock.wall_ms())?;
+        dry_run.record_effects(&trial);
         let reply = trial.outcome.result?;
         Ok(Answer { header: self.header_at(view.revision()), body: reply, replayed: trial.outcome.replayed })
     }
 
-    pub(super) fn hub(&self) -> Result<Hub, Failure> {
+    pub(super) fn watch_hub(&self) -> Result<Hub, Failure> {
         let Parts { hubs, consensus, .. } = self.parts();
-        let hub = hubs.of(self.namespace.id, consensus.readers());
+        let hub = hubs.get_or_create(self.namespace.id, consensus.readers());
         hub.map_err(|_| Rejection::NamespaceNotFound(self.namespace.name.to_string()).into())
     }
 
     /// Whether other namespaces compete with this one for the member's budgets.
-    pub(super) fn has_neighbours(&self) -> bool {
-        self.parts().consensus.readers().are_several()
+    pub(super) fn has_other_namespaces(&self) -> bool {
+        self.parts().consensus.readers().has_multiple_namespaces()
     }
 
     pub(super) fn is_leader(&self) -> bool {
@@ -301,7 +301,7 @@ impl Core {
     }
 
     /// Cancelled when shutdown begins.
-    pub(super) fn stopping(&self) -> &CancellationToken {
+    pub(super) fn shutdown_token(&self) -> &CancellationToken {
         self.parts().tasks.stopping()
     }
 }

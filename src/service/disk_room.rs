@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-const REPORT_EVERY: Duration = Duration::from_millis(250);
+const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a report stays valid. This outlasts a round in which both calls time out.
-const REPORT_LASTS: Duration = Duration::from_secs(4);
+const REPORT_TTL: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]
 pub(super) struct DiskState {
@@ -31,14 +31,14 @@ pub(super) struct DiskState {
 pub(crate) async fn run(service: Service) {
     let (member, mut reported) = (service.core.member().id, Room::Enough);
     loop {
-        tokio::time::sleep(REPORT_EVERY).await;
+        tokio::time::sleep(REPORT_INTERVAL).await;
         let now = service.core.parts().clock.monotonic();
         service.disk().state.reports.lock().retain(|_, (_, ends)| *ends > now);
-        let room = if service.disk().is_low() { service.disk().count_voters_with_room().await } else { Room::Enough };
+        let room = if service.disk().is_low() { service.disk().check_quorum_has_space().await } else { Room::Enough };
         if std::mem::replace(&mut reported, room) == Room::Enough && room == Room::Enough {
             continue;
         }
-        service.disk().note_report(member, room);
+        service.disk().record_member_report(member, room);
         if let Ok(report) = codec::encode(&Question::Room { member, room }) {
             service.core.parts().consensus.questions().ask_others(report.into(), ASK_TIMEOUT).await;
         }
@@ -65,15 +65,15 @@ impl Disk<'_> {
         self.state.is_low.load(Ordering::Relaxed)
     }
 
-    pub(super) fn note_report(self, member: u64, room: Room) {
+    pub(super) fn record_member_report(self, member: u64, room: Room) {
         let mut reports = self.state.reports.lock();
         match room {
             Room::Enough => reports.remove(&member),
-            _ => reports.insert(member, (room, self.core.parts().clock.monotonic() + REPORT_LASTS)),
+            _ => reports.insert(member, (room, self.core.parts().clock.monotonic() + REPORT_TTL)),
         };
     }
 
-    async fn count_voters_with_room(self) -> Room {
+    async fn check_quorum_has_space(self) -> Room {
         let consensus = &self.core.parts().consensus;
         let (answers, voters) = (consensus.roster().describe_all(ASK_TIMEOUT).await, consensus.roster().voters());
         let (reports, quorum) = (self.state.reports.lock(), voters.len() / 2 + 1);
@@ -84,7 +84,7 @@ impl Disk<'_> {
     }
 
     /// Call this before a write that grows the store.
-    pub(super) fn ensure_cluster_has_room(self) -> Result<(), Rejection> {
+    pub(super) fn ensure_cluster_has_space(self) -> Result<(), Rejection> {
         let is_needed = || {
             let voters = self.core.parts().consensus.roster().voters();
             voters.len() <= 2 && voters.contains(&self.core.member().id)
@@ -94,7 +94,7 @@ impl Disk<'_> {
     }
 
     /// Call this before writing a large file on this member.
-    pub(super) fn ensure_local_room(self) -> Result<(), Rejection> {
+    pub(super) fn ensure_local_space(self) -> Result<(), Rejection> {
         if self.is_low() { Err(Rejection::DiskFull) } else { Ok(()) }
     }
 

@@ -3,8 +3,8 @@
 //! It only collects what other modules have found. It must not measure or repair anything.
 
 use super::certificates::CERTIFICATE;
-use super::{Certificates, Check, Context, Health, Status, certificates, millis};
-use crate::raft::Standing;
+use super::{Certificates, Check, Context, Health, Status, certificates, to_millis};
+use crate::raft::DivergenceStatus;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,12 +30,12 @@ pub(crate) const WRONG_CLUSTER: &str = "wrong-cluster";
 pub(super) struct HealthState {
     started: Duration,
     /// Another cluster expects one of its members at this address.
-    is_misplaced: AtomicBool,
-    is_split: AtomicBool,
+    is_in_wrong_cluster: AtomicBool,
+    has_split_restore: AtomicBool,
     /// Why this member no longer serves data.
     out_of_service: OnceLock<String>,
-    backup_trouble: Mutex<Option<String>>,
-    missing: Mutex<Vec<String>>,
+    backup_problem: Mutex<Option<String>>,
+    missing_voters: Mutex<Vec<String>>,
     /// The loaded certificates, by port.
     certificates: Mutex<BTreeMap<&'static str, Certificates>>,
 }
@@ -58,7 +58,7 @@ impl<'a> Health<'a> {
             id: self.core.member().id,
             cluster_id: self.core.member().cluster_id,
             leader: state.leader.and(self.core.header().leader_name),
-            is_leader: state.is_followed(),
+            is_leader: state.is_confirmed_leader(),
             learner: state.is_learner,
             term: state.term,
             raft_index: state.last_log.unwrap_or_default(),
@@ -73,7 +73,7 @@ impl<'a> Health<'a> {
             keys: stats.keys,
             leases: stats.leases,
             watchers: u64::try_from(self.service.watches().count_open()).unwrap_or(u64::MAX),
-            uptime_ms: millis(parts.clock.monotonic().saturating_sub(self.state.started)),
+            uptime_ms: to_millis(parts.clock.monotonic().saturating_sub(self.state.started)),
             alarms: self.list_alarms(),
             snapshot_failure: parts.consensus.storage().snapshot_failure(),
             missing: self.missing_voters(),
@@ -87,12 +87,12 @@ impl<'a> Health<'a> {
         let leader = state.leader.map(|_| ()).ok_or_else(|| "no leader is known".to_owned());
         // A probe does not wait for a restarted member to find its leader.
         let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
-        let barrier = self.core.barrier(&context).await.map_err(|failure| failure.to_string());
+        let barrier = self.core.read_barrier(&context).await.map_err(|failure| failure.to_string());
         let disk = match self.core.parts().consensus.storage().stalled_for() {
-            Some(stalled) => Err(format!("a write to the log has been outstanding for {} ms", millis(stalled))),
+            Some(stalled) => Err(format!("a write to the log has been outstanding for {} ms", to_millis(stalled))),
             None => Ok(()),
         };
-        let running = if self.core.stopping().is_cancelled() { Err("shutting down".to_owned()) } else { Ok(()) };
+        let running = if self.core.shutdown_token().is_cancelled() { Err("shutting down".to_owned()) } else { Ok(()) };
         let vital = |name, result| Check { name, result, vital: true };
         let minor = |name, trouble: Option<String>| Check { name, result: trouble.map_or(Ok(()), Err), vital: false };
         vec![
@@ -100,11 +100,14 @@ impl<'a> Health<'a> {
             vital("leader", leader),
             vital("linearizable-read", barrier),
             vital("disk", disk),
-            vital("no-corrupt-alarm", check_standing(self.core.parts().consensus.integrity().standing())),
+            vital(
+                "no-corrupt-alarm",
+                check_state_integrity(self.core.parts().consensus.integrity().divergence_status()),
+            ),
             // The member still serves, and its log is complete.
             minor("snapshot", self.core.parts().consensus.storage().snapshot_failure()),
-            minor("certificate", self.find_certificate_trouble()),
-            minor("backup", self.state.backup_trouble.lock().clone()),
+            minor("certificate", self.find_certificate_problem()),
+            minor("backup", self.state.backup_problem.lock().clone()),
         ]
     }
 
@@ -121,18 +124,18 @@ impl<'a> Health<'a> {
 
     fn list_alarms(self) -> Vec<&'static str> {
         let mut alarms = Vec::new();
-        if self.state.is_misplaced.load(Ordering::Relaxed) || self.why_out_of_service().is_some() {
+        if self.state.is_in_wrong_cluster.load(Ordering::Relaxed) || self.out_of_service_reason().is_some() {
             alarms.push(WRONG_CLUSTER);
         }
-        if self.state.is_split.load(Ordering::Relaxed) {
+        if self.state.has_split_restore.load(Ordering::Relaxed) {
             alarms.push(SPLIT_RESTORE);
         }
-        if self.core.view().stats().is_full || self.service.disk().ensure_cluster_has_room().is_err() {
+        if self.core.view().stats().is_full || self.service.disk().ensure_cluster_has_space().is_err() {
             alarms.push("storage-full");
         } else if self.service.disk().is_low() {
             alarms.push(DISK_LOW);
         }
-        if self.core.parts().consensus.integrity().standing() != Standing::Sound {
+        if self.core.parts().consensus.integrity().divergence_status() != DivergenceStatus::Sound {
             alarms.push("corrupt");
         }
         if self.core.parts().consensus.storage().stalled_for().is_some() {
@@ -141,14 +144,14 @@ impl<'a> Health<'a> {
         if self.core.parts().consensus.storage().snapshot_failure().is_some() {
             alarms.push(SNAPSHOT_FAILED);
         }
-        if self.find_certificate_trouble().is_some() {
+        if self.find_certificate_problem().is_some() {
             alarms.push(CERTIFICATE);
         }
-        if self.state.backup_trouble.lock().is_some() {
+        if self.state.backup_problem.lock().is_some() {
             alarms.push(BACKUP);
         }
         let table = self.service.namespace_table();
-        let is_stopped = if self.core.is_default() { table.is_any_stopped() } else { self.core.view().is_stopped() };
+        let is_stopped = if self.core.is_default() { table.is_any_damaged() } else { self.core.view().is_stopped() };
         if is_stopped {
             alarms.push(NAMESPACE_STOPPED);
         }
@@ -157,21 +160,21 @@ impl<'a> Health<'a> {
 
     /// Records the missing voters while there is no quorum. Call it with an empty list when quorum is back.
     pub fn set_missing_voters(self, names: Vec<String>) {
-        *self.state.missing.lock() = names;
+        *self.state.missing_voters.lock() = names;
     }
 
     /// Returns the voters whose absence costs the quorum. Empty if there is a quorum, or if that is not known yet.
     #[must_use]
     pub fn missing_voters(self) -> Vec<String> {
-        self.state.missing.lock().clone()
+        self.state.missing_voters.lock().clone()
     }
 
     pub(crate) fn set_wrong_cluster_alarm(self, is_on: bool) {
-        self.state.is_misplaced.store(is_on, Ordering::Relaxed);
+        self.state.is_in_wrong_cluster.store(is_on, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_split_alarm(self, is_split: bool) {
-        self.state.is_split.store(is_split, Ordering::Relaxed);
+    pub(crate) fn set_split_restore_alarm(self, is_split: bool) {
+        self.state.has_split_restore.store(is_split, Ordering::Relaxed);
     }
 
     /// Makes the APIs refuse all requests for data until this process ends.
@@ -179,13 +182,13 @@ impl<'a> Health<'a> {
         self.state.out_of_service.get_or_init(|| why);
     }
 
-    pub(crate) fn why_out_of_service(self) -> Option<&'a str> {
+    pub(crate) fn out_of_service_reason(self) -> Option<&'a str> {
         self.state.out_of_service.get().map(String::as_str)
     }
 
     /// Records what is wrong with the backups. `None` clears the alarm.
     pub fn set_backup_trouble(self, trouble: Option<String>) {
-        let mut known = self.state.backup_trouble.lock();
+        let mut known = self.state.backup_problem.lock();
         if known.is_some() && trouble.is_none() {
             tracing::info!("the backup is up to date again");
         }
@@ -206,19 +209,19 @@ impl<'a> Health<'a> {
     }
 
     /// Describes a certificate that needs an operator's attention.
-    fn find_certificate_trouble(self) -> Option<String> {
+    fn find_certificate_problem(self) -> Option<String> {
         let now = i64::try_from(self.core.parts().clock.wall_ms() / 1_000).unwrap_or(i64::MAX);
         let certificates = self.certificates();
-        certificates.failure.or_else(|| certificates::trouble(&certificates.ends, now))
+        certificates.failure.or_else(|| certificates::describe_expiry_problem(&certificates.ends, now))
     }
 }
 
-fn check_standing(standing: Standing) -> Result<(), String> {
+fn check_state_integrity(standing: DivergenceStatus) -> Result<(), String> {
     let why = match standing {
-        Standing::Sound => return Ok(()),
-        Standing::Undecided => "members have different states, and none has a majority: writes are refused",
-        Standing::Outvoted => "this member's state is not the majority's: it is being rebuilt from a peer's",
-        Standing::Rebuilt => "this member's state was rebuilt and is not confirmed yet",
+        DivergenceStatus::Sound => return Ok(()),
+        DivergenceStatus::Undecided => "members have different states, and none has a majority: writes are refused",
+        DivergenceStatus::Outvoted => "this member's state is not the majority's: it is being rebuilt from a peer's",
+        DivergenceStatus::Rebuilt => "this member's state was rebuilt and is not confirmed yet",
     };
     Err(why.to_owned())
 }

@@ -12,8 +12,8 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const LASTS: Duration = Duration::from_secs(24 * 3_600);
-const FORMAT: u8 = 1;
+const TOKEN_TTL: Duration = Duration::from_secs(24 * 3_600);
+const FORMAT_VERSION: u8 = 1;
 /// The maximum number of members that a token lists for the new member to present it to.
 const MEMBERS_MAX: usize = 9;
 
@@ -22,33 +22,39 @@ pub struct Invitation {
     /// The id of the member that is expected to join.
     pub place: MemberId,
     /// The expiry in seconds since 1970.
-    ends: u64,
+    expires_at_s: u64,
     /// The key hashes of the members that the token may be presented to.
     pub members: Vec<u128>,
-    by: PublicKey,
+    signer: PublicKey,
     signature: Signature,
 }
 
-fn said(cluster_id: u64, place: MemberId, ends: u64, members: &[u128]) -> Vec<u8> {
+fn build_signed_payload(cluster_id: u64, place: MemberId, ends: u64, members: &[u128]) -> Vec<u8> {
     let members = members.iter().flat_map(|key| key.to_be_bytes());
     let head = [&b"tenure: join"[..], &cluster_id.to_be_bytes(), &place.to_be_bytes(), &ends.to_be_bytes()].concat();
     head.into_iter().chain(members).collect()
 }
 
 impl Invitation {
-    fn by(
+    fn sign(
         signer: &MemberKey,
         cluster_id: u64,
         place: MemberId,
         ends: u64,
         members: Vec<u128>,
     ) -> Result<Self, TlsError> {
-        let signature = signer.sign(&said(cluster_id, place, ends, &members))?;
-        Ok(Self { place, ends, members, by: signer.public(), signature })
+        let signature = signer.sign(&build_signed_payload(cluster_id, place, ends, &members))?;
+        Ok(Self { place, expires_at_s: ends, members, signer: signer.public(), signature })
     }
 
-    fn text(&self) -> String {
-        let head = [&[FORMAT][..], &self.place.to_be_bytes(), &self.ends.to_be_bytes(), &self.by.0, &self.signature];
+    fn encode(&self) -> String {
+        let head = [
+            &[FORMAT_VERSION][..],
+            &self.place.to_be_bytes(),
+            &self.expires_at_s.to_be_bytes(),
+            &self.signer.0,
+            &self.signature,
+        ];
         let members = self.members.iter().flat_map(|key| key.to_be_bytes());
         BASE64_URL_SAFE_NO_PAD.encode(head.concat().into_iter().chain(members).collect::<Vec<u8>>())
     }
@@ -57,10 +63,10 @@ impl Invitation {
     ///
     /// # Errors
     /// The text is truncated, or is not a join token.
-    pub fn read(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let read = || {
             let bytes = BASE64_URL_SAFE_NO_PAD.decode(text.trim()).ok()?;
-            let (&FORMAT, rest) = bytes.split_first()? else { return None };
+            let (&FORMAT_VERSION, rest) = bytes.split_first()? else { return None };
             let (place, rest) = rest.split_first_chunk()?;
             let (ends, rest) = rest.split_first_chunk()?;
             let (by, rest) = rest.split_first_chunk()?;
@@ -69,7 +75,13 @@ impl Invitation {
             let members: Vec<u128> = members.iter().map(|key| u128::from_be_bytes(*key)).collect();
             let (place, ends) = (u64::from_be_bytes(*place), u64::from_be_bytes(*ends));
             let is_short = (1..=MEMBERS_MAX).contains(&members.len());
-            is_short.then_some(Self { place, ends, members, by: PublicKey(*by), signature: *signature })
+            is_short.then_some(Self {
+                place,
+                expires_at_s: ends,
+                members,
+                signer: PublicKey(*by),
+                signature: *signature,
+            })
         };
         read().ok_or_else(|| "this is no token of `tenure member add`, or only a part of one".to_owned())
     }
@@ -86,18 +98,18 @@ impl Invitation {
         now: Duration,
     ) -> Result<(), String> {
         let anew = "add the member again by `tenure member add`, which prints a new one";
-        let is_ours = members.values().any(|member| member.incarnation.key() == Some(self.by.hash()));
-        let said = said(cluster_id, self.place, self.ends, &self.members);
-        if !is_ours || !self.by.has_signed(&said, &self.signature) {
+        let is_ours = members.values().any(|member| member.incarnation.key_hash() == Some(self.signer.hash()));
+        let said = build_signed_payload(cluster_id, self.place, self.expires_at_s, &self.members);
+        if !is_ours || !self.signer.has_signed(&said, &self.signature) {
             return Err(format!("the token was not made by a member that this cluster has now; {anew}"));
         }
         let Some(place) = members.get(&self.place) else {
             return Err(format!("the member that the token is for was removed; {anew}"));
         };
-        if !place.incarnation.is_expected() && place.incarnation.key() != Some(key) {
+        if !place.incarnation.is_awaiting_join() && place.incarnation.key_hash() != Some(key) {
             return Err(format!("the token was used: {} has joined by it; {anew}", place.name));
         }
-        if now.as_secs() >= self.ends {
+        if now.as_secs() >= self.expires_at_s {
             return Err(format!("the token has ended; remove {} and {anew}", place.name));
         }
         Ok(())
@@ -111,11 +123,11 @@ impl Membership<'_> {
         let (parts, cluster_id) = (self.core.parts(), self.core.member().cluster_id);
         let members = parts.consensus.roster().list();
         // List this member first, because it is sure to know of the new member.
-        let own = members.get(&self.core.member().id)?.incarnation.key()?;
-        let others = members.values().filter_map(|member| member.incarnation.key()).filter(|key| *key != own);
+        let own = members.get(&self.core.member().id)?.incarnation.key_hash()?;
+        let others = members.values().filter_map(|member| member.incarnation.key_hash()).filter(|key| *key != own);
         let known = std::iter::once(own).chain(others).take(MEMBERS_MAX).collect();
-        let ends = parts.clock.wall_ms() / 1_000 + LASTS.as_secs();
-        Invitation::by(&parts.key, cluster_id, place, ends, known).ok().map(|invitation| invitation.text())
+        let ends = parts.clock.wall_ms() / 1_000 + TOKEN_TTL.as_secs();
+        Invitation::sign(&parts.key, cluster_id, place, ends, known).ok().map(|invitation| invitation.encode())
     }
 }
 
@@ -124,20 +136,21 @@ mod tests {
     use super::*;
     use crate::raft::Incarnation;
 
-    fn key() -> MemberKey {
-        MemberKey::from_pem(&MemberKey::make().unwrap()).unwrap()
+    fn generate_member_key() -> MemberKey {
+        MemberKey::from_pem(&MemberKey::generate_pem().unwrap()).unwrap()
     }
 
     #[test]
-    fn a_token_is_good_for_one_member_and_for_a_while() {
-        let (signer, newcomer, other, now) = (key(), key(), key(), Duration::from_secs(1_000));
+    fn join_token_admits_one_member_until_it_expires() {
+        let (signer, newcomer, other, now) =
+            (generate_member_key(), generate_member_key(), generate_member_key(), Duration::from_secs(1_000));
         let member = |name: &str, incarnation| Member { name: name.into(), incarnation, ..Member::default() };
         let mut members = BTreeMap::from([
-            (1, member("n1", Incarnation::of_key(signer.hash()))),
-            (4, member("n4", Incarnation::EXPECTED.to_vote())),
+            (1, member("n1", Incarnation::from_key_hash(signer.hash()))),
+            (4, member("n4", Incarnation::EXPECTED.with_auto_promote())),
         ]);
-        let made = |by: &MemberKey, ends| Invitation::by(by, 7, 4, ends, vec![signer.hash()]).unwrap();
-        let token = Invitation::read(&made(&signer, 1_001).text()).unwrap();
+        let made = |by: &MemberKey, ends| Invitation::sign(by, 7, 4, ends, vec![signer.hash()]).unwrap();
+        let token = Invitation::parse(&made(&signer, 1_001).encode()).unwrap();
         assert_eq!((token.place, &token.members[..]), (4, &[signer.hash()][..]));
         assert_eq!(token.check(7, &members, newcomer.hash(), now), Ok(()));
         let refused = |token: &Invitation, members: &BTreeMap<_, _>, key: &MemberKey| {
@@ -146,9 +159,9 @@ mod tests {
         assert!(refused(&made(&signer, 1_000), &members, &newcomer).contains("has ended"));
         assert!(refused(&made(&other, 1_001), &members, &newcomer).contains("not made by a member"));
         assert!(token.check(8, &members, newcomer.hash(), now).is_err(), "of another cluster");
-        let changed = Invitation { ends: 9_999, ..token.clone() };
+        let changed = Invitation { expires_at_s: 9_999, ..token.clone() };
         assert!(refused(&changed, &members, &newcomer).contains("not made by a member"));
-        members.insert(4, member("n4", Incarnation::of_key(newcomer.hash())));
+        members.insert(4, member("n4", Incarnation::from_key_hash(newcomer.hash())));
         assert!(refused(&token, &members, &other).contains("was used"));
         assert_eq!(token.check(7, &members, newcomer.hash(), now), Ok(()), "its answer may have been lost");
         members.remove(&4);
@@ -156,12 +169,12 @@ mod tests {
     }
 
     #[test]
-    fn a_part_of_a_token_is_none() {
-        let signer = key();
-        let text = Invitation::by(&signer, 7, 4, 1, vec![1, 2, 3]).unwrap().text();
-        assert!(Invitation::read(&format!(" {text}\n")).is_ok());
+    fn truncated_join_token_is_rejected() {
+        let signer = generate_member_key();
+        let text = Invitation::sign(&signer, 7, 4, 1, vec![1, 2, 3]).unwrap().encode();
+        assert!(Invitation::parse(&format!(" {text}\n")).is_ok());
         for wrong in ["", "token", &text[1..], &text[..text.len() - 3], &text[..150]] {
-            assert!(Invitation::read(wrong).is_err(), "{wrong}");
+            assert!(Invitation::parse(wrong).is_err(), "{wrong}");
         }
     }
 }

@@ -15,13 +15,13 @@ impl Kv<'_> {
         txn: Txn,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Reply>, Failure> {
-        if grows(&txn) {
-            self.service.disk().ensure_cluster_has_room()?;
+        if can_grow_store(&txn) {
+            self.service.disk().ensure_cluster_has_space()?;
         }
         // Only apply can handle idempotency keys, fences and dry runs.
         let may_be_read = idempotency.is_none() && context.fences.is_empty() && context.dry_run.is_none();
         let command = Command::Txn(txn);
-        if may_be_read && let Some(answer) = self.read_txn(context, &command).await? {
+        if may_be_read && let Some(answer) = self.try_txn_as_read(context, &command).await? {
             return Ok(answer);
         }
         self.core.propose(context, command, idempotency).await
@@ -44,13 +44,13 @@ impl Kv<'_> {
         read: ReadOptions,
         range: RangeOp,
     ) -> Result<Answer<RangeReply>, Failure> {
-        context.reads(&range.range);
+        context.audit_read(&range.range);
         self.core.read(context, read, |view| view.range(&context.caller, &range)).await
     }
 
     /// Reads one page of a listing.
     pub async fn list(self, context: &Context, read: ReadOptions, list: ListOp) -> Result<Answer<ListPage>, Failure> {
-        context.reads(&list.range);
+        context.audit_read(&list.range);
         self.core.read(context, read, |view| view.list(&context.caller, &list)).await
     }
 
@@ -61,7 +61,7 @@ impl Kv<'_> {
         read: ReadOptions,
         request: HistoryOp,
     ) -> Result<Answer<Option<HistoryPage>>, Failure> {
-        context.reads(&KeyRange::key(request.key.clone()));
+        context.audit_read(&KeyRange::key(request.key.clone()));
         self.core.read(context, read, |view| view.history(&context.caller, &request)).await
     }
 
@@ -74,9 +74,9 @@ impl Kv<'_> {
         wait: WaitOp,
     ) -> Result<Answer<RangeReply>, Failure> {
         // Register before the first read, so that no change is missed.
-        let mut changes = self.core.hub()?.wait_key(wait.key.clone())?;
-        let range = RangeOp::newest(KeyRange::key(wait.key));
-        context.reads(&range.range);
+        let mut changes = self.core.watch_hub()?.register_key_wait(wait.key.clone())?;
+        let range = RangeOp::at_latest_revision(KeyRange::key(wait.key));
+        context.audit_read(&range.range);
         let (mut header, mut view) = self.core.read_view(context, read).await?;
         let over = tokio::time::sleep(wait.wait);
         tokio::pin!(over);
@@ -87,7 +87,7 @@ impl Kv<'_> {
                 return Ok(Answer::new(header, body));
             }
             drop(view);
-            self.core.ensure_sound()?;
+            self.core.ensure_not_diverged()?;
             tokio::select! {
                 running = changes.changed() => if !running {
                     return Err(Failure::not_proposed(Why::ShuttingDown));
@@ -125,28 +125,28 @@ impl Kv<'_> {
     }
 
     /// Answers a transaction that writes nothing like a read, so that losing a race for a key adds nothing to the log.
-    async fn read_txn(self, context: &Context, command: &Command) -> Result<Option<Answer<Reply>>, Failure> {
+    async fn try_txn_as_read(self, context: &Context, command: &Command) -> Result<Option<Answer<Reply>>, Failure> {
         let Command::Txn(txn) = command else { return Ok(None) };
-        if !self.core.view().only_reads(&context.caller, txn) {
+        if !self.core.view().is_read_only_txn(&context.caller, txn) {
             return Ok(None);
         }
         machine::validate(command)?;
-        context.may_propose(command)?;
+        context.ensure_command_auditable(command)?;
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let Some(reply) = view.read_txn(&context.caller, txn)? else { return Ok(None) };
         let reply = Reply::Txn(reply);
         if let Some(trail) = &context.trail {
-            trail.proposed(command, Some(&reply), Some(header.revision));
+            trail.record_proposal(command, Some(&reply), Some(header.revision));
         }
         Ok(Some(Answer::new(header, reply)))
     }
 }
 
 /// Whether the transaction could make the store larger. If so, it is refused while the disk is nearly full.
-fn grows(txn: &Txn) -> bool {
+fn can_grow_store(txn: &Txn) -> bool {
     txn.success.iter().chain(&txn.failure).any(|op| match op {
         Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,
-        Op::Txn(inner) => grows(inner),
+        Op::Txn(inner) => can_grow_store(inner),
         Op::Delete { .. } | Op::Range(_) => false,
     })
 }
@@ -157,13 +157,13 @@ mod tests {
     use crate::model::{Compare, CompareOp, CompareTarget, LeaseChoice, OpReply, TxnReply};
     use crate::raft::tests::{LONG, eventually};
     use crate::service::Service;
-    use crate::service::tests::{Members, context};
+    use crate::service::tests::{ServiceCluster, anonymous_context};
     use std::time::Duration;
 
     const STALE: ReadOptions =
         ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
 
-    async fn secure(service: &Service) {
+    async fn enable_auth_with_root(service: &Service) {
         let system = Context::system(LONG);
         service.accounts().add(&system, "root".to_owned(), None).await.unwrap();
         service.rbac().add(&system, "root".to_owned()).await.unwrap();
@@ -172,20 +172,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_member_without_a_leader_decides_by_rights_for_a_moment_only() {
-        let members = Members::start().await;
+    async fn partitioned_member_soon_rejects_stale_reads_when_auth_is_on() {
+        let members = ServiceCluster::start().await;
         let (first, third) = (&members.services[&1], &members.services[&3]);
         let cut_off = |cut: bool| {
-            let mut away = members.cluster.net.cut.lock();
+            let mut away = members.cluster.net.partitioned.lock();
             if cut { away.extend([3]) } else { away.clear() }
         };
-        let short = context(Duration::from_millis(50));
+        let short = anonymous_context(Duration::from_millis(50));
         cut_off(true);
         assert!(third.core.read_view(&short, STALE).await.is_ok(), "without authentication, anything goes");
         cut_off(false);
-        secure(first).await;
+        enable_auth_with_root(first).await;
         eventually("authentication is on there", || third.auth().is_enabled()).await;
-        assert!(third.core.read_view(&context(LONG), STALE).await.is_ok());
+        assert!(third.core.read_view(&anonymous_context(LONG), STALE).await.is_ok());
         cut_off(true);
         let refused = async {
             loop {
@@ -199,29 +199,30 @@ mod tests {
         assert!(matches!(refused, Failure::Unavailable { why: Why::TooStale, .. }), "{refused}");
         assert!(third.kv().hash_state(&short, None).await.is_ok(), "what tells of no key takes none");
         cut_off(false);
-        assert!(third.core.read_view(&context(LONG), STALE).await.is_ok());
+        assert!(third.core.read_view(&anonymous_context(LONG), STALE).await.is_ok());
         members.stop().await;
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_transaction_that_writes_nothing_takes_no_place_in_the_log() {
-        let members = Members::start().await;
-        members.put(1, "k", LeaseChoice::Detach).await;
-        eventually("all have it", || (1..=3).all(|id| members.has(id, "k"))).await;
+    async fn txn_that_writes_nothing_is_not_appended_to_the_log() {
+        let members = ServiceCluster::start().await;
+        members.put_key(1, "k", LeaseChoice::Detach).await;
+        eventually("all have it", || (1..=3).all(|id| members.has_key(id, "k"))).await;
         let log = || members.cluster.nodes[&1].consensus.state().last_log;
         let key = KeyRange::key("k");
         let is_new = Compare { range: key.clone(), op: CompareOp::Equal, target: CompareTarget::Version(0) };
-        let (late, look) = (Op::Delete { range: key.clone(), prev_kv: false }, Op::Range(RangeOp::newest(key)));
+        let (late, look) =
+            (Op::Delete { range: key.clone(), prev_kv: false }, Op::Range(RangeOp::at_latest_revision(key)));
         let txn = Txn { compares: vec![is_new], success: vec![late], failure: vec![look] };
         let before = log();
         for id in 1..=3 {
-            let answer = members.services[&id].kv().txn(&context(LONG), txn.clone(), None).await.unwrap();
+            let answer = members.services[&id].kv().txn(&anonymous_context(LONG), txn.clone(), None).await.unwrap();
             let Reply::Txn(TxnReply { succeeded: false, results, .. }) = answer.body else { panic!("{answer:?}") };
             assert!(matches!(&results[..], [OpReply::Range(found)] if found.kvs.len() == 1), "{results:?}");
         }
         assert_eq!(log(), before);
         let remembered = Idempotency { key: "a".into(), fingerprint: [0; 16] };
-        assert!(members.services[&1].kv().txn(&context(LONG), txn, Some(remembered)).await.is_ok());
+        assert!(members.services[&1].kv().txn(&anonymous_context(LONG), txn, Some(remembered)).await.is_ok());
         assert!(log() > before, "what is remembered is in the log");
         members.stop().await;
     }
@@ -229,9 +230,9 @@ mod tests {
     #[test]
     fn deletes_and_reads_do_not_grow_the_store_but_a_nested_put_does() {
         let delete = Op::Delete { range: KeyRange::all(), prev_kv: false };
-        let read = Op::Range(RangeOp::newest(KeyRange::all()));
+        let read = Op::Range(RangeOp::at_latest_revision(KeyRange::all()));
         let mut txn = Txn { success: vec![delete, read], ..Txn::default() };
-        assert!(!grows(&txn));
+        assert!(!can_grow_store(&txn));
         let put = Op::Add {
             key: "a".into(),
             by: 1,
@@ -242,6 +243,6 @@ mod tests {
             lease: LeaseChoice::Detach,
         };
         txn.failure.push(Op::Txn(Box::new(Txn { failure: vec![put], ..Txn::default() })));
-        assert!(grows(&txn));
+        assert!(can_grow_store(&txn));
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn register_handlers(service: &Service) {
             if let Question::In { namespace, question: inner } = question {
                 if service.namespace_table().find_by_id(namespace).is_err() {
                     // The asking member may have applied the namespace's creation before this one.
-                    service.core.barrier(&Context::system(timeout)).await?;
+                    service.core.read_barrier(&Context::system(timeout)).await?;
                 }
                 (service, question) = (service.namespace_table().find_by_id(namespace)?, *inner);
             }
@@ -61,14 +61,15 @@ pub(super) fn register_handlers(service: &Service) {
         }
         match question {
             Question::Room { member, room } => {
-                service.inspect(|service| service.disk().note_report(member, room));
+                service.inspect(|service| service.disk().record_member_report(member, room));
                 Ok(Bytes::new())
             }
             Question::NamespacePorts => {
-                Ok(codec::encode(&service.map(|service| service.ports().describe_own()))?.into())
+                Ok(codec::encode(&service.map(|service| service.ports().describe_own_listeners()))?.into())
             }
             Question::Watched(keys) => {
-                let watched = service.and_then(|service| Some(service.core.hub().ok()?.watched(&keys)));
+                let watched =
+                    service.and_then(|service| Some(service.core.watch_hub().ok()?.find_watched_ranges(&keys)));
                 Ok(codec::encode(&watched.unwrap_or_default())?.into())
             }
             _ => Err(Fault::Invariant("that is for the leader to answer".to_owned())),

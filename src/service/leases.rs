@@ -4,7 +4,7 @@
 //! the lease exists in the state that round reaches, and that confirmation is younger than the lease's TTL, so that the
 //! answer is true when it is given; only the leader knows a lease's remaining time.
 
-use super::lessor::{Renewal, Told};
+use super::lessor::{LessorReply, Renewal};
 use super::questions::{Question, Renewed};
 use super::{Answer, Context, Header, Leases, ReadOptions};
 use crate::machine::{LeaseInfo, View};
@@ -65,7 +65,7 @@ pub struct KeyTtl {
     pub remaining_ms: u64,
 }
 
-fn odd<T>(reply: &Reply) -> Result<T, Failure> {
+fn unexpected_reply_error<T>(reply: &Reply) -> Result<T, Failure> {
     Err(Failure::Fault(format!("a command about leases was answered with {reply:?}")))
 }
 
@@ -89,10 +89,10 @@ impl Leases<'_> {
         } else {
             Command::LeaseGrantLabelled { id, ttl_ms, label: label.clone() }
         };
-        self.service.disk().ensure_cluster_has_room()?;
+        self.service.disk().ensure_cluster_has_space()?;
         let Answer { header, body, replayed } = self.core.propose(context, command, idempotency).await?;
         // A replay answers with the id of the first request.
-        let Reply::LeaseGranted { id, ttl_ms, .. } = body else { return odd(&body) };
+        let Reply::LeaseGranted { id, ttl_ms, .. } = body else { return unexpected_reply_error(&body) };
         let body = LeaseState { id, ttl_ms, remaining_ms: ttl_ms, implicit: false, label, keys: None };
         Ok(Answer { header, body, replayed })
     }
@@ -108,7 +108,7 @@ impl Leases<'_> {
         let Answer { header, body, replayed } = self.core.propose(context, command, idempotency).await?;
         match body {
             Reply::LeaseRevoked { deleted, .. } => Ok(Answer { header, body: deleted, replayed }),
-            other => odd(&other),
+            other => unexpected_reply_error(&other),
         }
     }
 
@@ -118,12 +118,12 @@ impl Leases<'_> {
     /// `LeaseNotFound` if the lease has ended. Its keys are gone too.
     pub async fn keep_alive(self, context: &Context, id: LeaseId) -> Result<Answer<u64>, Failure> {
         if self.core.parts().consensus.leader().watch_term().borrow().is_none() {
-            return self.state.forward(self.service, context, id).await;
+            return self.state.forward_to_leader(self.service, context, id).await;
         }
         match self.keep_alive_as_leader(context, id).await {
             // This member has lost leadership meanwhile.
             Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::NotProposed }) => {
-                self.state.forward(self.service, context, id).await
+                self.state.forward_to_leader(self.service, context, id).await
             }
             settled => settled,
         }
@@ -143,26 +143,26 @@ impl Leases<'_> {
             if let Some(settled) = &mut settled {
                 tokio::sync::watch::Receiver::mark_unchanged(settled);
             }
-            let renewal = self.renew(&context, id).await?;
+            let renewal = self.try_renew_once(&context, id).await?;
             match renewal {
-                Kept::Until { ttl_ms, header } => {
+                RenewalAttempt::Renewed { ttl_ms, header } => {
                     let confirmed = clock.monotonic().saturating_sub(begun);
-                    if is_in_time(confirmed, ttl_ms) {
+                    if is_confirmation_fresh(confirmed, ttl_ms) {
                         self.core.parts().metrics.lease_keepalives.inc();
                         return Ok(Answer::new(header, ttl_ms));
                     }
                 }
-                Kept::Again => {}
-                Kept::NotYet => match &mut settled {
-                    Some(settled) => self.wait_until_settled(settled, context.timeout).await?,
+                RenewalAttempt::RetryNow => {}
+                RenewalAttempt::WaitAndRetry => match &mut settled {
+                    Some(settled) => self.wait_for_lessor_change(settled, context.timeout).await?,
                     // The receiver reports later changes. The next attempt sees the earlier ones.
-                    None => settled = Some(self.core.parts().lessor.settled()),
+                    None => settled = Some(self.core.parts().lessor.subscribe_to_changes()),
                 },
             }
         }
     }
 
-    async fn wait_until_settled(
+    async fn wait_for_lessor_change(
         self,
         settled: &mut tokio::sync::watch::Receiver<u64>,
         within: Duration,
@@ -173,7 +173,7 @@ impl Leases<'_> {
                 Ok(Err(_)) => Err(Failure::not_proposed(Why::ShuttingDown)),
                 Err(_) => Err(Failure::not_proposed(Why::Timeout)),
             },
-            () = self.core.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
+            () = self.core.shutdown_token().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
         }
     }
 
@@ -186,20 +186,21 @@ impl Leases<'_> {
         let parts = self.core.parts();
         let begun = parts.clock.monotonic();
         self.confirm_leadership(timeout).await?;
-        if parts.consensus.reads().is_behind(self.core.namespace.id) {
+        if parts.consensus.reads().is_applying_long_command(self.core.namespace.id) {
             // Waiting would hold up the batches of other namespaces. These renewals are retried one by one.
             return Ok(Renewed::default());
         }
         let view = self.core.view();
         let renew = |(caller, id): &(Caller, LeaseId)| {
             let lease = view.lease(*id)?;
-            view.allows(caller, &Command::LeaseRenew { id: *id }).ok()?;
+            view.check_access(caller, &Command::LeaseRenew { id: *id }).ok()?;
             let renewed = parts.lessor.renew(self.core.namespace.id, *id, lease.ttl_ms);
-            matches!(renewed, Told::Known(Renewal::Renewed)).then_some(lease.ttl_ms)
+            matches!(renewed, LessorReply::Known(Renewal::Renewed)).then_some(lease.ttl_ms)
         };
         let renewed: Vec<Option<u64>> = asked.iter().map(renew).collect();
         let confirmed = parts.clock.monotonic().saturating_sub(begun);
-        let counts = renewed.into_iter().map(|ttl_ms| ttl_ms.filter(|ttl_ms| is_in_time(confirmed, *ttl_ms)));
+        let counts =
+            renewed.into_iter().map(|ttl_ms| ttl_ms.filter(|ttl_ms| is_confirmation_fresh(confirmed, *ttl_ms)));
         let counts: Vec<Option<u64>> = counts.collect();
         let count = counts.iter().flatten().count();
         parts.metrics.lease_keepalives.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
@@ -213,38 +214,40 @@ impl Leases<'_> {
         self.core.parts().consensus.reads().confirm_leadership(timeout).await
     }
 
-    async fn renew(self, context: &Context, id: LeaseId) -> Result<Kept, Failure> {
+    async fn try_renew_once(self, context: &Context, id: LeaseId) -> Result<RenewalAttempt, Failure> {
         self.confirm_leadership(context.timeout).await?;
         let (reads, namespace) = (self.core.parts().consensus.reads(), self.core.namespace.id);
-        let is_behind = reads.is_behind(namespace);
+        let is_behind = reads.is_applying_long_command(namespace);
         let view = self.core.view();
         let Some(lease) = view.lease(id) else { return Err(Rejection::LeaseNotFound(id).into()) };
-        view.allows(&context.caller, &Command::LeaseRenew { id })?;
+        view.check_access(&context.caller, &Command::LeaseRenew { id })?;
         match self.core.parts().lessor.renew(namespace, id, lease.ttl_ms) {
             // A long command is being applied and may revoke this lease, so the answer waits for it. Each attempt keeps
             // the lease alive.
             _ if is_behind => {
                 let patience = Duration::from_millis(lease.ttl_ms / 3).min(context.timeout);
                 Box::pin(reads.wait_for_namespace(namespace, patience)).await.ok();
-                Ok(Kept::Again)
+                Ok(RenewalAttempt::RetryNow)
             }
-            Told::Known(Renewal::Renewed) => {
-                Ok(Kept::Until { ttl_ms: lease.ttl_ms, header: self.core.header_at(view.revision()) })
+            LessorReply::Known(Renewal::Renewed) => {
+                Ok(RenewalAttempt::Renewed { ttl_ms: lease.ttl_ms, header: self.core.header_at(view.revision()) })
             }
-            Told::Known(Renewal::MustLog) => {
+            LessorReply::Known(Renewal::MustLog) => {
                 let answer = self.core.propose(context, Command::LeaseRenew { id }, None).await?;
-                let Reply::LeaseRenewed { ttl_ms, .. } = answer.body else { return odd(&answer.body) };
-                Ok(Kept::Until { ttl_ms, header: answer.header })
+                let Reply::LeaseRenewed { ttl_ms, .. } = answer.body else {
+                    return unexpected_reply_error(&answer.body);
+                };
+                Ok(RenewalAttempt::Renewed { ttl_ms, header: answer.header })
             }
             // The view has the lease and the lessor does not, so the lessor is about to hear of its grant or its end.
-            Told::Known(Renewal::Unknown) => {
+            LessorReply::Known(Renewal::Unknown) => {
                 tokio::task::yield_now().await;
-                Ok(Kept::Again)
+                Ok(RenewalAttempt::RetryNow)
             }
-            Told::Known(Renewal::Ending) | Told::NotYet => Ok(Kept::NotYet),
+            LessorReply::Known(Renewal::Expiring) | LessorReply::Loading => Ok(RenewalAttempt::WaitAndRetry),
             // This member was just elected, and the lessor does not know yet.
-            Told::Asleep if self.core.is_leader() => Ok(Kept::NotYet),
-            Told::Asleep => Err(Failure::not_proposed(Why::NoLeader)),
+            LessorReply::NotLeader if self.core.is_leader() => Ok(RenewalAttempt::WaitAndRetry),
+            LessorReply::NotLeader => Err(Failure::not_proposed(Why::NoLeader)),
         }
     }
 
@@ -258,12 +261,12 @@ impl Leases<'_> {
     ) -> Result<Answer<LeaseState>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
         let Some(lease) = view.lease(id) else { return Err(Rejection::LeaseNotFound(id).into()) };
-        let mut body = Self::make_state(lease);
-        if !view.shows_lease(&context.caller, id) {
+        let mut body = Self::build_lease_state(lease);
+        if !view.can_see_lease(&context.caller, id) {
             // A caller that only knows the id may learn that the lease exists, and nothing else.
             body.label = LeaseLabel::default();
         }
-        self.fill_remaining(context, [(id, &mut body.remaining_ms)]).await?;
+        self.fill_remaining_times(context, [(id, &mut body.remaining_ms)]).await?;
         if let Some(limit) = keys {
             body.keys = Some(view.lease_keys(&context.caller, id, limit));
         }
@@ -289,30 +292,30 @@ impl Leases<'_> {
                 page.next = Some(lease.id);
                 break;
             }
-            if list.shows(&lease) && view.shows_lease(&context.caller, lease.id) {
-                page.items.push(Self::make_state(lease));
+            if list.matches_filter(&lease) && view.can_see_lease(&context.caller, lease.id) {
+                page.items.push(Self::build_lease_state(lease));
             }
         }
-        self.fill_remaining(context, page.items.iter_mut().map(|item| (item.id, &mut item.remaining_ms))).await?;
+        self.fill_remaining_times(context, page.items.iter_mut().map(|item| (item.id, &mut item.remaining_ms))).await?;
         Ok(Answer::new(header, page))
     }
 
-    /// The remaining time starts as the whole TTL. `fill_remaining` corrects it.
-    fn make_state(lease: LeaseInfo) -> LeaseState {
+    /// The remaining time starts as the whole TTL. `fill_remaining_times` corrects it.
+    fn build_lease_state(lease: LeaseInfo) -> LeaseState {
         let LeaseInfo { id, ttl_ms, implicit, label, .. } = lease;
         let label = label.as_deref().cloned().unwrap_or_default();
         LeaseState { id, ttl_ms, remaining_ms: ttl_ms, implicit, label, keys: None }
     }
 
     /// Replaces each TTL with the lease's remaining time. A follower asks the leader for it.
-    async fn fill_remaining(
+    async fn fill_remaining_times(
         self,
         context: &Context,
         leases: impl IntoIterator<Item = (LeaseId, &mut u64)>,
     ) -> Result<(), Failure> {
         let mut unknown = Vec::new();
         for (id, left) in leases {
-            match self.count_remaining_ms(id, *left) {
+            match self.local_remaining_ms(id, *left) {
                 Some(known) => *left = known,
                 None => unknown.push((id, left)),
             }
@@ -329,12 +332,12 @@ impl Leases<'_> {
     }
 
     /// Returns a lease's remaining time, which is the whole TTL right after an election. `None` on a follower.
-    fn count_remaining_ms(self, id: LeaseId, ttl_ms: u64) -> Option<u64> {
-        match self.core.parts().lessor.left_ms(self.core.namespace.id, id) {
-            Told::Known(left_ms) => Some(left_ms.unwrap_or(0).min(ttl_ms)),
-            Told::NotYet => Some(ttl_ms),
-            Told::Asleep if self.core.is_leader() => Some(ttl_ms),
-            Told::Asleep => None,
+    fn local_remaining_ms(self, id: LeaseId, ttl_ms: u64) -> Option<u64> {
+        match self.core.parts().lessor.remaining_ms(self.core.namespace.id, id) {
+            LessorReply::Known(left_ms) => Some(left_ms.unwrap_or(0).min(ttl_ms)),
+            LessorReply::Loading => Some(ttl_ms),
+            LessorReply::NotLeader if self.core.is_leader() => Some(ttl_ms),
+            LessorReply::NotLeader => None,
         }
     }
 
@@ -354,7 +357,7 @@ impl Leases<'_> {
     #[must_use]
     pub fn remaining_ms(self, id: LeaseId) -> Option<u64> {
         let ttl_ms = self.ttl_ms(id)?;
-        self.count_remaining_ms(id, ttl_ms)
+        self.local_remaining_ms(id, ttl_ms)
     }
 
     pub async fn get_key_ttl(
@@ -364,13 +367,13 @@ impl Leases<'_> {
         key: Bytes,
     ) -> Result<Answer<KeyTtl>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
-        let range = RangeOp { keys_only: true, ..RangeOp::newest(KeyRange::key(key.clone())) };
-        context.reads(&range.range);
+        let range = RangeOp { keys_only: true, ..RangeOp::at_latest_revision(KeyRange::key(key.clone())) };
+        context.audit_read(&range.range);
         let found = view.range(&context.caller, &range)?;
         let Some(kv) = found.kvs.first() else { return Err(Rejection::KeyNotFound { key }.into()) };
         let mut body = Self::read_key_ttl(&view, kv.lease);
         if body.ttl_ms > 0 {
-            self.fill_remaining(context, [(body.lease, &mut body.remaining_ms)]).await?;
+            self.fill_remaining_times(context, [(body.lease, &mut body.remaining_ms)]).await?;
         }
         Ok(Answer::new(header, body))
     }
@@ -394,7 +397,7 @@ impl Leases<'_> {
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<KeyTtl>, Failure> {
         let command = Command::TtlSet { key, id: self.new_id(), ttl_ms };
-        self.service.disk().ensure_cluster_has_room()?;
+        self.service.disk().ensure_cluster_has_space()?;
         self.change_key_ttl(context, command, idempotency).await
     }
 
@@ -415,30 +418,30 @@ impl Leases<'_> {
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<KeyTtl>, Failure> {
         let Answer { header, body, replayed } = self.core.propose(context, command, idempotency).await?;
-        let Reply::Ttl { lease, ttl_ms, .. } = body else { return odd(&body) };
+        let Reply::Ttl { lease, ttl_ms, .. } = body else { return unexpected_reply_error(&body) };
         Ok(Answer { header, body: KeyTtl { lease, ttl_ms, remaining_ms: ttl_ms }, replayed })
     }
 }
 
 /// The outcome of one renewal attempt.
-enum Kept {
-    Until {
+enum RenewalAttempt {
+    Renewed {
         ttl_ms: u64,
         header: Header,
     },
     /// The lease is being expired, or the lessor is still taking over. Wait until that is settled.
-    NotYet,
-    Again,
+    WaitAndRetry,
+    RetryNow,
 }
 
 /// Whether a leadership confirmation that took this long is still fresh enough for the lease. After a stall, another
 /// member may lead and may have expired it.
-fn is_in_time(confirmed: Duration, ttl_ms: u64) -> bool {
+fn is_confirmation_fresh(confirmed: Duration, ttl_ms: u64) -> bool {
     confirmed < Duration::from_millis(ttl_ms) / 3
 }
 
 impl LeaseList {
-    fn shows(&self, lease: &LeaseInfo) -> bool {
+    fn matches_filter(&self, lease: &LeaseInfo) -> bool {
         let name = lease.label.as_ref().and_then(|label| label.name.as_deref()).unwrap_or_default();
         (self.implicit || !lease.implicit) && name.starts_with(&self.name_prefix)
     }

@@ -44,11 +44,13 @@ mod watch;
 mod watchers;
 
 pub use self::core::{Member, Parts};
-pub(crate) use crate::machine::{Coverage, Demand, Holdings, NarrowRight};
-pub use crate::machine::{KeyInfo, UserInfo};
-pub use crate::watch::{Slow, Watched};
+#[doc(hidden)]
+pub use crate::compat::renamed::service::*;
+pub(crate) use crate::machine::{Coverage, NarrowRight, RequiredRights, UserResources};
+pub use crate::machine::{NamedTokenInfo, UserInfo};
+pub use crate::watch::{SlowWatch, Watched};
 pub use admission::Admission;
-pub use auth::{Admits, AuthStatus, KeyHolder, Password, RoleInfo, Shown, StoredRole, Token, Verdict};
+pub use auth::{Admits, AuthStatus, KeyHolder, Password, PresentedCredentials, RoleInfo, StoredRole, Token, Verdict};
 pub use backup::Upload;
 pub(crate) use backup::{RestoreFailure, RestoreOptions};
 pub use certificates::{CERTIFICATE, CertificateEnd, Certificates};
@@ -62,7 +64,7 @@ pub use past::{Point, RevertOp, RevertPlan, RevertReply};
 pub use queues::{QueueEntry, QueueObserver, QueueRequest};
 pub use ratelimits::RateState;
 pub use top::{PrefixSize, Top};
-pub use trial::{DryRun, KeyChange, Tried, TriedKey};
+pub use trial::{DryRun, DryRunEffects, DryRunKey, KeyChange};
 pub use types::*;
 pub use watch::{WatchGroup, WatchStream};
 pub use watchers::Watchers;
@@ -82,7 +84,7 @@ use shares::Shares;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use top::Sums;
+use top::PrefixSizeCache;
 
 /// The newest feature level that this release supports. The cluster's level rises to it once all members support it.
 pub const FEATURE_LEVEL_MAX: u32 = crate::machine::FEATURE_LEVEL_MAX;
@@ -93,7 +95,7 @@ pub struct Options {
     pub admission_bytes: u64,
     /// How long a token stays valid after its last use.
     pub token_ttl: Duration,
-    pub signed: auth::Signed,
+    pub signed: auth::JwtConfig,
 }
 
 /// A cheap handle on one member's command core, as one namespace sees it.
@@ -179,7 +181,7 @@ topics! {
     /// Takes and restores backups.
     pub backup => Backups(service) { backups: BackupState };
     /// Shows what the member is busy with.
-    pub activity => Activity(service) { sums: Sums };
+    pub activity => Activity(service) { sums: PrefixSizeCache };
     /// Reports the member's status and alarms.
     pub health => Health(service) { health: HealthState };
 }
@@ -201,7 +203,7 @@ impl Service {
             renewals: Renewals::default(),
             role_plans: PlanLock::default(),
             shares,
-            sums: Sums::default(),
+            sums: PrefixSizeCache::default(),
             tokens: TokenState::new(options.token_ttl, started),
             watch_buffers: Arc::new(Budget::new(limits::WATCH_BUFFERED_BYTES_MAX)),
             default: Arc::new(Core::new(parts, options.member, default)),
@@ -215,7 +217,7 @@ impl Service {
     }
 
     /// Returns a handle on `default`, whose users and roles are the cluster's.
-    fn in_default(&self) -> Self {
+    fn default_namespace_handle(&self) -> Self {
         Self::from_state(Arc::clone(&self.state))
     }
 
@@ -239,7 +241,7 @@ impl Service {
 
     /// Returns the cluster's id, this member's id and the term. These parts of a header are nearly free to get.
     #[must_use]
-    pub fn origin(&self) -> (u64, u64, u64) {
+    pub fn ids_and_term(&self) -> (u64, u64, u64) {
         let (term, _) = self.core.parts().consensus.leader().term_and_leader();
         (self.core.member().cluster_id, self.core.member().id, term)
     }
@@ -247,11 +249,11 @@ impl Service {
     /// Returns a token that is cancelled when shutdown begins. Streams and waits end on it.
     #[must_use]
     pub fn stopping(&self) -> &CancellationToken {
-        self.core.stopping()
+        self.core.shutdown_token()
     }
 
     /// Waits until this member has applied everything that a linearizable read must see.
-    pub async fn confirm(&self, context: &Context) -> Result<(), Failure> {
-        self.core.barrier(context).await
+    pub async fn read_barrier(&self, context: &Context) -> Result<(), Failure> {
+        self.core.read_barrier(context).await
     }
 }

@@ -21,11 +21,11 @@ type Listeners = Vec<(String, SocketAddr)>;
 pub(super) struct KnownPorts(Mutex<BTreeMap<u64, Listeners>>);
 
 impl Ports<'_> {
-    pub(crate) fn set_own(self, listeners: Listeners) {
+    pub(crate) fn set_own_listeners(self, listeners: Listeners) {
         self.state.0.lock().insert(self.core.member().id, listeners);
     }
 
-    pub(super) fn describe_own(self) -> (u64, Listeners) {
+    pub(super) fn describe_own_listeners(self) -> (u64, Listeners) {
         let id = self.core.member().id;
         (id, self.state.0.lock().get(&id).cloned().unwrap_or_default())
     }
@@ -33,9 +33,9 @@ impl Ports<'_> {
     /// Returns `HOST:PORT` of the other members, for a client that called this one at `asked_url`. Returns none if that
     /// is not this namespace's port: the client then came by a host name or through a port mapping, and may be unable
     /// to reach anything else.
-    pub(crate) async fn find_addresses(self, asked_url: &str) -> BTreeMap<u64, String> {
+    pub(crate) async fn find_peer_addresses(self, asked_url: &str) -> BTreeMap<u64, String> {
         let is_ours = |name: &str| self.service.namespace().is_some_and(|own| **own == *name);
-        let (own_id, own) = self.describe_own();
+        let (own_id, own) = self.describe_own_listeners();
         let asked =
             own.iter().find(|(name, address)| is_ours(name) && asked_url.ends_with(&format!(":{}", address.port())));
         let (Some((_, asked)), Ok(question)) = (asked, codec::encode(&Question::NamespacePorts)) else {
@@ -62,9 +62,9 @@ impl Ports<'_> {
 /// A client that uses host names gets host names, because certificates may lack the IP addresses.
 fn choose_address(listens: SocketAddr, advertised: [&str; 2], asked_url: &str) -> Option<String> {
     let is_remote = |host: &&str| parse_ip(host).is_none_or(|ip| !ip.is_unspecified() && !ip.is_loopback());
-    let mut hosts = advertised.into_iter().filter_map(find_host);
+    let mut hosts = advertised.into_iter().filter_map(parse_host);
     let host = hosts.clone().find(is_remote).or_else(|| hosts.next_back());
-    let are_names = [host, find_host(asked_url)].iter().all(|host| host.is_some_and(|host| parse_ip(host).is_none()));
+    let are_names = [host, parse_host(asked_url)].iter().all(|host| host.is_some_and(|host| parse_ip(host).is_none()));
     if listens.ip().is_unspecified() || are_names {
         Some(format!("{}:{}", host?, listens.port()))
     } else {
@@ -72,7 +72,7 @@ fn choose_address(listens: SocketAddr, advertised: [&str; 2], asked_url: &str) -
     }
 }
 
-fn find_host(url: &str) -> Option<&str> {
+fn parse_host(url: &str) -> Option<&str> {
     Some(url.split_once("://")?.1.rsplit_once(':')?.0)
 }
 
@@ -85,7 +85,7 @@ mod tests {
     use super::choose_address;
 
     #[test]
-    fn the_address_is_one_that_the_client_can_use() {
+    fn chosen_address_is_reachable_by_the_client() {
         for (listens, client_url, asked, expected) in [
             ("10.1.0.2:7", "http://10.0.0.2:1", "http://10.1.0.1:7", "10.1.0.2:7"),
             ("10.1.0.2:7", "https://n2.example:1", "https://n1.example:7", "n2.example:7"),

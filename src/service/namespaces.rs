@@ -51,9 +51,9 @@ impl NamespaceInfo {
 }
 
 /// Records the namespace in the audit trail.
-fn note(context: &Context, name: &str) {
+fn audit_namespace(context: &Context, name: &str) {
     if let Some(trail) = &context.trail {
-        trail.namespace(name);
+        trail.add_namespace_target(name);
     }
 }
 
@@ -61,39 +61,39 @@ impl NamespaceTable<'_> {
     /// Looks up a namespace by name. Tries again after a barrier, since this member may not know a new one yet.
     pub(super) async fn find(self, name: &str, context: &Context) -> Result<Option<Service>, Failure> {
         if name == DEFAULT_NAME {
-            return Ok(Some(self.service.in_default()));
+            return Ok(Some(self.service.default_namespace_handle()));
         }
         if let Some(service) = self.find_locally(name) {
             return Ok(Some(service));
         }
-        self.core.barrier(context).await?;
+        self.core.read_barrier(context).await?;
         Ok(self.find_locally(name))
     }
 
     /// Like `find`, but fails with `NamespaceNotFound`.
     async fn require(self, name: &str, context: &Context) -> Result<Service, Failure> {
-        self.find(name, context).await?.ok_or_else(|| self.not_found(name, &context.caller))
+        self.find(name, context).await?.ok_or_else(|| self.not_found_error(name, &context.caller))
     }
 
     /// The error for an unknown namespace. Callers without the right to administer get that error first, so they cannot
     /// probe which namespaces exist.
-    pub(super) fn not_found(self, name: &str, caller: &Caller) -> Failure {
-        let allowed = self.core.cluster_view().allows(caller, &Need::Administer);
+    pub(super) fn not_found_error(self, name: &str, caller: &Caller) -> Failure {
+        let allowed = self.core.cluster_view().check_access(caller, &Need::Administer);
         allowed.err().unwrap_or_else(|| Rejection::NamespaceNotFound(name.to_owned())).into()
     }
 
     fn find_locally(self, name: &str) -> Option<Service> {
-        let id = self.core.cluster_view().namespace(name)?;
+        let id = self.core.cluster_view().find_namespace_id(name)?;
         self.make_handle(id, name)
     }
 
     fn make_handle(self, id: NamespaceId, name: &str) -> Option<Service> {
         if id == DEFAULT_ID {
-            return Some(self.service.in_default());
+            return Some(self.service.default_namespace_handle());
         }
         let readers = self.core.parts().consensus.readers();
-        let reader = readers.of(id)?;
-        let share = self.state.get_or_insert(id, |id| readers.of(id).is_some());
+        let reader = readers.get(id)?;
+        let share = self.state.get_or_insert(id, |id| readers.get(id).is_some());
         let core = Arc::new(self.core.with_namespace(Namespace { id, name: name.into(), reader, share }));
         Some(Service { core, state: Arc::clone(&self.service.state) })
     }
@@ -102,14 +102,14 @@ impl NamespaceTable<'_> {
     pub(super) fn find_by_id(self, id: NamespaceId) -> Result<Service, Rejection> {
         let missing = || Rejection::NamespaceNotFound(id.to_string());
         if id == DEFAULT_ID {
-            return Ok(self.service.in_default());
+            return Ok(self.service.default_namespace_handle());
         }
         let name = self.core.cluster_view().name_of_namespace(id).ok_or_else(missing)?;
         self.make_handle(id, &name).ok_or_else(missing)
     }
 
     /// Returns a handle on the namespace that has the caller's account.
-    pub(crate) fn find_home(self, caller: &Caller) -> Service {
+    pub(crate) fn find_caller_namespace(self, caller: &Caller) -> Service {
         match caller.account().map_or(DEFAULT_ID, |account| account.namespace) {
             id if id == self.core.namespace.id => self.service.clone(),
             id => self.find_by_id(id).unwrap_or_else(|_| self.service.clone()),
@@ -120,7 +120,7 @@ impl NamespaceTable<'_> {
     pub(super) fn list_handles(self) -> Vec<Service> {
         let names = self.core.cluster_view().namespaces();
         let others = names.iter().filter_map(|(name, id)| self.make_handle(*id, name));
-        std::iter::once(self.service.in_default()).chain(others).collect()
+        std::iter::once(self.service.default_namespace_handle()).chain(others).collect()
     }
 
     /// Whether this member knows a namespace of that name.
@@ -142,10 +142,10 @@ impl NamespaceTable<'_> {
     }
 
     /// Whether any namespace has become read-only because it was found damaged.
-    pub(super) fn is_any_stopped(self) -> bool {
+    pub(super) fn is_any_damaged(self) -> bool {
         let readers = self.core.parts().consensus.readers();
-        readers.are_several()
-            && readers.ids().into_iter().filter_map(|id| readers.of(id)).any(|reader| reader.view().is_stopped())
+        readers.has_multiple_namespaces()
+            && readers.ids().into_iter().filter_map(|id| readers.get(id)).any(|reader| reader.view().is_stopped())
     }
 
     /// The limits of this handle's namespace.
@@ -161,12 +161,12 @@ impl NamespaceTable<'_> {
     /// Lists all namespaces, `default` first. Requires the right to administer.
     pub async fn list(self, context: &Context, read: ReadOptions) -> Result<Answer<Vec<NamespaceInfo>>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
-        view.allows(&context.caller, &Need::Administer)?;
+        view.check_access(&context.caller, &Need::Administer)?;
         let readers = self.core.parts().consensus.readers();
         let default = NamespaceInfo::new(DEFAULT_NAME.into(), Vec::new(), &view);
         let others = view.namespaces().into_iter().filter_map(|(name, id)| {
             let hosts = view.hosts_of_namespace(id);
-            Some(NamespaceInfo::new(name, hosts, &readers.of(id)?.view()))
+            Some(NamespaceInfo::new(name, hosts, &readers.get(id)?.view()))
         });
         Ok(Answer::new(header, std::iter::once(default).chain(others).collect()))
     }
@@ -187,7 +187,7 @@ impl NamespaceTable<'_> {
         }
         let (header, view) = service.core.read_view(context, read).await?;
         let need = if service.core.is_default() { Need::Administer } else { Need::Grant };
-        view.allows(&context.caller, &need)?;
+        view.check_access(&context.caller, &need)?;
         Ok(Answer::new(header, NamespaceInfo::new(name.into(), service.namespace_table().own_hosts(), &view)))
     }
 
@@ -198,14 +198,14 @@ impl NamespaceTable<'_> {
         name: &str,
         settings: impl FnOnce(NamespaceSettings) -> NamespaceSettings,
     ) -> Result<Answer<NamespaceInfo>, Failure> {
-        self.core.view().allows(&context.caller, &Need::Administer)?;
+        self.core.view().check_access(&context.caller, &Need::Administer)?;
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         let bytes = self.core.view().limits().bytes;
         let limits =
             NamespaceLimits { bytes, keys: None, leases: None, history_ms: None, requests: None, watches: None };
         let (limits, hosts) = settings((limits, Vec::new()));
         let create = NamespaceCommand::Create { name: name.to_owned(), limits, hosts: hosts.clone() };
-        note(context, name);
+        audit_namespace(context, name);
         let header = self.propose_change(context, create).await?;
         let usage = NamespaceUsage { keys: 0, leases: 0, bytes: 0, revision: 1, compacted_revision: 0 };
         Ok(Answer::new(header, NamespaceInfo { name: name.into(), limits, hosts, usage, is_stopped: false }))
@@ -218,12 +218,12 @@ impl NamespaceTable<'_> {
         name: &str,
         settings: impl FnOnce(NamespaceSettings) -> NamespaceSettings,
     ) -> Result<Answer<NamespaceInfo>, Failure> {
-        self.core.view().allows(&context.caller, &Need::Administer)?;
+        self.core.view().check_access(&context.caller, &Need::Administer)?;
         let service = self.require_changeable(name, context).await?;
         // Settings that stay the same must start from their current values.
-        self.core.barrier(context).await?;
+        self.core.read_barrier(context).await?;
         let (limits, hosts) = settings((service.core.view().limits(), service.namespace_table().own_hosts()));
-        note(context, name);
+        audit_namespace(context, name);
         let set = NamespaceCommand::Set { id: service.core.namespace.id, limits, hosts: hosts.clone() };
         let header = self.propose_change(context, set).await?;
         let info = NamespaceInfo { limits, ..NamespaceInfo::new(name.into(), hosts, &service.core.view()) };
@@ -232,9 +232,9 @@ impl NamespaceTable<'_> {
 
     /// Deletes a namespace and everything in it.
     pub async fn delete(self, context: &Context, name: &str) -> Result<Answer<()>, Failure> {
-        self.core.view().allows(&context.caller, &Need::Administer)?;
+        self.core.view().check_access(&context.caller, &Need::Administer)?;
         let id = self.require_changeable(name, context).await?.core.namespace.id;
-        note(context, name);
+        audit_namespace(context, name);
         let header = self.propose_change(context, NamespaceCommand::Delete { id }).await?;
         Ok(Answer::new(header, ()))
     }

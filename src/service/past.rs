@@ -1,6 +1,6 @@
 //! The history of keys: finds the revision at a given time, lists changes, reverts them, and compacts.
 
-use super::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, millis};
+use super::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, to_millis};
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::failure::TooMany;
 use crate::model::{
@@ -52,7 +52,8 @@ pub struct RevertReply {
 }
 
 /// Past revisions never change, so reading them needs no further barrier.
-const STALE: ReadOptions = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
+const STALE_READ: ReadOptions =
+    ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
 
 impl Past<'_> {
     /// Resolves a point to a revision. A time before the retained history gives the oldest retained revision.
@@ -60,7 +61,7 @@ impl Past<'_> {
         let (at_ms, ago_ms) = match point {
             Point::Revision(revision) => return Ok(revision),
             Point::At(at_ms) => (Some(at_ms), 0),
-            Point::Ago(ago) => (None, millis(ago)),
+            Point::Ago(ago) => (None, to_millis(ago)),
         };
         let (_, view) = self.core.read_view(context, read).await?;
         // Log time stands still while nothing is written, and never goes back if the wall clock does.
@@ -71,7 +72,7 @@ impl Past<'_> {
     /// Returns when a revision was written, if that is known.
     #[must_use]
     pub fn find_time(self, revision: Revision) -> Option<u64> {
-        self.core.view().made_at(revision).ok().flatten()
+        self.core.view().find_revision_time(revision).ok().flatten()
     }
 
     /// Lists the newest changes in a range.
@@ -81,18 +82,18 @@ impl Past<'_> {
         read: ReadOptions,
         op: ChangesOp,
     ) -> Result<Answer<ChangesPage>, Failure> {
-        context.reads(&op.range);
+        context.audit_read(&op.range);
         self.core.read(context, read, |view| view.changes(&context.caller, &op)).await
     }
 
     /// Compares a range at two revisions. Returns one page, which is either full or the last.
     pub async fn diff(self, context: &Context, read: ReadOptions, op: DiffOp) -> Result<Answer<DiffPage>, Failure> {
-        context.reads(&op.range);
+        context.audit_read(&op.range);
         let (header, mut view) = self.core.read_view(context, read).await?;
         let mut page = view.diff(&context.caller, &op)?;
         while page.next.is_some() {
-            let left = op.limit.saturating_sub(count(&page.items));
-            let room = op.bytes_max.saturating_sub(page.items.iter().map(bytes).sum());
+            let left = op.limit.saturating_sub(len_as_u64(&page.items));
+            let room = op.bytes_max.saturating_sub(page.items.iter().map(difference_bytes).sum());
             if left == 0 || room == 0 {
                 break;
             }
@@ -127,9 +128,9 @@ impl Past<'_> {
         let mut plan = RevertPlan { range, seen, to, leased, changes: Vec::new(), left: 0 };
         let (mut keys, mut size) = (0, 0);
         loop {
-            let page = self.diff(context, STALE, diff.clone()).await?.body;
+            let page = self.diff(context, STALE_READ, diff.clone()).await?.body;
             for difference in page.items {
-                if !leased && hangs_on_lease(&difference) {
+                if !leased && is_attached_to_lease(&difference) {
                     plan.left += 1;
                     continue;
                 }
@@ -167,7 +168,7 @@ impl Past<'_> {
     ) -> Result<Answer<RevertReply>, Failure> {
         let RevertPlan { range, seen, leased, changes, .. } = plan;
         if changes.iter().any(|change| change.after.is_some()) {
-            self.service.disk().ensure_cluster_has_room()?;
+            self.service.disk().ensure_cluster_has_space()?;
         }
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         let reverted = |change: Difference| Reverted {
@@ -193,12 +194,12 @@ impl Past<'_> {
             CompactTarget::Revision(revision) => revision,
             CompactTarget::KeepRevisions(keep) => current.saturating_sub(keep),
             CompactTarget::KeepAge(age) => {
-                view.surely_reached(view.now_ms().saturating_sub(millis(age))).unwrap_or(compacted)
+                view.revision_reached_by(view.now_ms().saturating_sub(to_millis(age))).unwrap_or(compacted)
             }
         };
         // Keeping more history than exists is a no-op. Only an explicit revision can be an error.
         if revision <= compacted && !matches!(target, CompactTarget::Revision(_)) {
-            view.allows(&context.caller, &Command::Compact { revision })?;
+            view.check_access(&context.caller, &Command::Compact { revision })?;
             return Ok(Answer::new(self.core.header_at(current), compacted));
         }
         let answer = self.core.propose(context, Command::Compact { revision }, None).await?;
@@ -216,15 +217,15 @@ impl Past<'_> {
 }
 
 /// Whether the key is attached to a lease now or, if it has been deleted, was at the target revision.
-fn hangs_on_lease(difference: &Difference) -> bool {
+fn is_attached_to_lease(difference: &Difference) -> bool {
     difference.before.as_ref().or(difference.after.as_ref()).is_some_and(|kv| kv.lease != 0)
 }
 
-fn count<T>(items: &[T]) -> u64 {
+fn len_as_u64<T>(items: &[T]) -> u64 {
     u64::try_from(items.len()).unwrap_or(u64::MAX)
 }
 
-fn bytes(difference: &Difference) -> usize {
+fn difference_bytes(difference: &Difference) -> usize {
     let states = [&difference.before, &difference.after];
     states.into_iter().flatten().map(|kv| kv.key.len() + kv.value.len()).sum()
 }

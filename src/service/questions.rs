@@ -41,12 +41,12 @@ pub(super) enum Question {
 }
 
 impl Question {
-    pub(super) fn within(self, namespace: NamespaceId) -> Self {
+    pub(super) fn scope_to_namespace(self, namespace: NamespaceId) -> Self {
         if namespace == DEFAULT_ID { self } else { Self::In { namespace, question: Box::new(self) } }
     }
 
     pub(super) async fn ask_leader<T: DeserializeOwned>(self, core: &Core, timeout: Duration) -> Result<T, Failure> {
-        let question = codec::encode(&self.within(core.namespace.id))?;
+        let question = codec::encode(&self.scope_to_namespace(core.namespace.id))?;
         let answer = core.parts().consensus.questions().ask_leader(question.into(), timeout).await?;
         Ok(codec::decode("answer of the leader", &answer)?)
     }

@@ -18,8 +18,8 @@ const CACHED_QUEUES_MAX: usize = 256;
 pub(super) struct QueueOrders(Mutex<BTreeMap<Bytes, QueueOrder>>);
 
 impl QueueOrders {
-    /// Calls `read` with the order of the keys under the prefix `range` at `revision`.
-    pub(super) fn read<T>(
+    /// Calls `with_order` with the order of the keys under the prefix `range` at `revision`.
+    pub(super) fn with_order<T>(
         &self,
         reader: &Reader,
         view: &View,
@@ -28,12 +28,12 @@ impl QueueOrders {
         revision: Revision,
         read: impl FnOnce(&QueueOrder) -> T,
     ) -> Result<T, Failure> {
-        view.allows(caller, range)?;
+        view.check_access(caller, range)?;
         let cache = &self.0;
         if view.queue_length(range) < CACHED_LENGTH_MIN {
             cache.lock().remove(&range.start);
             let mut order = QueueOrder::new(range.clone());
-            order.move_to(view, revision)?;
+            order.move_to_revision(view, revision)?;
             return Ok(read(&order));
         }
         let mut cache = cache.lock();
@@ -47,7 +47,7 @@ impl QueueOrders {
         // Another request may have moved the order past `view`. Only a newer view knows which changes to undo.
         let newer = (order.revision() > view.revision()).then(|| reader.view());
         let newer = newer.filter(|newer| newer.compacted_revision() <= revision);
-        order.move_to(newer.as_ref().unwrap_or(view), revision)?;
+        order.move_to_revision(newer.as_ref().unwrap_or(view), revision)?;
         Ok(read(order))
     }
 }

@@ -6,9 +6,9 @@
 //! if a later linearizable read confirmed both entry and lease; an entry that a call created is removed if the call is
 //! abandoned.
 
-use super::claims::txns::put;
-use super::claims::{check_open, txns};
-use super::{Answer, Context, Header, LeaseGrant, Queues, Service, unknown_since};
+use super::claims::txns::build_put;
+use super::claims::{ensure_watch_open, txns};
+use super::{Answer, Context, Header, LeaseGrant, Queues, Service, mark_outcome_unknown};
 use crate::machine::{QueueOrder, View};
 use crate::model::{
     Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, Op, OpReply, RangeOp,
@@ -19,9 +19,9 @@ use bytes::Bytes;
 use std::time::Duration;
 
 /// The timeout for withdrawing the entry of an abandoned call. After that, it expires with its lease.
-const WITHDRAWAL: Duration = Duration::from_secs(5);
+const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// A lease is renewed this often while its entry waits, or more often if its TTL is short.
-const RENEW_AT_MOST: Duration = Duration::from_secs(20);
+const RENEW_INTERVAL_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Clone)]
 pub struct QueueRequest {
@@ -50,24 +50,24 @@ pub struct QueueObserver {
     context: Context,
     range: KeyRange,
     watcher: Watcher,
-    told: Option<(Bytes, Revision)>,
+    last_reported: Option<(Bytes, Revision)>,
 }
 
 struct Enqueued {
     entry: QueueEntry,
-    guard: Withdrawal,
+    guard: WithdrawGuard,
     /// The revision at which the transaction was answered.
     revision: Revision,
 }
 
 /// A guard that withdraws the entry unless the call succeeds.
-struct Withdrawal {
+struct WithdrawGuard {
     service: Service,
     context: Context,
     entry: Option<QueueEntry>,
 }
 
-impl Drop for Withdrawal {
+impl Drop for WithdrawGuard {
     fn drop(&mut self) {
         let Some(entry) = self.entry.take() else { return };
         let (service, context) = (self.service.clone(), self.context.clone());
@@ -78,13 +78,13 @@ impl Drop for Withdrawal {
 }
 
 /// Returns the range of keys under `<name>/`.
-fn below(name: &Bytes) -> KeyRange {
+fn queue_key_range(name: &Bytes) -> KeyRange {
     let mut start = name.to_vec();
     start.push(b'/');
     KeyRange::prefix(start)
 }
 
-fn created(key: &Bytes, revision: Revision) -> Compare {
+fn compare_create_revision(key: &Bytes, revision: Revision) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op: CompareOp::Equal, target: CompareTarget::CreateRevision(revision) }
 }
 
@@ -95,16 +95,16 @@ impl Queues<'_> {
     /// # Errors
     /// Those of a write, and `LeaseNotFound` or `KeyNotFound` if the entry was deleted while it waited.
     pub async fn enter(self, context: &Context, request: QueueRequest) -> Result<Answer<QueueEntry>, Failure> {
-        let range = below(&request.name);
+        let range = queue_key_range(&request.name);
         let (service, own) = (self.service.clone(), context.clone());
         // Use a separate task, which can withdraw the entry if the call is dropped meanwhile.
         let Enqueued { entry, mut guard, revision } =
             self.service.claim().run_detached(async move { service.queue().enqueue(&own, request).await }).await?;
         let header = tokio::select! {
-            turn = self.wait_for_turn(context, &range, &entry, revision) => turn.map_err(unknown_since)?,
-            failure = self.keep_alive_until_refused(context, entry.lease) => return Err(failure),
+            turn = self.wait_for_turn(context, &range, &entry, revision) => turn.map_err(mark_outcome_unknown)?,
+            failure = self.keep_alive_until_rejected(context, entry.lease) => return Err(failure),
         };
-        self.service.claim().check_right(context, &entry.key)?;
+        self.service.claim().check_key_permission(context, &entry.key)?;
         guard.entry = None;
         Ok(Answer::new(header, entry))
     }
@@ -117,30 +117,32 @@ impl Queues<'_> {
                 self.service.lease().grant(context, grant, None).await?.body.id
             }
         };
-        let key = Bytes::from([&below(&request.name).start[..], format!("{lease:x}").as_bytes()].concat());
+        let key = Bytes::from([&queue_key_range(&request.name).start[..], format!("{lease:x}").as_bytes()].concat());
         let value = request.value.clone().unwrap_or_default();
         let txn = Txn {
-            compares: vec![created(&key, 0)],
-            success: vec![put(&key, value.clone(), LeaseChoice::Attach(lease))],
-            failure: vec![Op::Range(RangeOp::newest(KeyRange::key(key.clone())))],
+            compares: vec![compare_create_revision(&key, 0)],
+            success: vec![build_put(&key, value.clone(), LeaseChoice::Attach(lease))],
+            failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(key.clone())))],
         };
-        let Reply::Txn(reply) = self.service.kv().txn(context, txn, None).await?.body else { return Err(odd()) };
-        let withdrawal = context.later(WITHDRAWAL);
-        let mut guard = Withdrawal { service: self.service.clone(), context: withdrawal, entry: None };
+        let Reply::Txn(reply) = self.service.kv().txn(context, txn, None).await?.body else {
+            return Err(unexpected_reply_error());
+        };
+        let withdrawal = context.for_follow_up(WITHDRAWAL_TIMEOUT);
+        let mut guard = WithdrawGuard { service: self.service.clone(), context: withdrawal, entry: None };
         if reply.succeeded {
             let entry = QueueEntry { key, token: reply.revision, lease };
             guard.entry = Some(entry.clone());
-            self.core.wait_for_revision(reply.revision, context.timeout).await.map_err(unknown_since)?;
+            self.core.wait_for_revision(reply.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
             return Ok(Enqueued { entry, guard, revision: reply.revision });
         }
         self.core.wait_for_revision(reply.revision, context.timeout).await?;
         // Another call queued the entry and owns it, so this one does not withdraw it.
-        let Some(OpReply::Range(found)) = reply.results.first() else { return Err(odd()) };
-        let kv = found.kvs.first().ok_or_else(odd)?;
+        let Some(OpReply::Range(found)) = reply.results.first() else { return Err(unexpected_reply_error()) };
+        let kv = found.kvs.first().ok_or_else(unexpected_reply_error)?;
         let entry = QueueEntry { key, token: kv.create_revision, lease };
         let rewrites = request.value.is_some() && kv.value != value;
         if rewrites && !self.set_value(context, &entry, value).await?.body {
-            return Err(gone(&entry));
+            return Err(entry_gone_error(&entry));
         }
         Ok(Enqueued { entry, guard, revision: reply.revision })
     }
@@ -154,8 +156,8 @@ impl Queues<'_> {
         entry: &QueueEntry,
         at: Revision,
     ) -> Result<Header, Failure> {
-        let hub = &self.core.hub()?;
-        let mut own = hub.wait_key(entry.key.clone())?;
+        let hub = &self.core.watch_hub()?;
+        let mut own = hub.register_key_wait(entry.key.clone())?;
         let mut before = None;
         let predecessor = |view: &View, revision| {
             self.service.claim().with_queue_order(view, &context.caller, range, revision, |order| {
@@ -173,12 +175,12 @@ impl Queues<'_> {
             let view = self.core.view();
             let there = view.get(&context.caller, &entry.key, 0)?;
             if there.is_none_or(|kv| kv.create_revision != entry.token) {
-                return Err(gone(entry));
+                return Err(entry_gone_error(entry));
             }
             let Some(earlier) = predecessor(&view, view.revision())? else {
                 if !confirmed {
                     drop(view);
-                    self.core.barrier(context).await?;
+                    self.core.read_barrier(context).await?;
                     confirmed = true;
                     continue;
                 }
@@ -192,7 +194,7 @@ impl Queues<'_> {
                 Some((key, waited)) if *key == earlier.key => waited,
                 // Register first and then read again, so that no change is missed.
                 _ => {
-                    before = Some((earlier.key.clone(), hub.wait_key(earlier.key)?));
+                    before = Some((earlier.key.clone(), hub.register_key_wait(earlier.key)?));
                     continue;
                 }
             };
@@ -207,10 +209,10 @@ impl Queues<'_> {
         }
     }
 
-    async fn keep_alive_until_refused(self, context: &Context, lease: LeaseId) -> Failure {
+    async fn keep_alive_until_rejected(self, context: &Context, lease: LeaseId) -> Failure {
         loop {
             let ttl = Duration::from_millis(self.service.lease().ttl_ms(lease).unwrap_or_default());
-            tokio::time::sleep((ttl / 3).min(RENEW_AT_MOST)).await;
+            tokio::time::sleep((ttl / 3).min(RENEW_INTERVAL_MAX)).await;
             // Other failures mean that there is no leader, and the lease does not expire meanwhile.
             if let Err(refused @ Failure::Rejected(_)) = self.service.lease().keep_alive(context, lease).await {
                 return refused;
@@ -221,26 +223,29 @@ impl Queues<'_> {
     /// Writes a new value into an entry. Returns false if the entry is gone.
     pub async fn set_value(self, context: &Context, entry: &QueueEntry, value: Bytes) -> Result<Answer<bool>, Failure> {
         let lease = if entry.lease == 0 { LeaseChoice::Keep } else { LeaseChoice::Attach(entry.lease) };
-        let success = vec![put(&entry.key, value, lease)];
-        self.run_txn(context, Txn { compares: vec![created(&entry.key, entry.token)], success, failure: Vec::new() })
-            .await
+        let success = vec![build_put(&entry.key, value, lease)];
+        self.run_txn(
+            context,
+            Txn { compares: vec![compare_create_revision(&entry.key, entry.token)], success, failure: Vec::new() },
+        )
+        .await
     }
 
     /// Deletes an entry if its key still has that token.
     pub async fn leave(self, context: &Context, entry: &QueueEntry) -> Result<Answer<bool>, Failure> {
-        self.run_txn(context, txns::remove(&[(entry.key.clone(), entry.token)])).await
+        self.run_txn(context, txns::delete_claims(&[(entry.key.clone(), entry.token)])).await
     }
 
     async fn run_txn(self, context: &Context, txn: Txn) -> Result<Answer<bool>, Failure> {
         let Answer { header, body, replayed } = self.service.kv().txn(context, txn, None).await?;
-        let Reply::Txn(reply) = body else { return Err(odd()) };
+        let Reply::Txn(reply) = body else { return Err(unexpected_reply_error()) };
         Ok(Answer { header, body: reply.succeeded, replayed })
     }
 
     pub async fn get_first(self, context: &Context, name: Bytes) -> Result<Answer<Option<KeyValue>>, Failure> {
-        self.core.barrier(context).await?;
+        self.core.read_barrier(context).await?;
         let view = self.core.view();
-        let first = self.read_first(&view, &context.caller, &below(&name))?;
+        let first = self.read_first(&view, &context.caller, &queue_key_range(&name))?;
         Ok(Answer::new(self.core.header_at(view.revision()), first))
     }
 
@@ -252,12 +257,18 @@ impl Queues<'_> {
 
     /// Follows the first entry. One that came and went between two reads may be skipped, but the last state never is.
     pub fn observe(self, context: &Context, name: Bytes) -> Result<QueueObserver, Failure> {
-        let range = below(&name);
-        context.reads(&range);
-        self.core.view().allows(&context.caller, &range)?;
+        let range = queue_key_range(&name);
+        context.audit_read(&range);
+        self.core.view().check_access(&context.caller, &range)?;
         let spec = WatchSpec { targets: vec![range.clone()], after: None, kinds: Kinds::ALL };
-        let watcher = self.core.hub()?.watch(spec)?;
-        Ok(QueueObserver { service: self.service.clone(), context: context.clone(), range, watcher, told: None })
+        let watcher = self.core.watch_hub()?.watch(spec)?;
+        Ok(QueueObserver {
+            service: self.service.clone(),
+            context: context.clone(),
+            range,
+            watcher,
+            last_reported: None,
+        })
     }
 }
 
@@ -268,7 +279,7 @@ impl QueueObserver {
     /// # Errors
     /// This member is shutting down, or the read fails.
     pub async fn next(&mut self) -> Result<(Header, KeyValue), Failure> {
-        if self.told.is_none() {
+        if self.last_reported.is_none() {
             self.service.core.ensure_rights_are_current(&self.context).await?;
         }
         loop {
@@ -278,20 +289,20 @@ impl QueueObserver {
             drop(view);
             if let Some(kv) = first {
                 let at = (kv.key.clone(), kv.mod_revision);
-                if self.told.as_ref() != Some(&at) {
-                    self.told = Some(at);
+                if self.last_reported.as_ref() != Some(&at) {
+                    self.last_reported = Some(at);
                     return Ok((self.service.core.header_at(revision), kv));
                 }
             }
-            check_open(&self.watcher.next().await)?;
+            ensure_watch_open(&self.watcher.next().await)?;
         }
     }
 }
 
-fn gone(entry: &QueueEntry) -> Failure {
+fn entry_gone_error(entry: &QueueEntry) -> Failure {
     Rejection::KeyNotFound { key: entry.key.clone() }.into()
 }
 
-fn odd() -> Failure {
+fn unexpected_reply_error() -> Failure {
     Failure::Fault("a queue's transaction was answered with something else".to_owned())
 }

@@ -15,7 +15,7 @@ pub struct RateState {
 }
 
 /// Returns the key that stores a rate limit's timestamp.
-fn stored_at(key: &[u8]) -> Bytes {
+fn storage_key(key: &[u8]) -> Bytes {
     [RATE_LIMIT_PREFIX.as_bytes(), key].concat().into()
 }
 
@@ -30,7 +30,7 @@ impl RateLimits<'_> {
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<RateState>, Failure> {
         let lease = self.core.parts().entropy.positive_id();
-        let op = Op::RateTake { key: stored_at(key), rate, cost, lease };
+        let op = Op::RateTake { key: storage_key(key), rate, cost, lease };
         let Answer { header, body, replayed } = self.service.kv().run_op(context, op, idempotency).await?;
         let unexpected =
             |what: &dyn std::fmt::Debug| Failure::Fault(format!("a rate limit was answered with {what:?}"));
@@ -48,7 +48,7 @@ impl RateLimits<'_> {
         key: &[u8],
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Reply>, Failure> {
-        let range = KeyRange::key(stored_at(key));
+        let range = KeyRange::key(storage_key(key));
         self.service.kv().run_op(context, Op::Delete { range, prev_kv: false }, idempotency).await
     }
 }

@@ -16,44 +16,44 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// How long a batch may take before its renewals are sent individually.
-const QUESTION_PATIENCE: Duration = Duration::from_secs(1);
+const BATCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
-pub(super) struct Renewals(Mutex<Gathered>);
+pub(super) struct Renewals(Mutex<RenewalQueue>);
 
 #[derive(Debug, Default)]
-struct Gathered {
-    waiting: Vec<Waiting>,
+struct RenewalQueue {
+    waiting: Vec<PendingRenewal>,
     /// A task is sending batches, and will pick up all waiting renewals.
-    asking: bool,
+    is_sending: bool,
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct PendingRenewal {
     namespace: NamespaceId,
     caller: Caller,
     id: LeaseId,
-    told: oneshot::Sender<Option<(u64, Revision)>>,
+    reply_to: oneshot::Sender<Option<(u64, Revision)>>,
 }
 
 impl Renewals {
     /// Queues a renewal. Returns true if the caller has to start the sending task.
-    fn add(&self, waiting: Waiting) -> bool {
+    fn enqueue(&self, waiting: PendingRenewal) -> bool {
         let mut gathered = self.0.lock();
         gathered.waiting.push(waiting);
-        !std::mem::replace(&mut gathered.asking, true)
+        !std::mem::replace(&mut gathered.is_sending, true)
     }
 
     /// Takes the next batch. An empty one means that the sending task must stop.
-    fn take(&self) -> Vec<Waiting> {
+    fn take_batch(&self) -> Vec<PendingRenewal> {
         let mut gathered = self.0.lock();
-        let count = gathered.waiting.len().min(limits::RENEWALS_TOGETHER_MAX);
-        gathered.asking = count > 0;
+        let count = gathered.waiting.len().min(limits::RENEWALS_PER_REQUEST_MAX);
+        gathered.is_sending = count > 0;
         gathered.waiting.drain(..count).collect()
     }
 
     /// Forwards a renewal to the leader, in a batch if possible.
-    pub(super) async fn forward(
+    pub(super) async fn forward_to_leader(
         &self,
         service: &Service,
         context: &Context,
@@ -63,7 +63,7 @@ impl Renewals {
         let until = clock.monotonic().saturating_add(context.timeout);
         let (told, answered) = oneshot::channel();
         let namespace = service.core.namespace.id;
-        if self.add(Waiting { namespace, caller: context.caller.clone(), id, told }) {
+        if self.enqueue(PendingRenewal { namespace, caller: context.caller.clone(), id, reply_to: told }) {
             tasks.spawn("renewals", forward_batches(service.clone()));
         }
         let (ttl_ms, revision) = match tokio::time::timeout(context.timeout, answered).await {
@@ -80,11 +80,11 @@ impl Renewals {
 
 async fn forward_batches(service: Service) {
     loop {
-        let waiting = service.lease().state.take();
+        let waiting = service.lease().state.take_batch();
         if waiting.is_empty() {
             return;
         }
-        let mut by_namespace: BTreeMap<NamespaceId, Vec<Waiting>> = BTreeMap::new();
+        let mut by_namespace: BTreeMap<NamespaceId, Vec<PendingRenewal>> = BTreeMap::new();
         for one in waiting {
             by_namespace.entry(one.namespace).or_default().push(one);
         }
@@ -93,16 +93,16 @@ async fn forward_batches(service: Service) {
     }
 }
 
-async fn forward_batch(service: &Service, namespace: NamespaceId, waiting: Vec<Waiting>) {
+async fn forward_batch(service: &Service, namespace: NamespaceId, waiting: Vec<PendingRenewal>) {
     // A request that gets no answer here asks the leader itself, and learns the reason that way.
     let Ok(service) = service.namespace_table().find_by_id(namespace) else { return };
     let question = Question::KeepAlives(waiting.iter().map(|one| (one.caller.clone(), one.id)).collect());
-    let asked = service.stopping().run_until_cancelled(question.ask_leader(&service.core, QUESTION_PATIENCE));
+    let asked = service.stopping().run_until_cancelled(question.ask_leader(&service.core, BATCH_TIMEOUT));
     let Renewed { ttls_ms, revision } = asked.await.and_then(Result::ok).unwrap_or_default();
     let renewed = ttls_ms.into_iter().chain(std::iter::repeat(None));
     for (one, ttl_ms) in waiting.into_iter().zip(renewed) {
         // The request may have been dropped meanwhile.
-        one.told.send(ttl_ms.map(|ttl_ms| (ttl_ms, revision))).ok();
+        one.reply_to.send(ttl_ms.map(|ttl_ms| (ttl_ms, revision))).ok();
     }
 }
 
@@ -110,32 +110,32 @@ async fn forward_batch(service: &Service, namespace: NamespaceId, waiting: Vec<W
 mod tests {
     use super::*;
 
-    fn waiting(id: LeaseId) -> Waiting {
-        Waiting { namespace: 0, caller: Caller::Anonymous, id, told: oneshot::channel().0 }
+    fn build_renewal(id: LeaseId) -> PendingRenewal {
+        PendingRenewal { namespace: 0, caller: Caller::Anonymous, id, reply_to: oneshot::channel().0 }
     }
 
-    fn ids(taken: Vec<Waiting>) -> Vec<LeaseId> {
+    fn collect_lease_ids(taken: Vec<PendingRenewal>) -> Vec<LeaseId> {
         taken.into_iter().map(|one| one.id).collect()
     }
 
     #[test]
-    fn one_asks_for_all_who_come_meanwhile() {
+    fn renewals_that_arrive_during_a_batch_share_the_next_one() {
         let renewals = Renewals::default();
-        assert!(renewals.add(waiting(1)));
-        assert_eq!(ids(renewals.take()), [1]);
-        assert!(!renewals.add(waiting(2)) && !renewals.add(waiting(3)), "the first still asks");
-        assert_eq!(ids(renewals.take()), [2, 3]);
-        assert!(renewals.take().is_empty());
-        assert!(renewals.add(waiting(4)), "nobody asks any more");
+        assert!(renewals.enqueue(build_renewal(1)));
+        assert_eq!(collect_lease_ids(renewals.take_batch()), [1]);
+        assert!(!renewals.enqueue(build_renewal(2)) && !renewals.enqueue(build_renewal(3)), "the first still asks");
+        assert_eq!(collect_lease_ids(renewals.take_batch()), [2, 3]);
+        assert!(renewals.take_batch().is_empty());
+        assert!(renewals.enqueue(build_renewal(4)), "nobody asks any more");
     }
 
     #[test]
-    fn a_question_is_bounded_and_the_rest_comes_next() {
+    fn batch_size_is_bounded_and_the_rest_goes_in_the_next_batch() {
         let renewals = Renewals::default();
-        for id in 0..i64::try_from(limits::RENEWALS_TOGETHER_MAX).unwrap() + 1 {
-            renewals.add(waiting(id));
+        for id in 0..i64::try_from(limits::RENEWALS_PER_REQUEST_MAX).unwrap() + 1 {
+            renewals.enqueue(build_renewal(id));
         }
-        assert_eq!(renewals.take().len(), limits::RENEWALS_TOGETHER_MAX);
-        assert_eq!(renewals.take().len(), 1);
+        assert_eq!(renewals.take_batch().len(), limits::RENEWALS_PER_REQUEST_MAX);
+        assert_eq!(renewals.take_batch().len(), 1);
     }
 }

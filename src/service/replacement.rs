@@ -3,8 +3,8 @@
 //! Invariants: the voters do not change here, so the cluster tolerates as many failures as before; every step can be
 //! repeated after an interruption. It must not know how the new member is started.
 
-use super::cluster::CHANGE;
-use super::{Answer, ClusterMember, Context, MemberPatch, MemberStanding, Membership, NewMember, millis};
+use super::cluster::CHANGE_TIMEOUT;
+use super::{Answer, ClusterMember, Context, MemberPatch, MemberStanding, Membership, NewMember, to_millis};
 use crate::model::{Failure, Rejection};
 use crate::raft::{Change, Member};
 use std::time::Duration;
@@ -35,11 +35,12 @@ impl Membership<'_> {
         max_lag: u64,
     ) -> Result<Answer<ClusterMember>, Failure> {
         let Replacement { old, new: id, .. } = self.prepare_replacement(context, old, new).await?;
-        self.apply_change(Change::Replace { old, new: id, max_lag, wait_ms: millis(wait) }, wait + CHANGE).await
+        self.apply_change(Change::Replace { old, new: id, max_lag, wait_ms: to_millis(wait) }, wait + CHANGE_TIMEOUT)
+            .await
     }
 
     /// Finds the voter being replaced, with the name that it had before any replacement began.
-    pub(crate) fn find_outgoing(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
+    pub(crate) fn find_outgoing_voter(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
         let consensus = &self.core.parts().consensus;
         let find_voter =
             |name: &str| consensus.roster().find(name).filter(|(id, _)| consensus.roster().voters().contains(id));
@@ -65,17 +66,17 @@ impl Membership<'_> {
         old: &str,
         new: NewMember,
     ) -> Result<Replacement, Failure> {
-        context.changes_member(old)?;
-        context.changes_member(&new.name)?;
-        self.core.barrier(context).await?;
-        let (old, outgoing) = self.find_outgoing(old)?;
+        context.audit_member_change(old)?;
+        context.audit_member_change(&new.name)?;
+        self.core.read_barrier(context).await?;
+        let (old, outgoing) = self.find_outgoing_voter(old)?;
         let old_id = format!("{old:x}");
         let namesake = self.core.parts().consensus.roster().find(&new.name);
         if let Some((id, known)) = &namesake
             && *id != old
             && known.peer_url == new.peer_url
         {
-            return Ok(Replacement { old, new: *id, has_joined: !known.incarnation.is_expected() });
+            return Ok(Replacement { old, new: *id, has_joined: !known.incarnation.is_awaiting_join() });
         }
         if namesake.is_some_and(|(id, _)| id == old) {
             if outgoing.peer_url == new.peer_url

@@ -9,12 +9,12 @@ use crate::model::{Command, Failure, Rejection};
 use std::time::Duration;
 
 /// How often the leader compares the replicated settings with its own.
-const LOOK: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// While a member is not ready for a higher level, the leader asks for the members' releases once in this many checks.
-const LOOKS_BETWEEN: u32 = 10;
-const WITHIN: Duration = Duration::from_secs(10);
+const CHECKS_PER_VERSION_POLL: u32 = 10;
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member may take to report its release.
-const ABOUT: Duration = Duration::from_millis(500);
+const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Each level with the first release that supports it, newest first.
 const LEVELS: [(u32, [u64; 3]); 2] = [(FEATURE_LEVEL_0_3, [0, 3, 0]), (OWNERS_FEATURE_LEVEL, [0, 2, 0])];
 
@@ -27,7 +27,7 @@ pub struct Replicated {
 
 /// Runs until stopped, and reads the current settings at each check.
 pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
-    let mut looks = tokio::time::interval(LOOK);
+    let mut looks = tokio::time::interval(CHECK_INTERVAL);
     let mut until_asked = 0;
     loop {
         looks.tick().await;
@@ -37,16 +37,16 @@ pub async fn run(service: Service, settings: impl Fn() -> Replicated) {
         }
         if service.core.view().feature_level() < FEATURE_LEVEL_MAX {
             if until_asked == 0 {
-                report(service.settings().raise_feature_level().await);
-                until_asked = LOOKS_BETWEEN;
+                log_failure(service.settings().raise_feature_level().await);
+                until_asked = CHECKS_PER_VERSION_POLL;
             }
             until_asked -= 1;
         }
-        report(service.settings().replicate(&Context::system(WITHIN), settings()).await);
+        log_failure(service.settings().propose_changed_settings(&Context::system(PROPOSE_TIMEOUT), settings()).await);
     }
 }
 
-fn report(result: Result<(), Failure>) {
+fn log_failure(result: Result<(), Failure>) {
     if let Err(failure) = result {
         tracing::debug!(%failure, "failed to update a replicated setting, will retry");
     }
@@ -54,7 +54,7 @@ fn report(result: Result<(), Failure>) {
 
 impl ClusterSettings<'_> {
     /// Proposes the settings that differ from the replicated ones.
-    async fn replicate(self, context: &Context, wanted: Replicated) -> Result<(), Failure> {
+    async fn propose_changed_settings(self, context: &Context, wanted: Replicated) -> Result<(), Failure> {
         self.set_quota(context, wanted.quota_bytes).await?;
         let (view, bytes) = (self.core.view(), wanted.value_bytes_max);
         if view.feature_level() < OWNERS_FEATURE_LEVEL || view.value_bytes_max() == Some(bytes) {
@@ -79,7 +79,7 @@ impl ClusterSettings<'_> {
     /// `Invalid` if a member does not support `level` yet.
     pub(super) async fn ensure_feature_level(self, context: &Context, level: u32) -> Result<(), Failure> {
         for tries in [true, false] {
-            self.core.barrier(context).await?;
+            self.core.read_barrier(context).await?;
             if self.core.cluster_view().feature_level() >= level {
                 return Ok(());
             }
@@ -94,7 +94,7 @@ impl ClusterSettings<'_> {
     /// Raises the level to the highest that every member supports. Beyond that, a member could not follow the log.
     async fn raise_feature_level(self) -> Result<(), Failure> {
         let consensus = &self.core.parts().consensus;
-        let about = consensus.roster().describe_all(ABOUT).await;
+        let about = consensus.roster().describe_all(DESCRIBE_TIMEOUT).await;
         let members = consensus.roster().list().into_iter();
         let levels = members
             .map(|(id, member)| (about.get(&id).map_or(0, |about| supported_level(&about.version)), member.name));
@@ -104,9 +104,9 @@ impl ClusterSettings<'_> {
             return Ok(());
         }
         self.service
-            .in_default()
+            .default_namespace_handle()
             .core
-            .propose(&Context::system(WITHIN), Command::RaiseFeatureLevel { level }, None)
+            .propose(&Context::system(PROPOSE_TIMEOUT), Command::RaiseFeatureLevel { level }, None)
             .await?;
         tracing::info!(level, "all members are upgraded: the feature level rises, so older releases cannot rejoin");
         Ok(())
@@ -114,11 +114,11 @@ impl ClusterSettings<'_> {
 }
 
 fn supported_level(version: &str) -> u32 {
-    LEVELS.iter().find(|(_, release)| is_since(version, *release)).map_or(0, |(level, _)| *level)
+    LEVELS.iter().find(|(_, release)| is_version_at_least(version, *release)).map_or(0, |(level, _)| *level)
 }
 
 /// Whether `version` is `release` or later, comparing only the numbers.
-pub(super) fn is_since(version: &str, release: [u64; 3]) -> bool {
+pub(super) fn is_version_at_least(version: &str, release: [u64; 3]) -> bool {
     let parts = version.split(['.', '-', '+']).map(|part| part.parse().unwrap_or(0));
     parts.take(release.len()).collect::<Vec<u64>>() >= release.to_vec()
 }

@@ -2,8 +2,8 @@
 //!
 //! Invariant: the counts are local to this member, and are forgotten when it stops or the namespace is deleted.
 
-use super::millis;
 use super::queue_orders::QueueOrders;
+use super::to_millis;
 use crate::model::NamespaceId;
 use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
@@ -12,19 +12,19 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 #[derive(Debug, Default)]
-pub(super) struct Share {
-    pub(super) in_flight: Arc<AtomicU64>,
-    pub(super) buffered: Arc<AtomicU64>,
+pub(super) struct NamespaceShare {
+    pub(super) in_flight_bytes: Arc<AtomicU64>,
+    pub(super) watch_buffer_bytes: Arc<AtomicU64>,
     /// Held by the first of the namespace's watches that wait for buffer space. The others queue behind it.
-    pub(super) first: tokio::sync::Mutex<()>,
-    requests: Mutex<Allowance>,
+    pub(super) buffer_wait_lock: tokio::sync::Mutex<()>,
+    requests: Mutex<TokenBucket>,
     pub(super) queue_orders: QueueOrders,
 }
 
-impl Share {
+impl NamespaceShare {
     /// Counts a request. Returns false if it exceeds the limit per second.
-    pub(super) fn take_request(&self, per_second: u64, now: Duration) -> bool {
-        self.requests.lock().take(per_second, now)
+    pub(super) fn try_admit_request(&self, per_second: u64, now: Duration) -> bool {
+        self.requests.lock().try_take(per_second, now)
     }
 }
 
@@ -33,13 +33,17 @@ pub(super) struct Shares(RwLock<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
-    shares: BTreeMap<NamespaceId, Arc<Share>>,
+    shares: BTreeMap<NamespaceId, Arc<NamespaceShare>>,
     /// Shares of deleted namespaces are dropped whenever the table doubles, so adding one takes amortized O(1) time.
     sweep_at: usize,
 }
 
 impl Shares {
-    pub(super) fn get_or_insert(&self, namespace: NamespaceId, is_there: impl Fn(NamespaceId) -> bool) -> Arc<Share> {
+    pub(super) fn get_or_insert(
+        &self,
+        namespace: NamespaceId,
+        is_there: impl Fn(NamespaceId) -> bool,
+    ) -> Arc<NamespaceShare> {
         if let Some(share) = self.0.read().shares.get(&namespace) {
             return Arc::clone(share);
         }
@@ -54,20 +58,20 @@ impl Shares {
 
 /// A token bucket that holds at most one second's worth of requests.
 #[derive(Debug, Default)]
-struct Allowance {
+struct TokenBucket {
     /// The requests left, in thousandths.
     left: u64,
     /// The time of the last refill.
-    at_ms: u64,
+    refilled_at_ms: u64,
 }
 
-impl Allowance {
-    fn take(&mut self, a_second: u64, now: Duration) -> bool {
+impl TokenBucket {
+    fn try_take(&mut self, a_second: u64, now: Duration) -> bool {
         // Shift the clock by a second, so that the bucket is full at the first request.
-        let now_ms = millis(now).saturating_add(1_000);
-        let passed_ms = now_ms.saturating_sub(self.at_ms);
+        let now_ms = to_millis(now).saturating_add(1_000);
+        let passed_ms = now_ms.saturating_sub(self.refilled_at_ms);
         self.left = self.left.saturating_add(passed_ms.saturating_mul(a_second)).min(a_second.saturating_mul(1_000));
-        self.at_ms = now_ms;
+        self.refilled_at_ms = now_ms;
         let left = self.left.checked_sub(1_000);
         self.left = left.unwrap_or(self.left);
         left.is_some()
@@ -79,14 +83,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn so_many_come_in_a_second_and_no_more() {
-        let mut allowance = Allowance::default();
-        let mut come = |ms, count: usize| (0..count).filter(|_| allowance.take(10, Duration::from_millis(ms))).count();
+    fn token_bucket_enforces_requests_per_second() {
+        let mut allowance = TokenBucket::default();
+        let mut come =
+            |ms, count: usize| (0..count).filter(|_| allowance.try_take(10, Duration::from_millis(ms))).count();
         assert_eq!([come(0, 20), come(50, 20), come(150, 20), come(1_150, 5), come(60_000, 50)], [10, 0, 1, 5, 10]);
     }
 
     #[test]
-    fn shares_end_with_their_namespaces() {
+    fn shares_of_deleted_namespaces_are_dropped() {
         let shares = Shares::default();
         let first = shares.get_or_insert(1, |_| true);
         assert!(Arc::ptr_eq(&first, &shares.get_or_insert(1, |_| true)));

@@ -8,7 +8,7 @@ use crate::raft::Publisher;
 use crate::raft::tests::LONG;
 use crate::raft::tests::cluster::Cluster;
 use crate::service::audit::Audit;
-use crate::service::auth::Signed;
+use crate::service::auth::JwtConfig;
 use crate::service::{Context, Lessor, Member, Options, Parts, Service, Watchers, lessor};
 use crate::storage::simdisk::SimDisk;
 use crate::storage::snapshot::SnapshotStore;
@@ -39,12 +39,12 @@ impl History for NoHistory {
 
 /// Blocks the publishing of a change of thousands of keys for as long as the test keeps it closed.
 #[derive(Debug)]
-struct Gate {
+struct GatedPublisher {
     watchers: Watchers,
     is_closed: Arc<AtomicBool>,
 }
 
-impl Publisher for Gate {
+impl Publisher for GatedPublisher {
     fn notify(&self, changes: &Changes) {
         let is_large = changes.events.iter().any(|revision| revision.events.len() > 1000);
         while is_large && self.is_closed.load(Ordering::SeqCst) {
@@ -58,8 +58,8 @@ impl Publisher for Gate {
     }
 }
 
-/// The members, each with its service, lessor and hub. A hub wakes no watchers until `wake_watchers`.
-pub(super) struct Members {
+/// The members, each with its service, lessor and hub. A hub wakes no watchers until `start_watch_hub`.
+pub(super) struct ServiceCluster {
     pub(super) cluster: Cluster,
     pub(super) services: BTreeMap<u64, Service>,
     pub(super) is_gate_closed: Arc<AtomicBool>,
@@ -67,7 +67,7 @@ pub(super) struct Members {
     tasks: TaskSet,
 }
 
-impl Members {
+impl ServiceCluster {
     pub(super) async fn start() -> Self {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
         let tasks = TaskSet::new();
@@ -78,7 +78,7 @@ impl Members {
             (1..=3).map(|id| (id, Arc::new(Lessor::new(clock.clone())))).collect();
         let told = |id| Watchers { lessor: Arc::clone(&lessors[&id]), hubs: hubs[&id].clone() };
         let is_gate_closed = Arc::new(AtomicBool::new(false));
-        let gate = |id| Gate { watchers: told(id), is_closed: Arc::clone(&is_gate_closed) };
+        let gate = |id| GatedPublisher { watchers: told(id), is_closed: Arc::clone(&is_gate_closed) };
         let cluster = Cluster::start_with(None, |id| Arc::new(gate(id))).await;
         let service = |id: u64| {
             let node = &cluster.nodes[&id];
@@ -97,7 +97,7 @@ impl Members {
                 lessor,
                 tasks,
                 metrics: metrics.clone(),
-                key: Arc::new(MemberKey::from_pem(&MemberKey::make().unwrap()).unwrap()),
+                key: Arc::new(MemberKey::from_pem(&MemberKey::generate_pem().unwrap()).unwrap()),
             };
             let member = Member { cluster_id: 1, id, name: format!("m{id}").into() };
             Service::new(
@@ -106,7 +106,7 @@ impl Members {
                     member,
                     admission_bytes: 1 << 20,
                     token_ttl: Duration::from_secs(300),
-                    signed: Signed::default(),
+                    signed: JwtConfig::default(),
                 },
             )
         };
@@ -115,20 +115,20 @@ impl Members {
     }
 
     /// Starts notifying this member's watchers, including of earlier changes.
-    pub(super) fn wake_watchers(&self, id: u64) {
-        self.tasks.spawn_until_stop("hub", self.hubs[&id].root().clone().run());
+    pub(super) fn start_watch_hub(&self, id: u64) {
+        self.tasks.spawn_until_stop("hub", self.hubs[&id].default_hub().clone().run());
     }
 
-    pub(super) fn watchers(&self, id: u64) -> usize {
-        self.hubs[&id].streams()
+    pub(super) fn count_watchers(&self, id: u64) -> usize {
+        self.hubs[&id].stream_count()
     }
 
-    pub(super) fn has(&self, id: u64, key: &'static str) -> bool {
+    pub(super) fn has_key(&self, id: u64, key: &'static str) -> bool {
         let view = self.cluster.nodes[&id].consensus.reader().view();
         view.get(&Caller::Anonymous, &key.into(), 0).unwrap().is_some()
     }
 
-    pub(super) async fn put(&self, id: u64, key: &'static str, lease: LeaseChoice) {
+    pub(super) async fn put_key(&self, id: u64, key: &'static str, lease: LeaseChoice) {
         let put = PutOp {
             key: key.into(),
             value: "v".into(),
@@ -137,7 +137,7 @@ impl Members {
             prev_kv: false,
             ignore_value: false,
         };
-        self.services[&id].kv().run_op(&context(LONG), Op::Put(put), None).await.unwrap();
+        self.services[&id].kv().run_op(&anonymous_context(LONG), Op::Put(put), None).await.unwrap();
     }
 
     pub(super) async fn stop(self) {
@@ -146,6 +146,6 @@ impl Members {
     }
 }
 
-pub(super) fn context(timeout: Duration) -> Context {
+pub(super) fn anonymous_context(timeout: Duration) -> Context {
     Context::new(Caller::Anonymous, timeout)
 }

@@ -31,46 +31,46 @@ impl Context {
     }
 
     /// Records a read of these keys in the audit trail.
-    pub(super) fn reads(&self, range: &KeyRange) {
+    pub(super) fn audit_read(&self, range: &KeyRange) {
         if let Some(trail) = &self.trail {
-            trail.read(range);
+            trail.record_read(range);
         }
     }
 
     /// Records the user that a request is about in the audit trail.
-    pub(super) fn note_user(&self, name: &str) {
+    pub(super) fn audit_target_user(&self, name: &str) {
         if let Some(trail) = &self.trail {
-            trail.note_target("users", name);
+            trail.record_target("users", name);
         }
     }
 
     /// Records a member that is about to be changed, and checks that the change can be audited.
     ///
     /// # Errors
-    /// The same as for `may_change`.
-    pub(super) fn changes_member(&self, name: &str) -> Result<(), Failure> {
+    /// The same as for `ensure_auditable`.
+    pub(super) fn audit_member_change(&self, name: &str) -> Result<(), Failure> {
         if let Some(trail) = &self.trail {
-            trail.member(name);
+            trail.add_member_target(name);
         }
-        self.may_change()
+        self.ensure_auditable()
     }
 
-    /// Like `may_change`, for a command. Renewals and reads change nothing, so they always pass.
-    pub(super) fn may_propose(&self, command: &Command) -> Result<(), Failure> {
-        if self.trail.is_some() && audit::changes(command) { self.may_change() } else { Ok(()) }
+    /// Like `ensure_auditable`, for a command. Renewals and reads change nothing, so they always pass.
+    pub(super) fn ensure_command_auditable(&self, command: &Command) -> Result<(), Failure> {
+        if self.trail.is_some() && audit::is_mutating(command) { self.ensure_auditable() } else { Ok(()) }
     }
 
     /// Checks that a change can be audited.
     ///
     /// # Errors
     /// `Unaudited`: the audit log is strict and cannot be written.
-    fn may_change(&self) -> Result<(), Failure> {
-        self.trail.as_ref().map_or(Ok(()), |trail| trail.may_change())
+    fn ensure_auditable(&self) -> Result<(), Failure> {
+        self.trail.as_ref().map_or(Ok(()), |trail| trail.ensure_auditable())
     }
 
     /// Returns a context for work done for the same caller after the response has begun.
     #[must_use]
-    pub fn later(&self, timeout: Duration) -> Self {
+    pub fn for_follow_up(&self, timeout: Duration) -> Self {
         Self { trail: self.trail.clone(), ..Self::new(self.caller.clone(), timeout) }
     }
 
@@ -343,17 +343,17 @@ pub struct MemberPatch {
     pub client_url: Option<String>,
 }
 
-pub(super) fn millis(duration: Duration) -> u64 {
+pub(super) fn to_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Reports a fault of this member to the caller.
-pub(super) fn fault(fault: &Fault) -> Failure {
+pub(super) fn fault_to_failure(fault: &Fault) -> Failure {
     Failure::Fault(fault.to_string())
 }
 
 /// Marks a failure that came after a write, so that the caller is not told that nothing happened.
-pub(super) fn unknown_since(failure: Failure) -> Failure {
+pub(super) fn mark_outcome_unknown(failure: Failure) -> Failure {
     match failure {
         Failure::Unavailable { why, .. } => Failure::Unavailable { why, outcome: Outcome::Unknown },
         other => other,

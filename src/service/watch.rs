@@ -5,8 +5,8 @@
 //! stream holds only what it sent last, within the member's budget; nothing is skipped silently, and events that are no
 //! longer available are reported as missing.
 
-use super::admission::Taker;
-use super::auth::Rights;
+use super::admission::BudgetUser;
+use super::auth::RightsVersion;
 use super::questions::Question;
 use super::{Admission, Answer, Change, Context, OnCompacted, Service, WatchRequest, WatchStart, WatchStep, Watches};
 use crate::machine::View;
@@ -15,7 +15,7 @@ use crate::model::{
 };
 use crate::storage::mutant::{self, Mutant};
 use crate::telemetry::watch::WatchLag;
-use crate::watch::{Closed, Group, Handed, Reader, Tag, WatchItem, WatchSpec, Watched, Watcher, events_bytes};
+use crate::watch::{Closed, Delivery, Group, Reader, Tag, WatchItem, WatchSpec, Watched, Watcher, events_bytes};
 use bytes::Bytes;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -41,13 +41,13 @@ pub struct WatchStream {
     request: WatchRequest,
     watcher: Watcher,
     /// Signals that rights may have changed, so that they are rechecked even on an idle stream.
-    rights: tokio::sync::watch::Receiver<Rights>,
+    rights: tokio::sync::watch::Receiver<RightsVersion>,
     listing: Option<Box<Listing>>,
     /// Events taken from the watcher and not yet returned. They are kept here while waiting for buffer space.
-    taken: Vec<RevisionEvents>,
-    ticks: Option<Interval>,
+    pending_events: Vec<RevisionEvents>,
+    progress_ticks: Option<Interval>,
     /// The budget reservation for the step that was returned last.
-    buffered: Option<Admission>,
+    reservation: Option<Admission>,
     ended: bool,
 }
 
@@ -70,19 +70,20 @@ impl Watches<'_> {
         if let Some(revision) = request.min_revision {
             self.core.wait_for_revision(revision, context.timeout).await?;
         }
-        request.targets.iter().for_each(|target| context.reads(target));
+        request.targets.iter().for_each(|target| context.audit_read(target));
         self.core.ensure_rights_are_current(context).await?;
         // Subscribe before the first check, so that no change is missed.
-        let rights = self.service.auth().subscribe();
+        let rights = self.service.auth().subscribe_to_rights();
         let view = self.core.view();
-        allowed(&view, &context.caller, &request.targets)?;
+        authorize_targets(&view, &context.caller, &request.targets)?;
         if let Some(limit) = view.limits().watches
-            && u64::try_from(self.core.parts().hubs.streams_of(self.core.namespace.id)).unwrap_or(u64::MAX) >= limit
+            && u64::try_from(self.core.parts().hubs.stream_count_in(self.core.namespace.id)).unwrap_or(u64::MAX)
+                >= limit
         {
             return Err(Failure::not_proposed(Why::TooManyStreams));
         }
-        let (watcher, listing) = self.begin(&view, &request)?;
-        let revision = watcher.start();
+        let (watcher, listing) = self.start_watcher(&view, &request)?;
+        let revision = watcher.start_revision();
         let ticks = request.progress_every.map(|every| {
             let mut ticks = tokio::time::interval(every);
             // The first tick is due after one period, not immediately.
@@ -97,9 +98,9 @@ impl Watches<'_> {
             watcher,
             rights,
             listing,
-            taken: Vec::new(),
-            ticks,
-            buffered: None,
+            pending_events: Vec::new(),
+            progress_ticks: ticks,
+            reservation: None,
             ended: false,
         };
         Ok(Answer::new(self.core.header_at(revision), stream))
@@ -108,7 +109,7 @@ impl Watches<'_> {
     /// # Errors
     /// `NamespaceNotFound` if the namespace has been deleted.
     pub fn open_group(self, caller: Caller) -> Result<WatchGroup, Failure> {
-        Ok(WatchGroup { service: self.service.clone(), caller, group: self.core.hub()?.group() })
+        Ok(WatchGroup { service: self.service.clone(), caller, group: self.core.watch_hub()?.create_group() })
     }
 
     /// Measures how far the streams are behind, for the metrics.
@@ -119,14 +120,14 @@ impl Watches<'_> {
         WatchLag {
             slowest_revisions: lag.slowest_revisions,
             catching_up: number(lag.catching_up),
-            buffered_bytes: self.state.taken(),
+            buffered_bytes: self.state.used_bytes(),
         }
     }
 
     /// Counts this namespace's open watches. In `default`, counts those of all namespaces.
     pub(super) fn count_open(self) -> usize {
         let hubs = &self.core.parts().hubs;
-        if self.core.is_default() { hubs.streams() } else { hubs.streams_of(self.core.namespace.id) }
+        if self.core.is_default() { hubs.stream_count() } else { hubs.stream_count_in(self.core.namespace.id) }
     }
 
     /// Lists the watched ranges that contain one of these keys, with their number of watchers on all members that
@@ -136,18 +137,18 @@ impl Watches<'_> {
         let mut add = |watched: Vec<Watched>| {
             watched.into_iter().for_each(|watched| *all.entry(watched.range).or_default() += watched.watchers);
         };
-        add(self.core.hub().map_or_else(|_| Vec::new(), |hub| hub.watched(&keys)));
-        if let Ok(question) = codec::encode(&Question::Watched(keys).within(self.core.namespace.id)) {
+        add(self.core.watch_hub().map_or_else(|_| Vec::new(), |hub| hub.find_watched_ranges(&keys)));
+        if let Ok(question) = codec::encode(&Question::Watched(keys).scope_to_namespace(self.core.namespace.id)) {
             let answers = self.core.parts().consensus.questions().ask_others(question.into(), ASK_TIMEOUT).await;
             answers.iter().filter_map(|answer| codec::decode("answer of a member", answer).ok()).for_each(add);
         }
         all.into_iter().map(|(range, watchers)| Watched { range, watchers }).collect()
     }
 
-    fn begin(self, view: &View, request: &WatchRequest) -> Result<(Watcher, Option<Box<Listing>>), Failure> {
+    fn start_watcher(self, view: &View, request: &WatchRequest) -> Result<(Watcher, Option<Box<Listing>>), Failure> {
         let asked = match request.start {
-            WatchStart::Now if request.initial => return self.resync(view, request, false),
-            WatchStart::Now => return Ok((self.follow(request, None)?, None)),
+            WatchStart::Now if request.initial => return self.start_with_listing(view, request, false),
+            WatchStart::Now => return Ok((self.register_watcher(request, None)?, None)),
             WatchStart::After(revision) | WatchStart::At(revision) => revision,
         };
         let includes = matches!(request.start, WatchStart::At(_)) || mutant::is_active(Mutant::WatchResumesTwice);
@@ -156,36 +157,36 @@ impl Watches<'_> {
         let started = if asked < compacted {
             Err(Rejection::Compacted { requested: asked, compacted, current }.into())
         } else {
-            self.follow(request, Some(after))
+            self.register_watcher(request, Some(after))
         };
         match started {
             Err(Failure::Rejected(Rejection::Compacted { .. })) if request.on_compacted == OnCompacted::Resync => {
-                self.resync(&self.core.view(), request, true)
+                self.start_with_listing(&self.core.view(), request, true)
             }
             started => Ok((started?, None)),
         }
     }
 
     /// Starts with the state at the view's revision, followed by the changes after it.
-    fn resync(
+    fn start_with_listing(
         self,
         view: &View,
         request: &WatchRequest,
         reset_due: bool,
     ) -> Result<(Watcher, Option<Box<Listing>>), Failure> {
         let revision = view.revision();
-        let watcher = self.follow(request, Some(revision))?;
+        let watcher = self.register_watcher(request, Some(revision))?;
         let ranges = key::union(&request.targets).into();
         Ok((watcher, Some(Box::new(Listing { revision, reset_due, ranges, resume: None }))))
     }
 
-    fn follow(self, request: &WatchRequest, after: Option<Revision>) -> Result<Watcher, Failure> {
-        self.core.hub()?.watch(WatchSpec { targets: request.targets.clone(), after, kinds: request.kinds })
+    fn register_watcher(self, request: &WatchRequest, after: Option<Revision>) -> Result<Watcher, Failure> {
+        self.core.watch_hub()?.watch(WatchSpec { targets: request.targets.clone(), after, kinds: request.kinds })
     }
 }
 
-fn allowed(view: &View, caller: &Caller, targets: &[KeyRange]) -> Result<(), Rejection> {
-    targets.iter().try_for_each(|target| view.allows(caller, target))
+fn authorize_targets(view: &View, caller: &Caller, targets: &[KeyRange]) -> Result<(), Rejection> {
+    targets.iter().try_for_each(|target| view.check_access(caller, target))
 }
 
 /// One caller's watches, served by one task. Their changes are read together while they are caught up. Each watch's own
@@ -199,30 +200,32 @@ pub struct WatchGroup {
 
 impl WatchGroup {
     /// Waits until one of the watches may have changes. Cancel safe.
-    pub async fn heard(&self) {
-        self.group.heard().await;
+    pub async fn wait_for_changes(&self) {
+        self.group.wait_for_events().await;
     }
 
     /// Returns the revision up to which changes have been delivered, and the watches that are caught up.
     #[must_use]
-    pub fn standing(&self) -> (Revision, BTreeSet<i64>) {
-        self.group.standing()
+    pub fn progress_and_watch_ids(&self) -> (Revision, BTreeSet<i64>) {
+        self.group.progress_and_member_ids()
     }
 
     /// Passes the available changes to `hand`, watch by watch with its id, without waiting. If a watch has lost its
     /// permission, or `hand` returns false for lack of room, its own stream takes over. Returns true if there is more,
-    /// in which case `heard` completes again.
-    pub fn read(&self, mut hand: impl FnMut(i64, Vec<Change>) -> bool) -> bool {
+    /// in which case `wait_for_changes` completes again.
+    pub fn deliver_changes(&self, mut hand: impl FnMut(i64, Vec<Change>) -> bool) -> bool {
         // Take the view after the changes were published, so that a caller whose rights ended earlier does not receive
         // them.
         let view = OnceCell::new();
-        self.group.read(|Handed { tag, targets, revisions }| {
+        self.group.deliver_events(|Delivery { tag, targets, revisions }| {
             let view = view.get_or_init(|| self.service.core.view());
-            if self.service.core.ensure_sound().is_err() || allowed(view, &self.caller, targets).is_err() {
+            if self.service.core.ensure_not_diverged().is_err()
+                || authorize_targets(view, &self.caller, targets).is_err()
+            {
                 return false;
             }
             let changes = revisions.into_iter().map(|events| {
-                let previous = if tag.prev { previous(view, &events)? } else { Vec::new() };
+                let previous = if tag.prev { read_previous_values(view, &events)? } else { Vec::new() };
                 Ok(Change { events, previous })
             });
             match changes.collect::<Result<_, Failure>>() {
@@ -234,8 +237,8 @@ impl WatchGroup {
 }
 
 /// Returns the state before each event, unless it has been compacted.
-fn previous(view: &View, events: &RevisionEvents) -> Result<Vec<Option<KeyValue>>, Failure> {
-    let read = |event: &Event| match event.prev.map(|prev| view.record(prev)) {
+fn read_previous_values(view: &View, events: &RevisionEvents) -> Result<Vec<Option<KeyValue>>, Failure> {
+    let read = |event: &Event| match event.prev.map(|prev| view.read_previous_version(prev)) {
         Some(Ok(kv)) => Ok(Some(kv)),
         Some(Err(Failure::Rejected(Rejection::Compacted { .. }))) | None => Ok(None),
         Some(Err(failure)) => Err(failure),
@@ -250,21 +253,21 @@ impl WatchStream {
     }
 
     /// Records the reader's user and address, for the report on slow watches.
-    pub fn is_read_from(&self, address: Option<IpAddr>) {
+    pub fn record_client_address(&self, address: Option<IpAddr>) {
         let user = self.caller.name().map(Into::into);
-        self.watcher.is_read_by(Reader { user, address });
+        self.watcher.set_reader(Reader { user, address });
     }
 
     /// The revision after which the changes of this stream begin.
     #[must_use]
-    pub fn start(&self) -> Revision {
-        self.watcher.start()
+    pub fn start_revision(&self) -> Revision {
+        self.watcher.start_revision()
     }
 
     /// Returns the revision up to which everything has been delivered. `None` while the start is in the future.
     #[must_use]
     pub fn progress(&self) -> Option<Revision> {
-        match self.taken.first() {
+        match self.pending_events.first() {
             Some(events) => Some(events.revision - 1),
             None => self.watcher.progress(),
         }
@@ -278,20 +281,20 @@ impl WatchStream {
     /// Returns the next step, or `None` once the stream has ended. Calling it releases the previous step's buffer
     /// space. Cancel safe.
     pub async fn next(&mut self) -> Option<WatchStep> {
-        self.buffered = None;
-        if self.ended || self.watcher.is_over() {
+        self.reservation = None;
+        if self.ended || self.watcher.is_shut_down() {
             return None;
         }
-        let step = self.step().await;
-        let step = match step.and_then(|step| self.service.core.ensure_sound().map(|()| step)) {
+        let step = self.next_step().await;
+        let step = match step.and_then(|step| self.service.core.ensure_not_diverged().map(|()| step)) {
             Ok(step) => step,
             Err(Failure::Rejected(Rejection::Compacted { .. })) if self.request.on_compacted == OnCompacted::Resync => {
-                self.again()
+                self.restart_with_reset()
             }
             Err(Failure::Rejected(Rejection::Compacted { current, .. }))
                 if mutant::is_active(Mutant::WatchSkipsCompacted) =>
             {
-                self.watcher = self.service.watches().follow(&self.request, Some(current)).ok()?;
+                self.watcher = self.service.watches().register_watcher(&self.request, Some(current)).ok()?;
                 Some(WatchStep::Progress(current))
             }
             Err(failure) => Some(WatchStep::Failed(failure)),
@@ -300,12 +303,12 @@ impl WatchStream {
         step
     }
 
-    fn again(&mut self) -> Option<WatchStep> {
+    fn restart_with_reset(&mut self) -> Option<WatchStep> {
         let view = self.service.core.view();
-        match self.service.watches().resync(&view, &self.request, false) {
+        match self.service.watches().start_with_listing(&view, &self.request, false) {
             Ok((watcher, listing)) => {
-                self.taken.clear();
-                watcher.is_read_by(self.watcher.reader());
+                self.pending_events.clear();
+                watcher.set_reader(self.watcher.reader());
                 (self.watcher, self.listing) = (watcher, listing);
                 Some(WatchStep::Reset(view.revision()))
             }
@@ -313,19 +316,19 @@ impl WatchStream {
         }
     }
 
-    async fn step(&mut self) -> Result<Option<WatchStep>, Failure> {
+    async fn next_step(&mut self) -> Result<Option<WatchStep>, Failure> {
         if let Some(listing) = &mut self.listing {
             if std::mem::take(&mut listing.reset_due) {
                 return Ok(Some(WatchStep::Reset(listing.revision)));
             }
             // Box the future: listing is brief, and otherwise every stream would reserve memory for it as long as it
             // lives.
-            return Box::pin(self.list()).await.map(Some);
+            return Box::pin(self.list_next_page()).await.map(Some);
         }
-        while self.taken.is_empty() {
-            self.look_at_rights()?;
-            match watched(&self.service, &mut self.watcher, &mut self.ticks).await {
-                WatchItem::Events(events) => self.take(events),
+        while self.pending_events.is_empty() {
+            self.recheck_rights()?;
+            match next_watch_item(&self.service, &mut self.watcher, &mut self.progress_ticks).await {
+                WatchItem::Events(events) => self.collect_ready_events(events),
                 WatchItem::Nudged => {}
                 WatchItem::Progress(revision) => return Ok(Some(WatchStep::Progress(revision))),
                 WatchItem::Compacted { requested, compacted, current } => {
@@ -335,53 +338,53 @@ impl WatchStream {
                 WatchItem::Closed(Closed::Stopping | Closed::Compacted) => return Ok(None),
             }
         }
-        self.changes().await.map(Some)
+        self.build_changes_step().await.map(Some)
     }
 
     /// Rechecks the rights if they may have changed. Watchers are nudged after every such change, so one that is missed
     /// here wakes the stream later.
-    fn look_at_rights(&mut self) -> Result<(), Rejection> {
+    fn recheck_rights(&mut self) -> Result<(), Rejection> {
         if !self.rights.has_changed().unwrap_or(false) {
             return Ok(());
         }
         self.rights.mark_unchanged();
-        allowed(&self.service.core.view(), &self.caller, &self.request.targets)
+        authorize_targets(&self.service.core.view(), &self.caller, &self.request.targets)
     }
 
     /// Collects the events that are ready, up to a stream's byte limit.
-    fn take(&mut self, first: RevisionEvents) {
+    fn collect_ready_events(&mut self, first: RevisionEvents) {
         let mut bytes = events_bytes(&first.events);
-        self.taken.push(first);
+        self.pending_events.push(first);
         while bytes < limits::WATCH_QUEUE_BYTES_MAX
             && let Some(events) = self.watcher.next_ready()
         {
             bytes += events_bytes(&events.events);
-            self.taken.push(events);
+            self.pending_events.push(events);
         }
     }
 
-    async fn changes(&mut self) -> Result<WatchStep, Failure> {
+    async fn build_changes_step(&mut self) -> Result<WatchStep, Failure> {
         let view = self.service.core.view();
-        allowed(&view, &self.caller, &self.request.targets)?;
-        let mut changes = Vec::with_capacity(self.taken.len());
+        authorize_targets(&view, &self.caller, &self.request.targets)?;
+        let mut changes = Vec::with_capacity(self.pending_events.len());
         let mut bytes = 0;
-        for events in &self.taken {
+        for events in &self.pending_events {
             bytes += events_bytes(&events.events);
-            let previous = if self.request.prev { previous(&view, events)? } else { Vec::new() };
-            bytes += previous.iter().flatten().map(weight).sum::<usize>();
+            let previous = if self.request.prev { read_previous_values(&view, events)? } else { Vec::new() };
+            bytes += previous.iter().flatten().map(entry_bytes).sum::<usize>();
             changes.push(Change { events: events.clone(), previous });
         }
         drop(view);
         #[cfg(debug_assertions)]
         if mutant::is_active(Mutant::WatchSplitsRevision) {
-            changes = changes.into_iter().flat_map(halves).collect();
+            changes = changes.into_iter().flat_map(split_in_half).collect();
         }
-        self.buffer(bytes).await?;
-        self.taken.clear();
+        self.reserve_buffer(bytes).await?;
+        self.pending_events.clear();
         Ok(WatchStep::Changes(changes))
     }
 
-    async fn list(&mut self) -> Result<WatchStep, Failure> {
+    async fn list_next_page(&mut self) -> Result<WatchStep, Failure> {
         let view = self.service.core.view();
         while let Some(listing) = &mut self.listing {
             let Some(range) = listing.ranges.front().cloned() else {
@@ -389,7 +392,7 @@ impl WatchStream {
                 self.listing = None;
                 return Ok(WatchStep::Synced(revision));
             };
-            let op = page_of(range, listing, self.request.keys_only);
+            let op = build_list_op(range, listing, self.request.keys_only);
             let page = view.list(&self.caller, &op)?;
             if page.items.is_empty() {
                 listing.ranges.pop_front();
@@ -397,7 +400,7 @@ impl WatchStream {
                 continue;
             }
             drop(view);
-            self.buffer(page.items.iter().map(weight).sum()).await?;
+            self.reserve_buffer(page.items.iter().map(entry_bytes).sum()).await?;
             if let Some(listing) = &mut self.listing {
                 match page.next {
                     Some(next) => listing.resume = Some(next),
@@ -413,22 +416,25 @@ impl WatchStream {
     }
 
     /// Reserves buffer space for what is about to be sent. If it had to wait, it rechecks the caller's rights.
-    async fn buffer(&mut self, bytes: usize) -> Result<(), Failure> {
+    async fn reserve_buffer(&mut self, bytes: usize) -> Result<(), Failure> {
         let Watches { core, state: buffers, .. } = self.service.watches();
-        let by = Taker { own: Arc::clone(&core.namespace.share.buffered), has_neighbours: core.has_neighbours() };
-        if let Some(share) = buffers.take(&by, bytes) {
-            self.buffered = Some(share);
+        let by = BudgetUser {
+            held_bytes: Arc::clone(&core.namespace.share.watch_buffer_bytes),
+            has_neighbours: core.has_other_namespaces(),
+        };
+        if let Some(share) = buffers.try_acquire(&by, bytes) {
+            self.reservation = Some(share);
             return Ok(());
         }
         let share = async {
-            let _first = core.namespace.share.first.lock().await;
-            buffers.wait(&by, bytes).await
+            let _first = core.namespace.share.buffer_wait_lock.lock().await;
+            buffers.acquire(&by, bytes).await
         };
-        let share = core.stopping().run_until_cancelled(tokio::time::timeout(BUFFER_WAIT, share));
+        let share = core.shutdown_token().run_until_cancelled(tokio::time::timeout(BUFFER_WAIT, share));
         match Box::pin(share).await {
             Some(Ok(share)) => {
-                self.buffered = Some(share);
-                allowed(&self.service.core.view(), &self.caller, &self.request.targets)?;
+                self.reservation = Some(share);
+                authorize_targets(&self.service.core.view(), &self.caller, &self.request.targets)?;
                 Ok(())
             }
             Some(Err(_)) => {
@@ -441,7 +447,7 @@ impl WatchStream {
 }
 
 /// Returns the watcher's next item, and requests progress whenever a tick is due.
-async fn watched(service: &Service, watcher: &mut Watcher, ticks: &mut Option<Interval>) -> WatchItem {
+async fn next_watch_item(service: &Service, watcher: &mut Watcher, ticks: &mut Option<Interval>) -> WatchItem {
     loop {
         let Some(ticks) = ticks else { return watcher.next().await };
         tokio::select! {
@@ -459,7 +465,7 @@ async fn watched(service: &Service, watcher: &mut Watcher, ticks: &mut Option<In
 
 /// Splits a revision in two, for the planted bug `WatchSplitsRevision`.
 #[cfg(debug_assertions)]
-fn halves(change: Change) -> Vec<Change> {
+fn split_in_half(change: Change) -> Vec<Change> {
     let Change { events: RevisionEvents { revision, stamp, events }, previous } = change;
     let middle = events.len() / 2;
     let part = |from: usize, to: usize| Change {
@@ -470,16 +476,16 @@ fn halves(change: Change) -> Vec<Change> {
     parts.into_iter().filter(|change| !change.events.events.is_empty()).collect()
 }
 
-fn weight(kv: &KeyValue) -> usize {
+fn entry_bytes(kv: &KeyValue) -> usize {
     ITEM_OVERHEAD_BYTES + kv.key.len() + kv.value.len()
 }
 
-fn page_of(range: KeyRange, listing: &Listing, keys_only: bool) -> ListOp {
+fn build_list_op(range: KeyRange, listing: &Listing, keys_only: bool) -> ListOp {
     ListOp {
         resume: listing.resume.clone(),
         revision: listing.revision,
         bytes_max: limits::WATCH_PAGE_BYTES_MAX,
         keys_only,
-        ..ListOp::newest(range, PAGE_ENTRIES)
+        ..ListOp::at_latest_revision(range, PAGE_ENTRIES)
     }
 }

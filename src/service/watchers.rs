@@ -17,7 +17,7 @@ pub struct Watchers {
 impl Publisher for Watchers {
     fn notify(&self, changes: &Changes) {
         if !changes.leases.is_empty() {
-            self.lessor.note(changes.namespace, &changes.leases);
+            self.lessor.apply_changes(changes.namespace, &changes.leases);
         }
         self.hubs.publish(changes);
     }

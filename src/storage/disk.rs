@@ -1,6 +1,8 @@
 //! The disk interface of the log and the snapshots. It is a small trait, so that tests can inject crashes, short writes
 //! and errors, and lose unsynced data.
 
+#[doc(hidden)]
+pub use crate::compat::renamed::storage_disk::*;
 use std::fmt::Debug;
 use std::io;
 use std::path::Path;
@@ -39,7 +41,7 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
 }
 
 /// Returns whether the error means that the disk is full or the owner's quota is used up.
-pub(super) fn is_full(error: &io::Error) -> bool {
+pub(super) fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
@@ -59,18 +61,18 @@ pub(super) fn read_fully(file: &dyn DiskFile, out: &mut [u8], at: u64) -> io::Re
 }
 
 /// How much of a large file is written between syncs. Syncs of all other files wait while that much is flushed.
-pub(super) const PART_BYTES: u64 = 1 << 20;
+pub(super) const SYNC_STEP_BYTES: u64 = 1 << 20;
 /// How much of a file is freed at once, for the same reason.
-const FREED_BYTES: u64 = 8 * PART_BYTES;
+const FREE_STEP_BYTES: u64 = 8 * SYNC_STEP_BYTES;
 
 /// Removes a file that has no readers left, freeing its space in steps.
 ///
 /// # Errors
 /// Any I/O error. The file may then be partly truncated.
-pub fn remove_by_parts(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+pub fn remove_incrementally(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     let file = disk.open(path)?;
     let mut length = file.len()?;
-    while let Some(rest) = length.checked_sub(FREED_BYTES) {
+    while let Some(rest) = length.checked_sub(FREE_STEP_BYTES) {
         file.set_len(rest)?;
         file.sync_data()?;
         length = rest;

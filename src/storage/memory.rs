@@ -33,7 +33,7 @@ impl MemoryEngine {
 
     /// Removes an entry, to simulate an engine that lost it.
     #[cfg(test)]
-    pub(crate) fn lose(&self, key: &[u8]) {
+    pub(crate) fn simulate_lost_entry(&self, key: &[u8]) {
         self.state.write().entries.remove(key);
     }
 }
@@ -63,7 +63,7 @@ mod tests {
     use crate::storage::engine_suite as suite;
 
     #[test]
-    fn it_keeps_the_contract_of_an_engine() {
-        suite::run(&MemoryEngine::new());
+    fn memory_engine_satisfies_the_engine_contract() {
+        suite::assert_engine_contract(&MemoryEngine::new());
     }
 }

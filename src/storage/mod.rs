@@ -27,7 +27,7 @@ use std::sync::Arc;
 /// The handler for a fault that must end the process.
 pub type Fatal = Arc<dyn Fn(&Fault) + Send + Sync>;
 
-fn panic_text(panic: &(dyn Any + Send)) -> &str {
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }

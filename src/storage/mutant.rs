@@ -91,7 +91,7 @@ impl Mutant {
         Self::FlipStateByte,
     ];
 
-    fn named(name: &str) -> Option<Self> {
+    fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|mutant| format!("{mutant:?}") == name)
     }
 }
@@ -106,7 +106,7 @@ pub fn active() -> Option<Mutant> {
     static ACTIVE: std::sync::OnceLock<Option<Mutant>> = std::sync::OnceLock::new();
     *ACTIVE.get_or_init(|| {
         let name = std::env::var("TENURE_MUTANT").ok().filter(|name| !name.is_empty())?;
-        let mutant = Mutant::named(&name);
+        let mutant = Mutant::from_name(&name);
         assert!(mutant.is_some(), "TENURE_MUTANT={name} names no mutant");
         mutant
     })

@@ -73,7 +73,7 @@ impl Disk for RealDisk {
 
 impl RealFile {
     /// Reserves space by writing zeros, for file systems without fallocate.
-    fn allocate_by_writing(&self, len: u64) -> io::Result<()> {
+    fn allocate_by_writing_zeros(&self, len: u64) -> io::Result<()> {
         let mut at = self.file.metadata()?.len();
         while at < len {
             let step = usize::try_from(len - at).map_or(ZEROS.len(), |left| left.min(ZEROS.len()));
@@ -109,7 +109,7 @@ impl DiskFile for RealFile {
             match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, len) {
                 Ok(()) => return Ok(()),
                 Err(Errno::INTR) => {}
-                Err(Errno::OPNOTSUPP | Errno::NOSYS) => return self.allocate_by_writing(len),
+                Err(Errno::OPNOTSUPP | Errno::NOSYS) => return self.allocate_by_writing_zeros(len),
                 Err(errno) => return Err(errno.into()),
             }
         }
@@ -165,7 +165,7 @@ mod tests {
         let path = temp.path().join("f");
         let file = RealFile { file: File::create_new(path).unwrap() };
         file.write_at(b"abc", 0).unwrap();
-        file.allocate_by_writing(200_000).unwrap();
+        file.allocate_by_writing_zeros(200_000).unwrap();
         assert_eq!(file.len().unwrap(), 200_000);
     }
 }

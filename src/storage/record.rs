@@ -43,8 +43,8 @@ pub struct Record {
 }
 
 /// The block format versions, without and with stamps (time and author).
-const FORMAT: u8 = 1;
-const STAMPED: u8 = 2;
+const PLAIN_FORMAT: u8 = 1;
+const STAMPED_FORMAT: u8 = 2;
 const HEADER_BYTES: usize = 21;
 const TRAILER_BYTES: usize = 4;
 /// The maximum encoded size of a record's numbers, flags and lengths.
@@ -65,7 +65,7 @@ impl Record {
 
     /// Returns the approximate size of this record in a block. All size accounting uses it.
     #[must_use]
-    pub fn weight(&self) -> usize {
+    pub fn approximate_size(&self) -> usize {
         let content_type = self.content_type.as_ref().map_or(0, |content_type| content_type.len() + 1);
         let lease = if self.lease == 0 { 0 } else { 8 };
         // The 12 below covers the length, deltas, sub, flags, version and key length at their typical sizes.
@@ -75,14 +75,14 @@ impl Record {
 
     /// Returns a copy that owns its key and value, so that it does not keep a larger buffer alive.
     #[must_use]
-    pub fn detached(&self) -> Self {
+    pub fn deep_copy(&self) -> Self {
         Self { key: Bytes::copy_from_slice(&self.key), value: Bytes::copy_from_slice(&self.value), ..self.clone() }
     }
 
-    fn encode(&self, previous_main: Revision, stamps: &Stamps, out: &mut Vec<u8>) {
-        let mut head = Scratch::default();
-        head.varint(self.main.wrapping_sub(previous_main).cast_unsigned());
-        head.varint(u64::from(self.sub));
+    fn encode(&self, previous_main: Revision, stamps: &StampTable, out: &mut Vec<u8>) {
+        let mut head = FieldBuffer::default();
+        head.push_varint(self.main.wrapping_sub(previous_main).cast_unsigned());
+        head.push_varint(u64::from(self.sub));
         let mut flags = match self.kind {
             RecordKind::Put => 0,
             RecordKind::Tombstone(DeleteReason::Deleted) => 1,
@@ -99,26 +99,26 @@ impl Record {
             flags |= HAS_STAMP;
         }
         head.push(&[flags]);
-        head.varint(self.main.wrapping_sub(self.create_revision).cast_unsigned());
-        head.varint(self.version.cast_unsigned());
+        head.push_varint(self.main.wrapping_sub(self.create_revision).cast_unsigned());
+        head.push_varint(self.version.cast_unsigned());
         if self.lease != 0 {
             head.push(&self.lease.to_le_bytes());
         }
         if self.stamp.at_ms != 0 {
-            head.varint(self.stamp.at_ms - stamps.since_ms);
-            head.varint(stamps.number(self.stamp.author.as_ref()));
+            head.push_varint(self.stamp.at_ms - stamps.earliest_ms);
+            head.push_varint(stamps.author_number(self.stamp.author.as_ref()));
         }
         let content_type = self.content_type.as_deref().map(str::as_bytes);
         let content_type_bytes = content_type.map_or(0, |bytes| varint_len(bytes.len()) + bytes.len());
         let rest =
-            head.used().len() + content_type_bytes + varint_len(self.key.len()) + self.key.len() + self.value.len();
-        write_varint(out, widen(rest));
-        out.extend_from_slice(head.used());
+            head.as_bytes().len() + content_type_bytes + varint_len(self.key.len()) + self.key.len() + self.value.len();
+        write_varint(out, length_to_u64(rest));
+        out.extend_from_slice(head.as_bytes());
         if let Some(bytes) = content_type {
-            write_varint(out, widen(bytes.len()));
+            write_varint(out, length_to_u64(bytes.len()));
             out.extend_from_slice(bytes);
         }
-        write_varint(out, widen(self.key.len()));
+        write_varint(out, length_to_u64(self.key.len()));
         out.extend_from_slice(&self.key);
         out.extend_from_slice(&self.value);
     }
@@ -126,16 +126,16 @@ impl Record {
 
 /// The stamp data that a block's records share: the earliest time and the list of authors.
 #[derive(Debug, Clone, Default)]
-struct Stamps {
-    since_ms: u64,
+struct StampTable {
+    earliest_ms: u64,
     authors: Vec<Arc<str>>,
 }
 
-impl Stamps {
-    fn of(records: &[Arc<Record>]) -> Self {
+impl StampTable {
+    fn from_records(records: &[Arc<Record>]) -> Self {
         let mut stamps = Self::default();
         for Stamp { at_ms, author } in records.iter().map(|record| &record.stamp).filter(|stamp| stamp.at_ms != 0) {
-            stamps.since_ms = if stamps.since_ms == 0 { *at_ms } else { stamps.since_ms.min(*at_ms) };
+            stamps.earliest_ms = if stamps.earliest_ms == 0 { *at_ms } else { stamps.earliest_ms.min(*at_ms) };
             if let Some(author) = author.as_ref().filter(|author| !stamps.authors.contains(author)) {
                 stamps.authors.push(Arc::clone(author));
             }
@@ -144,29 +144,31 @@ impl Stamps {
     }
 
     /// Returns the author's number, starting at 1. 0 means no author.
-    fn number(&self, author: Option<&Arc<str>>) -> u64 {
-        author.and_then(|author| self.authors.iter().position(|known| known == author)).map_or(0, |at| widen(at + 1))
+    fn author_number(&self, author: Option<&Arc<str>>) -> u64 {
+        author
+            .and_then(|author| self.authors.iter().position(|known| known == author))
+            .map_or(0, |at| length_to_u64(at + 1))
     }
 
-    fn write(&self, out: &mut Vec<u8>) {
-        write_varint(out, self.since_ms);
-        write_varint(out, widen(self.authors.len()));
+    fn encode(&self, out: &mut Vec<u8>) {
+        write_varint(out, self.earliest_ms);
+        write_varint(out, length_to_u64(self.authors.len()));
         for author in &self.authors {
-            write_varint(out, widen(author.len()));
+            write_varint(out, length_to_u64(author.len()));
             out.extend_from_slice(author.as_bytes());
         }
     }
 
-    fn read(from: &mut Cursor<'_>) -> Option<Self> {
-        let since_ms = from.varint()?;
+    fn decode(from: &mut Cursor<'_>) -> Option<Self> {
+        let since_ms = from.read_varint()?;
         // Each author takes at least one byte, which bounds the allocation whatever the count claims.
-        let count = from.length().filter(|count| *count <= from.bytes.len())?;
+        let count = from.read_length().filter(|count| *count <= from.bytes.len())?;
         let mut authors = Vec::with_capacity(count);
         for _ in 0..count {
-            let length = from.length()?;
-            authors.push(std::str::from_utf8(from.take(length)?).ok()?.into());
+            let length = from.read_length()?;
+            authors.push(std::str::from_utf8(from.read_bytes(length)?).ok()?.into());
         }
-        Some(Self { since_ms, authors })
+        Some(Self { earliest_ms: since_ms, authors })
     }
 }
 
@@ -176,16 +178,16 @@ impl Stamps {
 /// A fault if there is no record, the order is violated or the block would exceed 4 GiB.
 pub fn encode_block(records: &[Arc<Record>]) -> Result<Bytes, Fault> {
     let first = records.first().ok_or_else(|| Fault::Invariant("a block of no records".into()))?;
-    let estimate: usize = records.iter().map(|record| record.weight() + FIXED_BYTES_MAX / 4).sum();
+    let estimate: usize = records.iter().map(|record| record.approximate_size() + FIXED_BYTES_MAX / 4).sum();
     let mut out = Vec::with_capacity(HEADER_BYTES + estimate + TRAILER_BYTES);
-    let stamps = Stamps::of(records);
-    out.push(if stamps.since_ms == 0 { FORMAT } else { STAMPED });
-    out.extend_from_slice(&narrow(records.len())?.to_le_bytes());
+    let stamps = StampTable::from_records(records);
+    out.push(if stamps.earliest_ms == 0 { PLAIN_FORMAT } else { STAMPED_FORMAT });
+    out.extend_from_slice(&length_to_u32(records.len())?.to_le_bytes());
     out.extend_from_slice(&first.main.to_le_bytes());
     out.extend_from_slice(&first.sub.to_le_bytes());
     out.extend_from_slice(&[0; 4]);
-    if stamps.since_ms != 0 {
-        stamps.write(&mut out);
+    if stamps.earliest_ms != 0 {
+        stamps.encode(&mut out);
     }
     let mut previous: Option<Place> = None;
     for record in records {
@@ -195,7 +197,7 @@ pub fn encode_block(records: &[Arc<Record>]) -> Result<Bytes, Fault> {
         record.encode(previous.map_or(first.main, |(main, _)| main), &stamps, &mut out);
         previous = Some(record.place());
     }
-    let body = narrow(out.len() - HEADER_BYTES)?;
+    let body = length_to_u32(out.len() - HEADER_BYTES)?;
     out[HEADER_BYTES - 4..HEADER_BYTES].copy_from_slice(&body.to_le_bytes());
     let crc = crc32c::crc32c(&out);
     out.extend_from_slice(&crc.to_le_bytes());
@@ -208,7 +210,7 @@ pub struct Block {
     bytes: Bytes,
     first: Place,
     count: u32,
-    stamps: Stamps,
+    stamps: StampTable,
     /// The offset of the first record.
     records_at: usize,
 }
@@ -220,7 +222,7 @@ impl Block {
     /// A fault if the bytes are damaged or are not a block of a known format.
     pub fn open(bytes: Bytes) -> Result<Self, Fault> {
         let corrupt = |detail: &str| Fault::corrupt("a block of history", detail);
-        if bytes.first().is_some_and(|version| ![FORMAT, STAMPED].contains(version)) {
+        if bytes.first().is_some_and(|version| ![PLAIN_FORMAT, STAMPED_FORMAT].contains(version)) {
             return Err(corrupt("its format version is unknown to this release"));
         }
         let Some(body) = bytes.len().checked_sub(HEADER_BYTES + TRAILER_BYTES) else {
@@ -228,7 +230,7 @@ impl Block {
         };
         let (covered, crc) = bytes.split_at(HEADER_BYTES + body);
         let mut fields = Cursor { bytes: &covered[1..] };
-        let Header { count, main, sub, length } = fields.header().ok_or_else(|| corrupt("it is too short"))?;
+        let Header { count, main, sub, length } = fields.read_header().ok_or_else(|| corrupt("it is too short"))?;
         if u32::from_le_bytes(crc.try_into().map_err(|_| corrupt("it is too short"))?) != crc32c::crc32c(covered) {
             return Err(corrupt("its checksum does not match"));
         }
@@ -237,15 +239,15 @@ impl Block {
         }
         let mut rest = Cursor { bytes: &covered[HEADER_BYTES..] };
         let stamps = match covered[0] {
-            STAMPED => Stamps::read(&mut rest).ok_or_else(malformed)?,
-            _ => Stamps::default(),
+            STAMPED_FORMAT => StampTable::decode(&mut rest).ok_or_else(malformed_record_fault)?,
+            _ => StampTable::default(),
         };
         let records_at = covered.len() - rest.bytes.len();
         Ok(Self { first: (main, sub), count, stamps, records_at, bytes })
     }
 
     #[must_use]
-    pub fn first(&self) -> Place {
+    pub fn first_place(&self) -> Place {
         self.first
     }
 
@@ -274,7 +276,11 @@ impl Block {
         let mut entries = self.entries();
         while let Some(entry) = entries.next_entry()? {
             if entry.place >= place {
-                return if entry.place == place { Ok(Some(self.own(entry.decode(self)?))) } else { Ok(None) };
+                return if entry.place == place {
+                    Ok(Some(self.detach_if_small(entry.decode(self)?)))
+                } else {
+                    Ok(None)
+                };
             }
         }
         Ok(None)
@@ -289,14 +295,14 @@ impl Block {
         let mut entries = self.entries();
         while let Some(entry) = entries.next_entry()? {
             if entry.place >= place {
-                out.push(Arc::new(self.own(entry.decode(self)?)));
+                out.push(Arc::new(self.detach_if_small(entry.decode(self)?)));
             }
         }
         Ok(out)
     }
 
     /// Calls `visit` with each record from `place` on, in order, until it returns false. The records share the block's
-    /// buffer, so pass one through `own` before keeping it.
+    /// buffer, so pass one through `detach_if_small` before keeping it.
     ///
     /// # Errors
     /// A fault if the block is malformed up to the last record visited.
@@ -323,64 +329,64 @@ impl Block {
     }
 
     /// Copies a record out of the block's buffer, unless it makes up most of the block.
-    pub(crate) fn own(&self, record: Record) -> Record {
+    pub(crate) fn detach_if_small(&self, record: Record) -> Record {
         // A slice would keep the whole block in memory for one small record.
-        if record.value.len() * 2 >= self.bytes.len() { record } else { record.detached() }
+        if record.value.len() * 2 >= self.bytes.len() { record } else { record.deep_copy() }
     }
 
-    fn entries(&self) -> Entries<'_> {
+    fn entries(&self) -> RawRecords<'_> {
         let body = &self.bytes[self.records_at..self.bytes.len() - TRAILER_BYTES];
-        Entries { cursor: Cursor { bytes: body }, previous: None, first: self.first, left: self.count }
+        RawRecords { cursor: Cursor { bytes: body }, previous: None, first: self.first, remaining: self.count }
     }
 }
 
-struct Entries<'a> {
+struct RawRecords<'a> {
     cursor: Cursor<'a>,
     previous: Option<Place>,
     first: Place,
-    left: u32,
+    remaining: u32,
 }
 
-struct Entry<'a> {
+struct RawRecord<'a> {
     place: Place,
     /// The record's remaining bytes, starting at the flags.
     rest: Cursor<'a>,
 }
 
-impl<'a> Entries<'a> {
-    fn next_entry(&mut self) -> Result<Option<Entry<'a>>, Fault> {
-        if self.left == 0 {
-            return if self.cursor.bytes.is_empty() { Ok(None) } else { Err(malformed()) };
+impl<'a> RawRecords<'a> {
+    fn next_entry(&mut self) -> Result<Option<RawRecord<'a>>, Fault> {
+        if self.remaining == 0 {
+            return if self.cursor.bytes.is_empty() { Ok(None) } else { Err(malformed_record_fault()) };
         }
-        self.left -= 1;
-        let entry = self.read().ok_or_else(malformed)?;
+        self.remaining -= 1;
+        let entry = self.parse_next().ok_or_else(malformed_record_fault)?;
         Ok(Some(entry))
     }
 
-    fn read(&mut self) -> Option<Entry<'a>> {
-        let length = self.cursor.length()?;
-        let mut rest = Cursor { bytes: self.cursor.take(length)? };
-        let distance = rest.varint()?.cast_signed();
+    fn parse_next(&mut self) -> Option<RawRecord<'a>> {
+        let length = self.cursor.read_length()?;
+        let mut rest = Cursor { bytes: self.cursor.read_bytes(length)? };
+        let distance = rest.read_varint()?.cast_signed();
         let previous_main = self.previous.map_or(self.first.0, |(main, _)| main);
-        let place = (previous_main.wrapping_add(distance), u32::try_from(rest.varint()?).ok()?);
+        let place = (previous_main.wrapping_add(distance), u32::try_from(rest.read_varint()?).ok()?);
         let in_order = match self.previous {
             Some(previous) => place > previous,
             None => place == self.first,
         };
         self.previous = Some(place);
-        in_order.then_some(Entry { place, rest })
+        in_order.then_some(RawRecord { place, rest })
     }
 }
 
-impl Entry<'_> {
+impl RawRecord<'_> {
     fn decode(mut self, block: &Block) -> Result<Record, Fault> {
-        self.read(block).ok_or_else(malformed)
+        self.parse_fields(block).ok_or_else(malformed_record_fault)
     }
 
-    fn read(&mut self, block: &Block) -> Option<Record> {
+    fn parse_fields(&mut self, block: &Block) -> Option<Record> {
         let (main, sub) = self.place;
         let rest = &mut self.rest;
-        let flags = *rest.take(1)?.first()?;
+        let flags = *rest.read_bytes(1)?.first()?;
         if flags & !KNOWN_FLAGS != 0 {
             return None;
         }
@@ -390,14 +396,15 @@ impl Entry<'_> {
             2 => RecordKind::Tombstone(DeleteReason::Expired),
             _ => RecordKind::Tombstone(DeleteReason::LeaseRevoked),
         };
-        let create_revision = main.wrapping_sub(rest.varint()?.cast_signed());
-        let version = rest.varint()?.cast_signed();
-        let lease = if flags & HAS_LEASE == 0 { 0 } else { LeaseId::from_le_bytes(rest.take(8)?.try_into().ok()?) };
+        let create_revision = main.wrapping_sub(rest.read_varint()?.cast_signed());
+        let version = rest.read_varint()?.cast_signed();
+        let lease =
+            if flags & HAS_LEASE == 0 { 0 } else { LeaseId::from_le_bytes(rest.read_bytes(8)?.try_into().ok()?) };
         let stamp = if flags & HAS_STAMP == 0 {
             Stamp::default()
         } else {
-            let at_ms = block.stamps.since_ms.checked_add(rest.varint()?)?;
-            let author = match rest.length()?.checked_sub(1) {
+            let at_ms = block.stamps.earliest_ms.checked_add(rest.read_varint()?)?;
+            let author = match rest.read_length()?.checked_sub(1) {
                 Some(at) => Some(Arc::clone(block.stamps.authors.get(at)?)),
                 None => None,
             };
@@ -406,17 +413,17 @@ impl Entry<'_> {
         let content_type = if flags & HAS_CONTENT_TYPE == 0 {
             None
         } else {
-            let length = rest.length()?;
-            Some(Arc::from(std::str::from_utf8(rest.take(length)?).ok()?))
+            let length = rest.read_length()?;
+            Some(Arc::from(std::str::from_utf8(rest.read_bytes(length)?).ok()?))
         };
-        let key_length = rest.length()?;
-        let key = block.bytes.slice_ref(rest.take(key_length)?);
+        let key_length = rest.read_length()?;
+        let key = block.bytes.slice_ref(rest.read_bytes(key_length)?);
         let value = block.bytes.slice_ref(rest.bytes);
         Some(Record { main, sub, kind, create_revision, version, lease, content_type, key, value, stamp })
     }
 }
 
-fn malformed() -> Fault {
+fn malformed_record_fault() -> Fault {
     Fault::corrupt("a block of history", "a record in it is malformed")
 }
 
@@ -432,21 +439,21 @@ struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    fn take(&mut self, length: usize) -> Option<&'a [u8]> {
+    fn read_bytes(&mut self, length: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.bytes.split_at_checked(length)?;
         self.bytes = rest;
         Some(taken)
     }
 
-    fn header(&mut self) -> Option<Header> {
-        let count = u32::from_le_bytes(self.take(4)?.try_into().ok()?);
-        let main = Revision::from_le_bytes(self.take(8)?.try_into().ok()?);
-        let sub = u32::from_le_bytes(self.take(4)?.try_into().ok()?);
-        let length = u32::from_le_bytes(self.take(4)?.try_into().ok()?);
+    fn read_header(&mut self) -> Option<Header> {
+        let count = u32::from_le_bytes(self.read_bytes(4)?.try_into().ok()?);
+        let main = Revision::from_le_bytes(self.read_bytes(8)?.try_into().ok()?);
+        let sub = u32::from_le_bytes(self.read_bytes(4)?.try_into().ok()?);
+        let length = u32::from_le_bytes(self.read_bytes(4)?.try_into().ok()?);
         Some(Header { count, main, sub, length })
     }
 
-    fn varint(&mut self) -> Option<u64> {
+    fn read_varint(&mut self) -> Option<u64> {
         let mut value = 0u64;
         for (position, byte) in self.bytes.iter().take(VARINT_BYTES_MAX).enumerate() {
             let bits = u64::from(byte & 0x7f);
@@ -463,30 +470,30 @@ impl<'a> Cursor<'a> {
         None
     }
 
-    fn length(&mut self) -> Option<usize> {
-        usize::try_from(self.varint()?).ok()
+    fn read_length(&mut self) -> Option<usize> {
+        usize::try_from(self.read_varint()?).ok()
     }
 }
 
 /// A buffer for a record's numeric fields, whose total length must be known before they are written.
-struct Scratch {
+struct FieldBuffer {
     bytes: [u8; FIXED_BYTES_MAX],
     length: usize,
 }
 
-impl Default for Scratch {
+impl Default for FieldBuffer {
     fn default() -> Self {
         Self { bytes: [0; FIXED_BYTES_MAX], length: 0 }
     }
 }
 
-impl Scratch {
+impl FieldBuffer {
     fn push(&mut self, bytes: &[u8]) {
         self.bytes[self.length..self.length + bytes.len()].copy_from_slice(bytes);
         self.length += bytes.len();
     }
 
-    fn varint(&mut self, mut value: u64) {
+    fn push_varint(&mut self, mut value: u64) {
         loop {
             let low = value.to_le_bytes()[0] & 0x7f;
             value >>= 7;
@@ -498,7 +505,7 @@ impl Scratch {
         }
     }
 
-    fn used(&self) -> &[u8] {
+    fn as_bytes(&self) -> &[u8] {
         &self.bytes[..self.length]
     }
 }
@@ -520,11 +527,11 @@ fn varint_len(value: usize) -> usize {
     usize::try_from(bits.div_ceil(7).max(1)).unwrap_or(VARINT_BYTES_MAX)
 }
 
-fn widen(length: usize) -> u64 {
+fn length_to_u64(length: usize) -> u64 {
     u64::try_from(length).unwrap_or(u64::MAX)
 }
 
-fn narrow(length: usize) -> Result<u32, Fault> {
+fn length_to_u32(length: usize) -> Result<u32, Fault> {
     u32::try_from(length).map_err(|_| Fault::Invariant("a block above 4 GiB".into()))
 }
 

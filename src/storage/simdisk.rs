@@ -56,11 +56,11 @@ struct State {
     page_bytes: usize,
     capacity: Option<u64>,
     dirs: BTreeSet<PathBuf>,
-    files: BTreeMap<u64, Node>,
+    files: BTreeMap<u64, Inode>,
     next_node: u64,
     names: BTreeMap<PathBuf, u64>,
     durable_names: BTreeMap<PathBuf, u64>,
-    changes: Vec<Change>,
+    unsynced_dir_changes: Vec<DirChange>,
     trace: Vec<(Operation, PathBuf)>,
     cut_after: Option<u64>,
     injected: BTreeMap<u64, Injected>,
@@ -72,7 +72,7 @@ struct State {
 type Pages = BTreeMap<u64, Box<[u8]>>;
 
 #[derive(Debug, Clone, Default)]
-struct Node {
+struct Inode {
     pages: Pages,
     len: u64,
     synced_pages: Pages,
@@ -81,7 +81,7 @@ struct Node {
 }
 
 #[derive(Debug, Clone)]
-enum Change {
+enum DirChange {
     Link(PathBuf, u64),
     Rename(PathBuf, PathBuf),
     Unlink(PathBuf),
@@ -96,7 +96,7 @@ struct SimFile {
 }
 
 /// Returns a reproducible coin toss, using splitmix64.
-fn next_coin(seed: &mut u64) -> bool {
+fn flip_coin(seed: &mut u64) -> bool {
     *seed = seed.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mut mixed = *seed;
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -104,11 +104,11 @@ fn next_coin(seed: &mut u64) -> bool {
     (mixed ^ (mixed >> 31)) & 1 == 1
 }
 
-fn not_found(path: &Path) -> io::Error {
+fn not_found_error(path: &Path) -> io::Error {
     io::Error::new(io::ErrorKind::NotFound, format!("{} does not exist", path.display()))
 }
 
-fn no_space() -> io::Error {
+fn disk_full_error() -> io::Error {
     io::Error::new(io::ErrorKind::StorageFull, "injected: no space left")
 }
 
@@ -135,7 +135,7 @@ impl SimDisk {
             next_node: 1,
             names: BTreeMap::new(),
             durable_names: BTreeMap::new(),
-            changes: Vec::new(),
+            unsynced_dir_changes: Vec::new(),
             trace: Vec::new(),
             cut_after: None,
             injected: BTreeMap::new(),
@@ -165,7 +165,7 @@ impl SimDisk {
 
     /// Returns the number of mutating operations so far.
     #[must_use]
-    pub fn operations(&self) -> u64 {
+    pub fn operation_count(&self) -> u64 {
         self.state.lock().trace.len() as u64
     }
 
@@ -176,12 +176,12 @@ impl SimDisk {
     }
 
     /// Cuts the power after the first `count` operations. All later ones fail without effect, until a crash.
-    pub fn cut_after(&self, count: u64) {
+    pub fn cut_power_after(&self, count: u64) {
         self.state.lock().cut_after = Some(count);
     }
 
     /// Makes the operation with this number fail. Numbers start at 0.
-    pub fn inject(&self, operation: u64, injected: Injected) {
+    pub fn inject_fault(&self, operation: u64, injected: Injected) {
         self.state.lock().injected.insert(operation, injected);
     }
 
@@ -206,56 +206,56 @@ impl SimDisk {
     }
 
     /// Creates a file that is already written and synced.
-    pub fn plant(&self, path: &Path, bytes: &[u8]) {
+    pub fn create_synced_file(&self, path: &Path, bytes: &[u8]) {
         let mut state = self.state.lock();
         let page_bytes = state.page_bytes;
-        let mut node = Node::default();
+        let mut node = Inode::default();
         node.write(bytes, 0, page_bytes);
         node.sync();
-        let id = state.add_node(node);
+        let id = state.add_inode(node);
         state.names.insert(path.to_owned(), id);
         state.durable_names.insert(path.to_owned(), id);
     }
 }
 
 impl State {
-    fn powered(&self) -> bool {
+    fn is_powered(&self) -> bool {
         self.cut_after.is_none_or(|count| (self.trace.len() as u64) < count)
     }
 
     /// Counts an operation and applies any injected fault. Returns an error if it must fail, or the length of a short
     /// write.
-    fn begin(&mut self, operation: Operation, path: &Path) -> io::Result<Option<usize>> {
+    fn begin_operation(&mut self, operation: Operation, path: &Path) -> io::Result<Option<usize>> {
         let number = self.trace.len() as u64;
-        if !self.powered() {
+        if !self.is_powered() {
             return Err(io::Error::other("the power is off"));
         }
         self.trace.push((operation, path.to_owned()));
         match self.injected.get(&number) {
             None => Ok(None),
-            Some(Injected::Enospc) => Err(no_space()),
+            Some(Injected::Enospc) => Err(disk_full_error()),
             Some(Injected::Edquot) => Err(io::ErrorKind::QuotaExceeded.into()),
             Some(Injected::ShortWrite(bytes)) if operation == Operation::Write => Ok(Some(*bytes)),
             Some(Injected::Eio | Injected::ShortWrite(_)) => Err(io::Error::other("injected: I/O error")),
         }
     }
 
-    fn add_node(&mut self, node: Node) -> u64 {
+    fn add_inode(&mut self, node: Inode) -> u64 {
         let id = self.next_node;
         self.next_node += 1;
         self.files.insert(id, node);
         id
     }
 
-    fn used(&self) -> u64 {
+    fn used_bytes(&self) -> u64 {
         let page = self.page_bytes as u64;
         self.names.values().filter_map(|id| self.files.get(id)).map(|node| node.len.div_ceil(page) * page).sum()
     }
 
-    fn check_growth(&self, node: u64, len: u64) -> io::Result<()> {
+    fn check_capacity(&self, node: u64, len: u64) -> io::Result<()> {
         let now = self.files.get(&node).map_or(0, |node| node.len);
         match self.capacity {
-            Some(capacity) if len > now && self.used() + (len - now) > capacity => Err(no_space()),
+            Some(capacity) if len > now && self.used_bytes() + (len - now) > capacity => Err(disk_full_error()),
             _ => Ok(()),
         }
     }
@@ -272,9 +272,9 @@ impl State {
         let mut survives = || match survivors {
             Survivors::Nothing => false,
             Survivors::Everything => true,
-            Survivors::Seeded(_) => next_coin(&mut seed),
+            Survivors::Seeded(_) => flip_coin(&mut seed),
         };
-        for change in std::mem::take(&mut self.changes) {
+        for change in std::mem::take(&mut self.unsynced_dir_changes) {
             if survives() {
                 change.apply(&mut self.durable_names);
             }
@@ -288,16 +288,16 @@ impl State {
         self.reset_faults();
     }
 
-    fn check_dir(&self, path: &Path) -> io::Result<()> {
+    fn require_parent_dir(&self, path: &Path) -> io::Result<()> {
         match path.parent() {
-            Some(dir) if !dir.as_os_str().is_empty() && !self.dirs.contains(dir) => Err(not_found(dir)),
+            Some(dir) if !dir.as_os_str().is_empty() && !self.dirs.contains(dir) => Err(not_found_error(dir)),
             _ => Ok(()),
         }
     }
 }
 
-impl Change {
-    fn dir(&self) -> Option<&Path> {
+impl DirChange {
+    fn parent_dir(&self) -> Option<&Path> {
         match self {
             Self::Link(path, _) | Self::Unlink(path) | Self::Rename(_, path) => path.parent(),
         }
@@ -321,12 +321,12 @@ impl Change {
     }
 }
 
-impl Node {
+impl Inode {
     fn read(&self, buf: &mut [u8], offset: u64, page_bytes: usize) -> usize {
         let readable = usize::try_from(self.len.saturating_sub(offset)).map_or(buf.len(), |left| left.min(buf.len()));
         let mut done = 0;
         while done < readable {
-            let (page, within) = split(offset + done as u64, page_bytes);
+            let (page, within) = page_and_offset(offset + done as u64, page_bytes);
             let step = (page_bytes - within).min(readable - done);
             let target = &mut buf[done..done + step];
             match self.pages.get(&page) {
@@ -341,7 +341,7 @@ impl Node {
     fn write(&mut self, buf: &[u8], offset: u64, page_bytes: usize) {
         let mut done = 0;
         while done < buf.len() {
-            let (page, within) = split(offset + done as u64, page_bytes);
+            let (page, within) = page_and_offset(offset + done as u64, page_bytes);
             let step = (page_bytes - within).min(buf.len() - done);
             let bytes = self.pages.entry(page).or_insert_with(|| vec![0; page_bytes].into());
             bytes[within..within + step].copy_from_slice(&buf[done..done + step]);
@@ -353,7 +353,7 @@ impl Node {
 
     fn set_len(&mut self, len: u64, page_bytes: usize) {
         if len < self.len {
-            let (last, within) = split(len, page_bytes);
+            let (last, within) = page_and_offset(len, page_bytes);
             self.pages.retain(|page, _| *page <= last);
             if let Some(bytes) = self.pages.get_mut(&last) {
                 bytes[within..].fill(0);
@@ -391,7 +391,7 @@ impl Node {
     }
 }
 
-fn split(offset: u64, page_bytes: usize) -> (u64, usize) {
+fn page_and_offset(offset: u64, page_bytes: usize) -> (u64, usize) {
     let page_bytes = page_bytes as u64;
     (offset / page_bytes, usize::try_from(offset % page_bytes).unwrap_or(0))
 }
@@ -399,20 +399,20 @@ fn split(offset: u64, page_bytes: usize) -> (u64, usize) {
 impl Disk for SimDisk {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let mut state = self.state.lock();
-        state.check_dir(path)?;
+        state.require_parent_dir(path)?;
         if state.names.contains_key(path) {
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, format!("{} exists", path.display())));
         }
-        state.begin(Operation::Create, path)?;
-        let node = state.add_node(Node::default());
+        state.begin_operation(Operation::Create, path)?;
+        let node = state.add_inode(Inode::default());
         state.names.insert(path.to_owned(), node);
-        state.changes.push(Change::Link(path.to_owned(), node));
+        state.unsynced_dir_changes.push(DirChange::Link(path.to_owned(), node));
         Ok(Arc::new(SimFile { state: self.state.clone(), node, path: path.to_owned(), epoch: state.epoch }))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let state = self.state.lock();
-        let node = *state.names.get(path).ok_or_else(|| not_found(path))?;
+        let node = *state.names.get(path).ok_or_else(|| not_found_error(path))?;
         Ok(Arc::new(SimFile { state: self.state.clone(), node, path: path.to_owned(), epoch: state.epoch }))
     }
 
@@ -423,7 +423,7 @@ impl Disk for SimDisk {
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let state = self.state.lock();
         if !state.dirs.contains(dir) {
-            return Err(not_found(dir));
+            return Err(not_found_error(dir));
         }
         let inside = state.names.keys().filter(|path| path.parent() == Some(dir));
         let mut names: Vec<String> = inside.filter_map(|path| path.file_name()?.to_str().map(str::to_owned)).collect();
@@ -441,34 +441,35 @@ impl Disk for SimDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.state.lock();
-        state.check_dir(to)?;
+        state.require_parent_dir(to)?;
         if !state.names.contains_key(from) {
-            return Err(not_found(from));
+            return Err(not_found_error(from));
         }
-        state.begin(Operation::Rename, to)?;
-        let change = Change::Rename(from.to_owned(), to.to_owned());
+        state.begin_operation(Operation::Rename, to)?;
+        let change = DirChange::Rename(from.to_owned(), to.to_owned());
         change.clone().apply(&mut state.names);
-        state.changes.push(change);
+        state.unsynced_dir_changes.push(change);
         Ok(())
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state.lock();
         if !state.names.contains_key(path) {
-            return Err(not_found(path));
+            return Err(not_found_error(path));
         }
-        state.begin(Operation::Remove, path)?;
+        state.begin_operation(Operation::Remove, path)?;
         state.names.remove(path);
-        state.changes.push(Change::Unlink(path.to_owned()));
+        state.unsynced_dir_changes.push(DirChange::Unlink(path.to_owned()));
         Ok(())
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut state = self.state.lock();
-        state.begin(Operation::SyncDir, dir)?;
-        let changes = std::mem::take(&mut state.changes).into_iter();
-        let (synced, left): (Vec<Change>, Vec<Change>) = changes.partition(|change| change.dir() == Some(dir));
-        state.changes = left;
+        state.begin_operation(Operation::SyncDir, dir)?;
+        let changes = std::mem::take(&mut state.unsynced_dir_changes).into_iter();
+        let (synced, left): (Vec<DirChange>, Vec<DirChange>) =
+            changes.partition(|change| change.parent_dir() == Some(dir));
+        state.unsynced_dir_changes = left;
         for change in synced {
             change.apply(&mut state.durable_names);
         }
@@ -477,37 +478,37 @@ impl Disk for SimDisk {
 
     fn free_bytes(&self, _path: &Path) -> io::Result<u64> {
         let state = self.state.lock();
-        Ok(state.capacity.map_or(u64::MAX >> 1, |capacity| capacity.saturating_sub(state.used())))
+        Ok(state.capacity.map_or(u64::MAX >> 1, |capacity| capacity.saturating_sub(state.used_bytes())))
     }
 }
 
 impl SimFile {
-    fn alive(&self) -> io::Result<parking_lot::MutexGuard<'_, State>> {
+    fn lock_if_handle_valid(&self) -> io::Result<parking_lot::MutexGuard<'_, State>> {
         let state = self.state.lock();
         if state.epoch == self.epoch { Ok(state) } else { Err(io::Error::other("the machine was restarted")) }
     }
 
-    fn node<'a>(&self, state: &'a mut State) -> io::Result<&'a mut Node> {
-        state.files.get_mut(&self.node).ok_or_else(|| not_found(&self.path))
+    fn inode_mut<'a>(&self, state: &'a mut State) -> io::Result<&'a mut Inode> {
+        state.files.get_mut(&self.node).ok_or_else(|| not_found_error(&self.path))
     }
 }
 
 impl DiskFile for SimFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        let mut state = self.alive()?;
+        let mut state = self.lock_if_handle_valid()?;
         if state.read_error {
             return Err(io::Error::other("injected: read error"));
         }
         let page_bytes = state.page_bytes;
-        Ok(self.node(&mut state)?.read(buf, offset, page_bytes))
+        Ok(self.inode_mut(&mut state)?.read(buf, offset, page_bytes))
     }
 
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
-        let mut state = self.alive()?;
-        let short = state.begin(Operation::Write, &self.path)?;
-        state.check_growth(self.node, offset + buf.len() as u64)?;
+        let mut state = self.lock_if_handle_valid()?;
+        let short = state.begin_operation(Operation::Write, &self.path)?;
+        state.check_capacity(self.node, offset + buf.len() as u64)?;
         let page_bytes = state.page_bytes;
-        let node = self.node(&mut state)?;
+        let node = self.inode_mut(&mut state)?;
         match short {
             None => {
                 node.write(buf, offset, page_bytes);
@@ -521,10 +522,10 @@ impl DiskFile for SimFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let mut state = self.alive()?;
-        let power_is_on = state.powered();
-        let begun = state.begin(Operation::SyncData, &self.path);
-        let node = self.node(&mut state)?;
+        let mut state = self.lock_if_handle_valid()?;
+        let power_is_on = state.is_powered();
+        let begun = state.begin_operation(Operation::SyncData, &self.path);
+        let node = self.inode_mut(&mut state)?;
         match begun {
             Ok(_) => node.sync(),
             // The kernel marks the pages as clean, so a later sync would find nothing to do.
@@ -535,26 +536,26 @@ impl DiskFile for SimFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        let mut state = self.alive()?;
-        state.begin(Operation::Allocate, &self.path)?;
-        state.check_growth(self.node, len)?;
-        let node = self.node(&mut state)?;
+        let mut state = self.lock_if_handle_valid()?;
+        state.begin_operation(Operation::Allocate, &self.path)?;
+        state.check_capacity(self.node, len)?;
+        let node = self.inode_mut(&mut state)?;
         node.len = node.len.max(len);
         Ok(())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let mut state = self.alive()?;
-        state.begin(Operation::SetLen, &self.path)?;
-        state.check_growth(self.node, len)?;
+        let mut state = self.lock_if_handle_valid()?;
+        state.begin_operation(Operation::SetLen, &self.path)?;
+        state.check_capacity(self.node, len)?;
         let page_bytes = state.page_bytes;
-        self.node(&mut state)?.set_len(len, page_bytes);
+        self.inode_mut(&mut state)?.set_len(len, page_bytes);
         Ok(())
     }
 
     fn len(&self) -> io::Result<u64> {
-        let mut state = self.alive()?;
-        Ok(self.node(&mut state)?.len)
+        let mut state = self.lock_if_handle_valid()?;
+        Ok(self.inode_mut(&mut state)?.len)
     }
 }
 

@@ -3,7 +3,7 @@
 //! Invariants: a database always starts empty, its directory is removed when it is dropped, and nothing relies on what
 //! sled leaves on disk. It must not know what the entries mean.
 
-use super::disk::{Disk as _, PART_BYTES, remove_by_parts};
+use super::disk::{Disk as _, SYNC_STEP_BYTES, remove_incrementally};
 use super::engine::{Engine, EngineBatch};
 use super::realdisk::RealDisk;
 use crate::model::{Fault, limits};
@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const SEGMENT_BYTES: usize = 1 << 20;
 
 /// Gives each database of a process its own directory, because sled may remove a dropped one's directory late.
-static OPENED: AtomicU64 = AtomicU64::new(1);
+static NEXT_DB_NUMBER: AtomicU64 = AtomicU64::new(1);
 
 /// Decoy keys force sled to evict our pages from its cache. sled evicts from one of its 256 cache shards only after 64
 /// page accesses there, and never evicts the last page. One of our leaves takes about 100 KiB and is accessed only a
@@ -33,30 +33,30 @@ const DECOY_ROUNDS: usize = 64;
 /// far behind.
 const CACHES_READ_MAX: u64 = 4;
 /// The name that sled gives its data file.
-const FILE: &str = "db";
-const WRITE_OUT_BYTES: u64 = 2 * PART_BYTES;
+const DB_FILE_NAME: &str = "db";
+const SYNC_INTERVAL_BYTES: u64 = 2 * SYNC_STEP_BYTES;
 
 #[derive(Debug)]
 pub struct SledEngine {
     db: ::sled::Db,
     decoys: OnceLock<::sled::Tree>,
     /// Bytes read since the last `let_go`.
-    read: AtomicU64,
+    bytes_read: AtomicU64,
     /// Bytes committed since the file was last synced.
-    dirty: AtomicU64,
+    unsynced_bytes: AtomicU64,
     file: File,
     /// Dropped after `db`.
-    _files: Files,
+    _files: DirGuard,
 }
 
 /// The directory of a database, removed with it.
 #[derive(Debug)]
-struct Files(PathBuf);
+struct DirGuard(PathBuf);
 
-impl Drop for Files {
+impl Drop for DirGuard {
     fn drop(&mut self) {
         // Best effort: leftovers are wiped at the next start, and only cost space until then.
-        drop(remove_by_parts(&RealDisk, &self.0.join(FILE)));
+        drop(remove_incrementally(&RealDisk, &self.0.join(DB_FILE_NAME)));
         drop(std::fs::remove_dir_all(&self.0));
     }
 }
@@ -66,14 +66,14 @@ impl SledEngine {
     ///
     /// # Errors
     /// A fault if the directory cannot be wiped or sled cannot open.
-    pub fn fresh(dir: &Path) -> Result<Self, Fault> {
-        wipe(dir)?;
-        Self::open_below(dir)
+    pub fn wipe_and_open(dir: &Path) -> Result<Self, Fault> {
+        wipe_dir(dir)?;
+        Self::open_in_new_subdir(dir)
     }
 
-    fn open_below(dir: &Path) -> Result<Self, Fault> {
-        let path = dir.join(OPENED.fetch_add(1, Ordering::Relaxed).to_string());
-        make_private(&path)?;
+    fn open_in_new_subdir(dir: &Path) -> Result<Self, Fault> {
+        let path = dir.join(NEXT_DB_NUMBER.fetch_add(1, Ordering::Relaxed).to_string());
+        create_private_dir(&path)?;
         // `temporary` avoids an fsync of the whole file when the database is dropped.
         let db = ::sled::Config::new()
             .path(&path)
@@ -82,15 +82,15 @@ impl SledEngine {
             .cache_capacity(limits::ENGINE_CACHE_BYTES)
             .flush_every_ms(None)
             .open()
-            .map_err(|error| fault("open the engine", &error))?;
-        let file = File::open(path.join(FILE)).map_err(|error| Fault::io("open the engine's file", &error))?;
+            .map_err(|error| sled_error_to_fault("open the engine", &error))?;
+        let file = File::open(path.join(DB_FILE_NAME)).map_err(|error| Fault::io("open the engine's file", &error))?;
         let (read, dirty) = (AtomicU64::new(0), AtomicU64::new(0));
-        Ok(Self { db, decoys: OnceLock::new(), read, dirty, file, _files: Files(path) })
+        Ok(Self { db, decoys: OnceLock::new(), bytes_read: read, unsynced_bytes: dirty, file, _files: DirGuard(path) })
     }
 }
 
 impl SledEngine {
-    fn decoys(&self) -> ::sled::Result<&::sled::Tree> {
+    fn get_or_create_decoy_tree(&self) -> ::sled::Result<&::sled::Tree> {
         if let Some(decoys) = self.decoys.get() {
             return Ok(decoys);
         }
@@ -101,8 +101,8 @@ impl SledEngine {
         Ok(self.decoys.get_or_init(|| decoys))
     }
 
-    fn drive_out(&self) -> ::sled::Result<()> {
-        let decoys = self.decoys()?;
+    fn evict_cached_pages(&self) -> ::sled::Result<()> {
+        let decoys = self.get_or_create_decoy_tree()?;
         for _ in 0..DECOY_ROUNDS {
             for key in (0..DECOY_KEYS).step_by(DECOY_STEP) {
                 decoys.get(key.to_be_bytes())?;
@@ -112,18 +112,18 @@ impl SledEngine {
     }
 }
 
-fn make_private(dir: &Path) -> Result<(), Fault> {
+fn create_private_dir(dir: &Path) -> Result<(), Fault> {
     RealDisk.create_dir_all(dir).map_err(|error| Fault::io("make the engine's directory", &error))
 }
 
-fn wipe(dir: &Path) -> Result<(), Fault> {
+fn wipe_dir(dir: &Path) -> Result<(), Fault> {
     match std::fs::remove_dir_all(dir) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(Fault::io("wipe the engine's directory", &error)),
         _ => Ok(()),
     }
 }
 
-fn fault(context: &str, error: &::sled::Error) -> Fault {
+fn sled_error_to_fault(context: &str, error: &::sled::Error) -> Fault {
     match error {
         ::sled::Error::Corruption { .. } => Fault::corrupt("the engine's file", error.to_string()),
         _ => Fault::Io { context: context.into(), message: error.to_string() },
@@ -131,18 +131,19 @@ fn fault(context: &str, error: &::sled::Error) -> Fault {
 }
 
 /// Converts a sled value without copying its bytes.
-fn bytes(value: ::sled::IVec) -> Bytes {
+fn ivec_to_bytes(value: ::sled::IVec) -> Bytes {
     Bytes::from_owner(value)
 }
 
 impl Engine for SledEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        let found = self.db.get(key).map_err(|error| fault("read from the engine", &error))?;
+        let found = self.db.get(key).map_err(|error| sled_error_to_fault("read from the engine", &error))?;
         let length = found.as_ref().map_or(0, |value| value.len() as u64);
-        if self.read.fetch_add(length, Ordering::Relaxed) + length > CACHES_READ_MAX * limits::ENGINE_CACHE_BYTES {
+        if self.bytes_read.fetch_add(length, Ordering::Relaxed) + length > CACHES_READ_MAX * limits::ENGINE_CACHE_BYTES
+        {
             self.let_go()?;
         }
-        Ok(found.map(bytes))
+        Ok(found.map(ivec_to_bytes))
     }
 
     fn commit(&self, batch: EngineBatch) -> Result<(), Fault> {
@@ -152,31 +153,31 @@ impl Engine for SledEngine {
             length += (key.len() + value.len()) as u64;
             writes.insert(&key[..], &value[..]);
         }
-        self.db.apply_batch(writes).map_err(|error| fault("write to the engine", &error))?;
+        self.db.apply_batch(writes).map_err(|error| sled_error_to_fault("write to the engine", &error))?;
         // This flush is not for durability, which a temporary database does not have. It bounds the buffers in flight.
         // sled hands them to a pool that stays at seven threads, and deadlocks when all seven wait for a lock whose
         // holder waits for an eighth task.
-        self.db.flush().map_err(|error| fault("flush the engine", &error))?;
+        self.db.flush().map_err(|error| sled_error_to_fault("flush the engine", &error))?;
         // This sync is not for durability either. Without it, the kernel writes back hundreds of megabytes at once, and
         // the log's syncs have to wait for that.
-        if self.dirty.fetch_add(length, Ordering::Relaxed) + length >= WRITE_OUT_BYTES {
-            self.dirty.store(0, Ordering::Relaxed);
+        if self.unsynced_bytes.fetch_add(length, Ordering::Relaxed) + length >= SYNC_INTERVAL_BYTES {
+            self.unsynced_bytes.store(0, Ordering::Relaxed);
             self.file.sync_data().map_err(|error| Fault::io("write out the engine's file", &error))?;
         }
         Ok(())
     }
 
     fn disk_bytes(&self) -> Result<u64, Fault> {
-        self.db.size_on_disk().map_err(|error| fault("measure the engine's file", &error))
+        self.db.size_on_disk().map_err(|error| sled_error_to_fault("measure the engine's file", &error))
     }
 
     fn let_go(&self) -> Result<(), Fault> {
-        self.read.store(0, Ordering::Relaxed);
-        self.drive_out().map_err(|error| fault("empty the engine's cache", &error))
+        self.bytes_read.store(0, Ordering::Relaxed);
+        self.evict_cached_pages().map_err(|error| sled_error_to_fault("empty the engine's cache", &error))
     }
 
     fn is_crowded(&self) -> bool {
-        self.read.load(Ordering::Relaxed) > limits::ENGINE_CACHE_BYTES
+        self.bytes_read.load(Ordering::Relaxed) > limits::ENGINE_CACHE_BYTES
     }
 }
 
@@ -193,15 +194,15 @@ impl SledFactory {
     /// A fault if the directory cannot be wiped or created.
     pub fn new(dir: impl Into<PathBuf>) -> Result<Self, Fault> {
         let dir = dir.into();
-        wipe(&dir)?;
-        make_private(&dir)?;
+        wipe_dir(&dir)?;
+        create_private_dir(&dir)?;
         Ok(Self { dir })
     }
 
     /// # Errors
     /// A fault if the database cannot be opened.
-    pub fn make(&self) -> Result<SledEngine, Fault> {
-        SledEngine::open_below(&self.dir)
+    pub fn create_engine(&self) -> Result<SledEngine, Fault> {
+        SledEngine::open_in_new_subdir(&self.dir)
     }
 }
 
@@ -211,9 +212,9 @@ mod tests {
     use crate::storage::engine_suite as suite;
 
     #[test]
-    fn it_keeps_the_contract_of_an_engine() {
+    fn sled_engine_satisfies_the_engine_contract() {
         let dir = tempfile::tempdir().unwrap();
-        suite::run(&SledEngine::fresh(&dir.path().join("db")).unwrap());
+        suite::assert_engine_contract(&SledEngine::wipe_and_open(&dir.path().join("db")).unwrap());
     }
 
     fn resident_bytes() -> u64 {
@@ -226,9 +227,9 @@ mod tests {
     #[cfg(target_env = "gnu")]
     #[test]
     #[ignore = "slow: scripts/test-long.sh runs it"]
-    fn what_was_let_go_is_not_in_memory() {
+    fn cache_eviction_reduces_resident_memory() {
         let done = std::process::Command::new(std::env::current_exe().unwrap())
-            .args(["--ignored", "--exact", "storage::sled::tests::alone_what_was_let_go_is_not_in_memory"])
+            .args(["--ignored", "--exact", "storage::sled::tests::isolated_closed_engine_frees_its_memory"])
             .env("MALLOC_MMAP_THRESHOLD_", "8192")
             .output()
             .unwrap();
@@ -238,13 +239,13 @@ mod tests {
 
     #[test]
     #[ignore = "started by another test"]
-    fn alone_what_was_let_go_is_not_in_memory() {
+    fn isolated_closed_engine_frees_its_memory() {
         const BATCHES: u64 = 200;
         const EACH: u64 = 16;
         let key = |id: u64| Bytes::copy_from_slice(&id.to_be_bytes());
         let value = |id: u64| Bytes::from(vec![u8::try_from(id % 251).unwrap(); limits::BLOCK_BYTES_TARGET]);
         let dir = tempfile::tempdir().unwrap();
-        let engine = SledEngine::fresh(&dir.path().join("db")).unwrap();
+        let engine = SledEngine::wipe_and_open(&dir.path().join("db")).unwrap();
         let before = resident_bytes();
         for batch in 0..BATCHES {
             engine.commit((batch * EACH..(batch + 1) * EACH).map(|id| (key(id), value(id))).collect()).unwrap();
@@ -263,16 +264,16 @@ mod tests {
     }
 
     #[test]
-    fn a_fresh_engine_is_empty_whatever_was_there() {
+    fn new_engine_is_empty_even_if_its_directory_was_not() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("db");
         std::fs::create_dir_all(&path).unwrap();
         std::fs::write(path.join("db"), b"not a database").unwrap();
-        let engine = SledEngine::fresh(&path).unwrap();
+        let engine = SledEngine::wipe_and_open(&path).unwrap();
         engine.commit(vec![(Bytes::from_static(b"k"), Bytes::from_static(b"v"))]).unwrap();
         drop(engine);
         assert_eq!(std::fs::read_dir(&path).unwrap().count(), 0, "the files go with the engine");
-        let engine = SledEngine::fresh(&path).unwrap();
+        let engine = SledEngine::wipe_and_open(&path).unwrap();
         assert_eq!(engine.get(b"k").unwrap(), None);
     }
 
@@ -283,9 +284,9 @@ mod tests {
         std::fs::create_dir_all(state.join("old")).unwrap();
         let factory = SledFactory::new(&state).unwrap();
         assert!(!state.join("old").exists());
-        let first = factory.make().unwrap();
+        let first = factory.create_engine().unwrap();
         first.commit(vec![(Bytes::from_static(b"k"), Bytes::from_static(b"v"))]).unwrap();
-        let second = factory.make().unwrap();
+        let second = factory.create_engine().unwrap();
         assert_eq!(second.get(b"k").unwrap(), None);
         assert!(first.get(b"k").unwrap().is_some());
         drop(first);

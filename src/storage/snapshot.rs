@@ -4,7 +4,7 @@
 //! back before it counts.
 //!
 //! Invariants:
-//! - A file that `newest_verified` returns or `second_newest` counts has a valid digest.
+//! - A file that `newest_verified` returns or `second_newest_verified` counts has a valid digest.
 //! - Damage is never skipped silently.
 //! - The newest two good files are kept, and nothing older.
 //!
@@ -15,11 +15,13 @@ mod reader;
 mod temporary;
 mod writer;
 
-use reader::verify;
+#[doc(hidden)]
+pub use crate::compat::renamed::storage_snapshot::*;
+use reader::verify_open_file;
 pub use reader::{RawSnapshot, ReadAhead, SnapshotBytes, SnapshotReader, read_file, verify_file};
 pub use writer::{SnapshotImport, SnapshotWriter, VerifiedImport};
 
-use super::disk::{Disk, DiskFile, remove_by_parts};
+use super::disk::{Disk, DiskFile, remove_incrementally};
 use crate::model::{Fault, LogPosition, Revision};
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -34,9 +36,9 @@ const TEMPORARY_SUFFIX: &str = ".tmp";
 /// The suffix of a staged backup, which is kept for a log entry that refers to it.
 const STAGED_SUFFIX: &str = ".staged";
 /// A marker file. If it exists, this member's state was found to be wrong.
-const SUSPECT: &str = "SUSPECT";
+const SUSPECT_MARKER: &str = "SUSPECT";
 /// How many good files are kept. The log is purged up to the older one.
-const KEPT: usize = 2;
+const SNAPSHOTS_KEPT: usize = 2;
 
 /// The metadata in a snapshot's header.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,7 +74,7 @@ pub struct SnapshotId {
 
 impl SnapshotId {
     #[must_use]
-    pub fn of(meta: &SnapshotMeta) -> Self {
+    pub fn from_meta(meta: &SnapshotMeta) -> Self {
         Self { index: meta.last.index, term: meta.last.term }
     }
 
@@ -122,42 +124,42 @@ pub struct SnapshotStore {
 struct Inner {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
-    courtesy: Courtesy,
+    yield_hooks: YieldHooks,
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    checked: BTreeMap<SnapshotId, Checked>,
+    verifications: BTreeMap<SnapshotId, Verification>,
     temporary_files: u64,
     /// Files that were opened for reading and may still have readers, with their current paths.
-    opened: Vec<(PathBuf, Weak<dyn DiskFile>)>,
+    open_files: Vec<(PathBuf, Weak<dyn DiskFile>)>,
     /// Removed files whose space is freed once their readers are gone.
-    doomed: Vec<PathBuf>,
+    pending_removals: Vec<PathBuf>,
 }
 
 impl State {
-    fn note_opened(&mut self, path: &Path, file: &Arc<dyn DiskFile>) {
-        self.opened.retain(|(_, file)| file.strong_count() > 0);
-        self.opened.push((path.to_owned(), Arc::downgrade(file)));
+    fn track_open_file(&mut self, path: &Path, file: &Arc<dyn DiskFile>) {
+        self.open_files.retain(|(_, file)| file.strong_count() > 0);
+        self.open_files.push((path.to_owned(), Arc::downgrade(file)));
     }
 
-    fn rename_opened(&mut self, from: &Path, to: &Path) {
-        for (path, _) in self.opened.iter_mut().filter(|(path, _)| path == from) {
+    fn update_open_file_path(&mut self, from: &Path, to: &Path) {
+        for (path, _) in self.open_files.iter_mut().filter(|(path, _)| path == from) {
             to.clone_into(path);
         }
     }
 }
 
 #[derive(Debug, Clone)]
-enum Checked {
+enum Verification {
     Good(SnapshotSummary),
     Damaged(Fault),
 }
 
 /// Hooks that keep work on large files from delaying requests.
 #[derive(Debug, Clone, Copy)]
-pub struct Courtesy {
+pub struct YieldHooks {
     /// Yields the CPU. Called between reads of blocks.
     pub give_way: fn(),
     /// Runs the sync of one part of a file, and may pause afterwards.
@@ -170,23 +172,23 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault.
     pub fn open(disk: Arc<dyn Disk>, dir: impl Into<PathBuf>) -> Result<Self, Fault> {
-        Self::giving_way(disk, dir, Courtesy { give_way: || {}, take_turns: |sync| sync() })
+        Self::open_with_hooks(disk, dir, YieldHooks { give_way: || {}, take_turns: |sync| sync() })
     }
 
     /// Like `open`, but calls the hooks in `courtesy` while reading and writing.
     ///
     /// # Errors
     /// Same as `open`.
-    pub fn giving_way(disk: Arc<dyn Disk>, dir: impl Into<PathBuf>, courtesy: Courtesy) -> Result<Self, Fault> {
+    pub fn open_with_hooks(disk: Arc<dyn Disk>, dir: impl Into<PathBuf>, courtesy: YieldHooks) -> Result<Self, Fault> {
         let dir = dir.into();
         disk.create_dir_all(&dir).map_err(|error| Fault::io("make the snapshot directory", &error))?;
         if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             disk.sync_dir(parent).map_err(|error| Fault::io("flush the data directory", &error))?;
         }
-        let inner = Inner { disk, dir, courtesy, state: Mutex::default() };
-        for name in inner.names()? {
+        let inner = Inner { disk, dir, yield_hooks: courtesy, state: Mutex::default() };
+        for name in inner.list_file_names()? {
             if name.ends_with(TEMPORARY_SUFFIX) {
-                inner.remove(&inner.dir.join(name))?;
+                inner.remove_file(&inner.dir.join(name))?;
             }
         }
         Ok(Self { inner: Arc::new(inner) })
@@ -196,7 +198,7 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn begin(&self, meta: SnapshotMeta) -> Result<SnapshotWriter, Fault> {
+    pub fn begin_snapshot(&self, meta: SnapshotMeta) -> Result<SnapshotWriter, Fault> {
         SnapshotWriter::begin(Arc::clone(&self.inner), meta)
     }
 
@@ -214,11 +216,12 @@ impl SnapshotStore {
     /// A disk fault.
     pub fn list(&self) -> Result<Vec<SnapshotFile>, Fault> {
         let mut files = Vec::new();
-        for id in self.inner.ids()? {
-            let path = self.inner.path(id);
+        for id in self.inner.list_ids_newest_first()? {
+            let path = self.inner.snapshot_path(id);
             let file = self.inner.open_file(&path)?;
             let bytes = file.len().map_err(|error| Fault::io("measure a snapshot", &error))?;
-            let good = self.inner.state.lock().checked.get(&id).map(|checked| matches!(checked, Checked::Good(_)));
+            let good =
+                self.inner.state.lock().verifications.get(&id).map(|checked| matches!(checked, Verification::Good(_)));
             files.push(SnapshotFile { id, path, bytes, good });
         }
         Ok(files)
@@ -230,11 +233,11 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault outside the snapshot files themselves.
     pub fn newest_verified(&self) -> Result<Found<(SnapshotSummary, SnapshotReader)>, Fault> {
-        let found = self.inner.find_good(1)?;
+        let found = self.inner.find_nth_newest_valid(1)?;
         let snapshot = match found.snapshot {
             None => None,
             Some(summary) => {
-                let reader = self.read(SnapshotId::of(&summary.meta))?;
+                let reader = self.read(SnapshotId::from_meta(&summary.meta))?;
                 Some((summary, reader))
             }
         };
@@ -245,8 +248,8 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault outside the snapshot files themselves.
-    pub fn second_newest(&self) -> Result<Found<SnapshotSummary>, Fault> {
-        self.inner.find_good(KEPT)
+    pub fn second_newest_verified(&self) -> Result<Found<SnapshotSummary>, Fault> {
+        self.inner.find_nth_newest_valid(SNAPSHOTS_KEPT)
     }
 
     /// Removes the snapshots that match `unwanted`.
@@ -254,9 +257,9 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault.
     pub fn discard(&self, unwanted: impl Fn(SnapshotId) -> bool) -> Result<(), Fault> {
-        for id in self.inner.ids()?.into_iter().filter(|id| unwanted(*id)) {
-            self.inner.remove_large(&self.inner.path(id))?;
-            self.inner.state.lock().checked.remove(&id);
+        for id in self.inner.list_ids_newest_first()?.into_iter().filter(|id| unwanted(*id)) {
+            self.inner.remove_file_when_unused(&self.inner.snapshot_path(id))?;
+            self.inner.state.lock().verifications.remove(&id);
         }
         self.inner.sync_dir()
     }
@@ -266,8 +269,8 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault, or a damaged header.
     pub fn read_staged(&self, digest: &[u8; 32]) -> Result<Option<SnapshotReader>, Fault> {
-        let Some(path) = self.inner.staged(digest)? else { return Ok(None) };
-        SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), self.inner.courtesy.give_way)
+        let Some(path) = self.inner.find_staged_backup(digest)? else { return Ok(None) };
+        SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), self.inner.yield_hooks.give_way)
             .map(Some)
     }
 
@@ -275,8 +278,8 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn raw_staged(&self, digest: &[u8; 32]) -> Result<Option<RawSnapshot>, Fault> {
-        let Some(path) = self.inner.staged(digest)? else { return Ok(None) };
+    pub fn read_staged_raw(&self, digest: &[u8; 32]) -> Result<Option<RawSnapshot>, Fault> {
+        let Some(path) = self.inner.find_staged_backup(digest)? else { return Ok(None) };
         RawSnapshot::open(self.inner.open_file(&path)?).map(Some)
     }
 
@@ -284,10 +287,10 @@ impl SnapshotStore {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn unstage(&self, unwanted: impl Fn(&[u8; 32]) -> bool) -> Result<(), Fault> {
-        for name in self.inner.names()? {
-            if staged_digest(&name).is_some_and(|digest| unwanted(&digest)) {
-                self.inner.remove_large(&self.inner.dir.join(name))?;
+    pub fn remove_staged(&self, unwanted: impl Fn(&[u8; 32]) -> bool) -> Result<(), Fault> {
+        for name in self.inner.list_file_names()? {
+            if parse_staged_file_name(&name).is_some_and(|digest| unwanted(&digest)) {
+                self.inner.remove_file_when_unused(&self.inner.dir.join(name))?;
             }
         }
         self.inner.sync_dir()
@@ -298,7 +301,7 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault.
     pub fn is_suspect(&self) -> Result<bool, Fault> {
-        Ok(self.inner.names()?.iter().any(|name| name == SUSPECT))
+        Ok(self.inner.list_file_names()?.iter().any(|name| name == SUSPECT_MARKER))
     }
 
     /// Durably marks the state in these snapshots as suspect, or clears the mark.
@@ -306,12 +309,12 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault.
     pub fn set_suspect(&self, suspect: bool) -> Result<(), Fault> {
-        let path = self.inner.dir.join(SUSPECT);
+        let path = self.inner.dir.join(SUSPECT_MARKER);
         match (suspect, self.is_suspect()?) {
             (true, false) => {
                 self.inner.disk.create(&path).map_err(|error| Fault::io("note a suspicion", &error))?;
             }
-            (false, true) => self.inner.remove(&path)?,
+            (false, true) => self.inner.remove_file(&path)?,
             _ => return Ok(()),
         }
         self.inner.sync_dir()
@@ -322,30 +325,30 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault, or a damaged header.
     pub fn read(&self, id: SnapshotId) -> Result<SnapshotReader, Fault> {
-        let path = self.inner.path(id);
-        SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), self.inner.courtesy.give_way)
+        let path = self.inner.snapshot_path(id);
+        SnapshotReader::new(&self.inner.open_file(&path)?, path.display().to_string(), self.inner.yield_hooks.give_way)
     }
 
     /// Streams the raw bytes of one file, for download.
     ///
     /// # Errors
     /// A disk fault.
-    pub fn raw(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
-        RawSnapshot::open(self.inner.open_file(&self.inner.path(id))?)
+    pub fn read_raw(&self, id: SnapshotId) -> Result<RawSnapshot, Fault> {
+        RawSnapshot::open(self.inner.open_file(&self.inner.snapshot_path(id))?)
     }
 }
 
 impl Inner {
-    fn path(&self, id: SnapshotId) -> PathBuf {
+    fn snapshot_path(&self, id: SnapshotId) -> PathBuf {
         self.dir.join(id.file_name())
     }
 
-    fn names(&self) -> Result<Vec<String>, Fault> {
+    fn list_file_names(&self) -> Result<Vec<String>, Fault> {
         self.disk.list(&self.dir).map_err(|error| Fault::io("list the snapshot directory", &error))
     }
 
-    fn ids(&self) -> Result<Vec<SnapshotId>, Fault> {
-        let mut ids: Vec<_> = self.names()?.iter().filter_map(|name| SnapshotId::parse(name)).collect();
+    fn list_ids_newest_first(&self) -> Result<Vec<SnapshotId>, Fault> {
+        let mut ids: Vec<_> = self.list_file_names()?.iter().filter_map(|name| SnapshotId::parse(name)).collect();
         ids.sort_unstable_by(|a, b| b.cmp(a));
         Ok(ids)
     }
@@ -354,105 +357,105 @@ impl Inner {
         let mut state = self.state.lock();
         let opened = self.disk.open_read(path);
         let file = opened.map_err(|error| Fault::io(format!("open {}", path.display()), &error))?;
-        state.note_opened(path, &file);
+        state.track_open_file(path, &file);
         Ok(file)
     }
 
-    fn remove(&self, path: &Path) -> Result<(), Fault> {
+    fn remove_file(&self, path: &Path) -> Result<(), Fault> {
         self.disk.remove(path).map_err(|error| Fault::io(format!("remove {}", path.display()), &error))
     }
 
     /// Removes a file that may be large. While it still has readers, it is kept under a temporary name.
-    fn remove_large(&self, path: &Path) -> Result<(), Fault> {
-        let doomed = self.temporary_path();
+    fn remove_file_when_unused(&self, path: &Path) -> Result<(), Fault> {
+        let doomed = self.next_temporary_path();
         {
             let mut state = self.state.lock();
             let renamed = self.disk.rename(path, &doomed);
             renamed.map_err(|error| Fault::io(format!("remove {}", path.display()), &error))?;
-            state.rename_opened(path, &doomed);
-            state.doomed.push(doomed);
+            state.update_open_file_path(path, &doomed);
+            state.pending_removals.push(doomed);
         }
         // Sync the rename before truncating, so that a name that reappears after a crash refers to a complete file.
         self.sync_dir()?;
-        self.free_doomed()
+        self.free_unused_removed_files()
     }
 
     /// Frees the space of removed files that have no readers left.
-    fn free_doomed(&self) -> Result<(), Fault> {
+    fn free_unused_removed_files(&self) -> Result<(), Fault> {
         let free: Vec<PathBuf> = {
             let mut state = self.state.lock();
-            let State { opened, doomed, .. } = &mut *state;
+            let State { open_files: opened, pending_removals: doomed, .. } = &mut *state;
             opened.retain(|(_, file)| file.strong_count() > 0);
             doomed.extract_if(.., |path| opened.iter().all(|(opened, _)| opened != path)).collect()
         };
         for path in free {
-            let removed = remove_by_parts(&*self.disk, &path);
+            let removed = remove_incrementally(&*self.disk, &path);
             removed.map_err(|error| Fault::io(format!("remove {}", path.display()), &error))?;
         }
         Ok(())
     }
 
     /// Renames a temporary file, which may have readers, to its final name.
-    fn name(&self, temporary: &Path, path: &Path, file: &Arc<dyn DiskFile>) -> std::io::Result<()> {
+    fn rename_to_final_path(&self, temporary: &Path, path: &Path, file: &Arc<dyn DiskFile>) -> std::io::Result<()> {
         let mut state = self.state.lock();
         self.disk.rename(temporary, path)?;
-        state.note_opened(path, file);
+        state.track_open_file(path, file);
         Ok(())
     }
 
-    fn temporary_path(&self) -> PathBuf {
+    fn next_temporary_path(&self) -> PathBuf {
         let mut state = self.state.lock();
         state.temporary_files += 1;
         self.dir.join(format!("{}{SUFFIX}{TEMPORARY_SUFFIX}", state.temporary_files))
     }
 
-    fn staged(&self, digest: &[u8; 32]) -> Result<Option<PathBuf>, Fault> {
-        let name = staged_name(digest);
-        Ok(self.names()?.contains(&name).then(|| self.dir.join(name)))
+    fn find_staged_backup(&self, digest: &[u8; 32]) -> Result<Option<PathBuf>, Fault> {
+        let name = staged_file_name(digest);
+        Ok(self.list_file_names()?.contains(&name).then(|| self.dir.join(name)))
     }
 
     /// Renames a flushed temporary file to its digest, in the snapshot directory.
-    fn stage(&self, temporary: &Path, file: &Arc<dyn DiskFile>, digest: &[u8; 32]) -> Result<(), Fault> {
-        let path = self.dir.join(staged_name(digest));
-        self.name(temporary, &path, file).map_err(|error| Fault::io("stage a backup", &error))?;
+    fn stage_backup(&self, temporary: &Path, file: &Arc<dyn DiskFile>, digest: &[u8; 32]) -> Result<(), Fault> {
+        let path = self.dir.join(staged_file_name(digest));
+        self.rename_to_final_path(temporary, &path, file).map_err(|error| Fault::io("stage a backup", &error))?;
         self.sync_dir()
     }
 
     /// Returns the n-th newest good file, verifying files as needed.
-    fn find_good(&self, n: usize) -> Result<Found<SnapshotSummary>, Fault> {
+    fn find_nth_newest_valid(&self, n: usize) -> Result<Found<SnapshotSummary>, Fault> {
         let mut damaged = Vec::new();
         let mut good = 0;
-        for id in self.ids()? {
-            match self.check(id) {
-                Checked::Good(summary) => {
+        for id in self.list_ids_newest_first()? {
+            match self.verify_cached(id) {
+                Verification::Good(summary) => {
                     good += 1;
                     if good == n {
                         return Ok(Found { snapshot: Some(summary), damaged });
                     }
                 }
-                Checked::Damaged(fault) => damaged.push(Damaged { path: self.path(id), fault }),
+                Verification::Damaged(fault) => damaged.push(Damaged { path: self.snapshot_path(id), fault }),
             }
         }
         Ok(Found { snapshot: None, damaged })
     }
 
-    fn check(&self, id: SnapshotId) -> Checked {
-        if let Some(checked) = self.state.lock().checked.get(&id) {
+    fn verify_cached(&self, id: SnapshotId) -> Verification {
+        if let Some(checked) = self.state.lock().verifications.get(&id) {
             return checked.clone();
         }
         // An unreadable sector counts as damage here, because the older file may still be intact.
         let checked = match self.verify(id) {
-            Ok(summary) => Checked::Good(summary),
-            Err(fault) => Checked::Damaged(fault),
+            Ok(summary) => Verification::Good(summary),
+            Err(fault) => Verification::Damaged(fault),
         };
-        self.state.lock().checked.insert(id, checked.clone());
+        self.state.lock().verifications.insert(id, checked.clone());
         checked
     }
 
     fn verify(&self, id: SnapshotId) -> Result<SnapshotSummary, Fault> {
-        let path = self.path(id);
-        let summary = verify(&self.open_file(&path)?, path.display().to_string(), self.courtesy.give_way)?;
-        if SnapshotId::of(&summary.meta) != id {
+        let path = self.snapshot_path(id);
+        let summary = verify_open_file(&self.open_file(&path)?, path.display().to_string(), self.yield_hooks.give_way)?;
+        if SnapshotId::from_meta(&summary.meta) != id {
             return Err(Fault::corrupt(path.display().to_string(), "it is of another log position than its name says"));
         }
         Ok(summary)
@@ -465,23 +468,23 @@ impl Inner {
         file: &Arc<dyn DiskFile>,
         meta: &SnapshotMeta,
     ) -> Result<SnapshotSummary, Fault> {
-        let id = SnapshotId::of(meta);
-        let newest = self.ids()?.into_iter().find(|id| !self.is_known_damaged(*id));
+        let id = SnapshotId::from_meta(meta);
+        let newest = self.list_ids_newest_first()?.into_iter().find(|id| !self.is_known_damaged(*id));
         if let Some(newest) = newest.filter(|newest| *newest > id) {
             return Err(Fault::Invariant(format!("snapshot {id:?} is older than {newest:?}")));
         }
-        let path = self.path(id);
-        self.state.lock().checked.remove(&id);
-        self.name(temporary, &path, file).map_err(|error| Fault::io("publish a snapshot", &error))?;
+        let path = self.snapshot_path(id);
+        self.state.lock().verifications.remove(&id);
+        self.rename_to_final_path(temporary, &path, file).map_err(|error| Fault::io("publish a snapshot", &error))?;
         self.sync_dir()?;
         let summary = self.verify(id)?;
-        self.state.lock().checked.insert(id, Checked::Good(summary.clone()));
-        self.let_go()?;
+        self.state.lock().verifications.insert(id, Verification::Good(summary.clone()));
+        self.prune_old_snapshots()?;
         Ok(summary)
     }
 
     fn is_known_damaged(&self, id: SnapshotId) -> bool {
-        matches!(self.state.lock().checked.get(&id), Some(Checked::Damaged(_)))
+        matches!(self.state.lock().verifications.get(&id), Some(Verification::Damaged(_)))
     }
 
     fn sync_dir(&self) -> Result<(), Fault> {
@@ -489,28 +492,28 @@ impl Inner {
     }
 
     /// Removes all but the newest two files that are not known to be damaged.
-    fn let_go(&self) -> Result<(), Fault> {
-        self.free_doomed()?;
-        let ids = self.ids()?;
+    fn prune_old_snapshots(&self) -> Result<(), Fault> {
+        self.free_unused_removed_files()?;
+        let ids = self.list_ids_newest_first()?;
         let mut kept = 0;
         for id in ids {
-            if !self.is_known_damaged(id) && kept < KEPT {
+            if !self.is_known_damaged(id) && kept < SNAPSHOTS_KEPT {
                 kept += 1;
                 continue;
             }
-            self.remove_large(&self.path(id))?;
-            self.state.lock().checked.remove(&id);
+            self.remove_file_when_unused(&self.snapshot_path(id))?;
+            self.state.lock().verifications.remove(&id);
         }
         self.sync_dir()
     }
 }
 
-fn staged_name(digest: &[u8; 32]) -> String {
+fn staged_file_name(digest: &[u8; 32]) -> String {
     let hex: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
     hex + STAGED_SUFFIX
 }
 
-fn staged_digest(name: &str) -> Option<[u8; 32]> {
+fn parse_staged_file_name(name: &str) -> Option<[u8; 32]> {
     let hex = name.strip_suffix(STAGED_SUFFIX).filter(|hex| hex.len() == 64)?;
     let mut digest = [0; 32];
     for (at, byte) in digest.iter_mut().enumerate() {

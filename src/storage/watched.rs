@@ -6,6 +6,8 @@
 
 use super::Fatal;
 use super::engine::{Engine, EngineBatch};
+#[doc(hidden)]
+pub use crate::compat::renamed::storage_watched::*;
 use crate::model::{Fault, limits};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
@@ -17,21 +19,21 @@ use std::time::Duration;
 
 const TICK: Duration = Duration::from_secs(1);
 
-pub struct Watched<E> {
+pub struct WatchdogEngine<E> {
     engine: E,
-    calls: Arc<Calls>,
+    calls: Arc<CallTracker>,
     fatal: Fatal,
     monitor: Option<JoinHandle<()>>,
 }
 
-impl<E: Debug> Debug for Watched<E> {
+impl<E: Debug> Debug for WatchdogEngine<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Watched").field(&self.engine).finish()
     }
 }
 
 #[derive(Debug, Default)]
-struct Calls {
+struct CallTracker {
     state: Mutex<State>,
     stopped: Condvar,
 }
@@ -45,7 +47,7 @@ struct State {
     stop: bool,
 }
 
-impl<E: Engine> Watched<E> {
+impl<E: Engine> WatchdogEngine<E> {
     /// # Errors
     /// A fault if the monitor's thread cannot be started.
     pub fn new(engine: E, fatal: Fatal) -> Result<Self, Fault> {
@@ -53,27 +55,27 @@ impl<E: Engine> Watched<E> {
     }
 
     fn with_limit(engine: E, fatal: Fatal, tick: Duration, ticks_max: u64) -> Result<Self, Fault> {
-        let calls = Arc::new(Calls::default());
+        let calls = Arc::new(CallTracker::default());
         let (watched, report) = (Arc::clone(&calls), Arc::clone(&fatal));
         let monitor = std::thread::Builder::new()
             .name("engine-watch".into())
-            .spawn(move || watched.monitor(&report, tick, ticks_max))
+            .spawn(move || watched.watch_for_hung_calls(&report, tick, ticks_max))
             .map_err(|error| Fault::io("start the engine's monitor", &error))?;
         Ok(Self { engine, calls, fatal, monitor: Some(monitor) })
     }
 
-    fn call<T>(&self, name: &'static str, work: impl FnOnce(&E) -> Result<T, Fault>) -> Result<T, Fault> {
-        let _outstanding = self.calls.begin(name);
+    fn run_watched<T>(&self, name: &'static str, work: impl FnOnce(&E) -> Result<T, Fault>) -> Result<T, Fault> {
+        let _outstanding = self.calls.register_call(name);
         // The engine is not used again after a panic: the fault ends the process.
         catch_unwind(AssertUnwindSafe(|| work(&self.engine))).unwrap_or_else(|panic| {
-            let fault = Fault::Invariant(format!("the engine panicked in {name}: {}", super::panic_text(&*panic)));
+            let fault = Fault::Invariant(format!("the engine panicked in {name}: {}", super::panic_message(&*panic)));
             (self.fatal)(&fault);
             Err(fault)
         })
     }
 }
 
-impl<E> Drop for Watched<E> {
+impl<E> Drop for WatchdogEngine<E> {
     fn drop(&mut self) {
         self.calls.state.lock().stop = true;
         self.calls.stopped.notify_all();
@@ -84,8 +86,8 @@ impl<E> Drop for Watched<E> {
     }
 }
 
-impl Calls {
-    fn begin(&self, name: &'static str) -> Outstanding<'_> {
+impl CallTracker {
+    fn register_call(&self, name: &'static str) -> CallGuard<'_> {
         let mut state = self.state.lock();
         let entry = Some((name, state.tick));
         let slot = if let Some(slot) = state.free.pop() {
@@ -95,10 +97,10 @@ impl Calls {
             state.slots.push(entry);
             state.slots.len() - 1
         };
-        Outstanding { calls: self, slot }
+        CallGuard { calls: self, slot }
     }
 
-    fn monitor(&self, fatal: &Fatal, tick: Duration, ticks_max: u64) {
+    fn watch_for_hung_calls(&self, fatal: &Fatal, tick: Duration, ticks_max: u64) {
         let mut state = self.state.lock();
         let mut reported = false;
         while !state.stop {
@@ -121,12 +123,12 @@ impl Calls {
     }
 }
 
-struct Outstanding<'a> {
-    calls: &'a Calls,
+struct CallGuard<'a> {
+    calls: &'a CallTracker,
     slot: usize,
 }
 
-impl Drop for Outstanding<'_> {
+impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.calls.state.lock();
         state.slots[self.slot] = None;
@@ -134,21 +136,21 @@ impl Drop for Outstanding<'_> {
     }
 }
 
-impl<E: Engine> Engine for Watched<E> {
+impl<E: Engine> Engine for WatchdogEngine<E> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        self.call("get", |engine| engine.get(key))
+        self.run_watched("get", |engine| engine.get(key))
     }
 
     fn commit(&self, batch: EngineBatch) -> Result<(), Fault> {
-        self.call("commit", |engine| engine.commit(batch))
+        self.run_watched("commit", |engine| engine.commit(batch))
     }
 
     fn disk_bytes(&self) -> Result<u64, Fault> {
-        self.call("disk_bytes", Engine::disk_bytes)
+        self.run_watched("disk_bytes", Engine::disk_bytes)
     }
 
     fn let_go(&self) -> Result<(), Fault> {
-        self.call("let_go", Engine::let_go)
+        self.run_watched("let_go", Engine::let_go)
     }
 
     /// Not watched, because it only reads a counter and cannot hang.
@@ -165,11 +167,11 @@ mod tests {
     use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
     #[derive(Debug)]
-    struct Broken {
+    struct BrokenEngine {
         release: Mutex<Receiver<()>>,
     }
 
-    impl Engine for Broken {
+    impl Engine for BrokenEngine {
         fn get(&self, _: &[u8]) -> Result<Option<Bytes>, Fault> {
             self.release.lock().recv().unwrap();
             Ok(None)
@@ -182,23 +184,23 @@ mod tests {
         }
     }
 
-    fn broken(ticks_max: u64) -> (Watched<Broken>, SyncSender<()>, Receiver<Fault>) {
+    fn watched_broken_engine(ticks_max: u64) -> (WatchdogEngine<BrokenEngine>, SyncSender<()>, Receiver<Fault>) {
         let (report, reports) = sync_channel(9);
         let (release, gate) = sync_channel(9);
         let fatal: Fatal = Arc::new(move |fault: &Fault| report.send(fault.clone()).unwrap());
-        let engine = Broken { release: Mutex::new(gate) };
-        (Watched::with_limit(engine, fatal, Duration::from_millis(5), ticks_max).unwrap(), release, reports)
+        let engine = BrokenEngine { release: Mutex::new(gate) };
+        (WatchdogEngine::with_limit(engine, fatal, Duration::from_millis(5), ticks_max).unwrap(), release, reports)
     }
 
     #[test]
-    fn it_keeps_the_contract_of_an_engine() {
+    fn watchdog_engine_satisfies_the_engine_contract() {
         let fatal: Fatal = Arc::new(|fault: &Fault| panic!("{fault}"));
-        suite::run(&Watched::new(MemoryEngine::new(), fatal).unwrap());
+        suite::assert_engine_contract(&WatchdogEngine::new(MemoryEngine::new(), fatal).unwrap());
     }
 
     #[test]
     fn a_panic_in_the_engine_is_a_fault() {
-        let (watched, _release, reports) = broken(u64::MAX);
+        let (watched, _release, reports) = watched_broken_engine(u64::MAX);
         let fault = watched.commit(EngineBatch::new()).unwrap_err();
         assert!(fault.to_string().contains("a bug in the engine"), "{fault}");
         assert!(reports.recv().unwrap().to_string().contains("panicked in commit"));
@@ -206,7 +208,7 @@ mod tests {
 
     #[test]
     fn a_call_that_hangs_is_reported_while_it_hangs() {
-        let (watched, release, reports) = broken(3);
+        let (watched, release, reports) = watched_broken_engine(3);
         std::thread::scope(|scope| {
             let call = scope.spawn(|| watched.get(b"k"));
             let fault = reports.recv().unwrap();

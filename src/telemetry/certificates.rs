@@ -14,7 +14,7 @@ pub struct CertificateEnds {
 
 /// Registers the metrics. Call it once per registry. `ends` is called at each scrape.
 pub fn register(registry: &mut Registry, ends: impl Fn() -> CertificateEnds + Send + Sync + 'static) {
-    sampled::register(registry, move || {
+    sampled::register_gauges(registry, move || {
         let ends = ends();
         [
             (

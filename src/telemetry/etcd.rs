@@ -1,6 +1,6 @@
 //! Exports our metrics under the names that etcd's stock dashboards and alerts use.
 
-use super::member::Facts;
+use super::member::MemberSample;
 use super::{Metrics, sampled};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 /// Registers the metrics. Call it once per registry. `facts` is called at each scrape.
 pub fn register<F>(registry: &mut Registry, metrics: &Metrics, server_id: u64, facts: F)
 where
-    F: Fn() -> Facts + Send + Sync + 'static,
+    F: Fn() -> MemberSample + Send + Sync + 'static,
 {
     // A registry writes its own metrics before those of sub-registries, so this puts etcd's names last.
     let registry = registry.sub_registry_with_labels(std::iter::empty());
@@ -40,7 +40,7 @@ where
     let (sent, received) = (peers.sent_bytes.clone(), peers.received_bytes.clone());
     registry.register("etcd_network_peer_sent_bytes", "Bytes of messages to other members", sent);
     registry.register("etcd_network_peer_received_bytes", "Bytes of messages from other members", received);
-    sampled::write_with(registry, move |encoder| {
+    sampled::register_scrape_callback(registry, move |encoder| {
         let facts = facts();
         for (name, help, value) in [
             // Report the bytes that count against the quota, because etcd's alerts compare size with quota.
@@ -48,10 +48,16 @@ where
             ("etcd_mvcc_db_total_size_in_use_in_bytes", "Live and retained logical bytes", facts.logical_bytes),
             ("etcd_server_quota_backend_bytes", "Quota of logical bytes", facts.quota_bytes),
         ] {
-            sampled::gauge(encoder, name, help, value)?;
+            sampled::encode_gauge(encoder, name, help, value)?;
         }
         let ids: Vec<_> = facts.peers.iter().map(|(id, _)| (*id, format!("{id:x}"))).collect();
-        peers.write(encoder, "etcd_network_peer_round_trip_time_seconds", "etcd_network_peer_sent_failures", "To", &ids)
+        peers.encode_series(
+            encoder,
+            "etcd_network_peer_round_trip_time_seconds",
+            "etcd_network_peer_sent_failures",
+            "To",
+            &ids,
+        )
     });
 }
 
@@ -60,11 +66,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn etcds_names_come_with_our_values_and_after_our_names() {
+    fn etcd_metric_names_report_our_values_and_come_last() {
         let mut registry = Registry::default();
         let metrics = Metrics::new(&mut registry);
         let peers = vec![(27, "n2".to_owned())];
-        let facts = Facts { logical_bytes: 5, quota_bytes: 9, peers, ..Facts::default() };
+        let facts = MemberSample { logical_bytes: 5, quota_bytes: 9, peers, ..MemberSample::default() };
         register(&mut registry, &metrics, 26, move || facts.clone());
         metrics.proposals_committed.inc();
         metrics.peers.sent_bytes.inc_by(8);

@@ -93,7 +93,7 @@ impl GrpcMetrics {
     #[must_use]
     pub fn begin(&self, method: GrpcMethod) -> GrpcCall {
         self.started.get_or_create(&method).inc();
-        GrpcCall { metrics: self.clone(), method, begun: host_time(), code: CANCELED }
+        GrpcCall { metrics: self.clone(), method, started_at: host_time(), code: CANCELED }
     }
 }
 
@@ -102,7 +102,7 @@ impl GrpcMetrics {
 pub struct GrpcCall {
     metrics: GrpcMetrics,
     method: GrpcMethod,
-    begun: Duration,
+    started_at: Duration,
     code: usize,
 }
 
@@ -118,7 +118,7 @@ impl GrpcCall {
 
 impl Drop for GrpcCall {
     fn drop(&mut self) {
-        let took = host_time().saturating_sub(self.begun);
+        let took = host_time().saturating_sub(self.started_at);
         self.metrics.handling.get_or_create(&self.method).observe(took.as_secs_f64());
         let GrpcMethod { grpc_type, grpc_service, grpc_method } = self.method;
         let grpc_code = CODES.get(self.code).copied().unwrap_or(UNKNOWN);
@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_call_that_nobody_ended_was_cancelled() {
+    fn call_dropped_without_status_counts_as_cancelled() {
         let mut registry = Registry::default();
         let metrics = GrpcMetrics::new(&mut registry);
         let method = GrpcMethod { grpc_type: "unary", grpc_service: "etcdserverpb.KV", grpc_method: "Put" };

@@ -75,7 +75,7 @@ impl HttpMetrics {
         }
     }
 
-    pub fn panicked(&self) {
+    pub fn count_panic(&self) {
         self.panics.inc();
     }
 }
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn observations_land_in_their_operation_and_class() {
+    fn requests_are_counted_by_operation_and_status_class() {
         let mut registry = Registry::default();
         let metrics = HttpMetrics::new(&mut registry, &["kvGet", "kvPut"]);
         metrics.observe(1, 412, Some(Duration::from_micros(300)));

@@ -60,9 +60,9 @@ struct Shared {
 
 #[derive(Debug)]
 struct Level {
-    current: Spec,
+    current: LevelSpec,
     /// Counts level changes, so that a timed revert does nothing if the level was changed again.
-    change: u64,
+    change_count: u64,
 }
 
 impl fmt::Debug for LogControl {
@@ -73,20 +73,20 @@ impl fmt::Debug for LogControl {
 
 /// A default log level with overrides for some targets, written as `[target=]level` separated by commas.
 #[derive(Debug, Clone)]
-struct Spec {
+struct LevelSpec {
     text: String,
-    everything: LevelFilter,
+    default_level: LevelFilter,
     targets: Vec<(String, LevelFilter)>,
 }
 
-impl Spec {
+impl LevelSpec {
     fn parse(text: &str) -> Result<Self, LogError> {
         let unknown = || LogError::Level(text.to_owned());
-        let mut spec = Self { text: text.to_owned(), everything: LevelFilter::INFO, targets: Vec::new() };
+        let mut spec = Self { text: text.to_owned(), default_level: LevelFilter::INFO, targets: Vec::new() };
         for directive in text.split(',') {
             match directive.split_once('=') {
-                None => spec.everything = level(directive).ok_or_else(unknown)?,
-                Some((target, text)) => spec.targets.push((target.to_owned(), level(text).ok_or_else(unknown)?)),
+                None => spec.default_level = parse_level(directive).ok_or_else(unknown)?,
+                Some((target, text)) => spec.targets.push((target.to_owned(), parse_level(text).ok_or_else(unknown)?)),
             }
         }
         // The levels are valid by now, so this only fails if the filter's syntax rejects a target.
@@ -103,17 +103,17 @@ impl Spec {
             !self.targets.iter().any(|(target, _)| within(target))
         };
         let quiet = QUIET_LIBRARIES.into_iter().filter(move |(library, _)| unasked(library));
-        let quiet = quiet.map(|(library, level)| format!("{library}={}", level.min(self.everything)));
+        let quiet = quiet.map(|(library, level)| format!("{library}={}", level.min(self.default_level)));
         quiet.chain(self.targets.iter().map(|(target, level)| format!("{target}={level}")))
     }
 
-    fn filter(&self) -> Targets {
+    fn build_filter(&self) -> Targets {
         let parts = self.directives().filter_map(|directive| directive.parse::<Targets>().ok());
-        parts.fold(Targets::new(), Targets::with_targets).with_default(self.everything)
+        parts.fold(Targets::new(), Targets::with_targets).with_default(self.default_level)
     }
 }
 
-fn level(text: &str) -> Option<LevelFilter> {
+fn parse_level(text: &str) -> Option<LevelFilter> {
     match text {
         "off" => Some(LevelFilter::OFF),
         "error" => Some(LevelFilter::ERROR),
@@ -163,8 +163,8 @@ fn escape_controls(text: &str) -> String {
 
 /// Installs the process's only subscriber.
 pub fn install(format: LogFormat, level: &str) -> Result<LogControl, LogError> {
-    let level = Spec::parse(level)?;
-    let (filter, handle) = reload::Layer::new(level.filter());
+    let level = LevelSpec::parse(level)?;
+    let (filter, handle) = reload::Layer::new(level.build_filter());
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let lines = if format.is_json() {
         lines.json().flatten_event(true).with_current_span(false).boxed()
@@ -176,14 +176,14 @@ pub fn install(format: LogFormat, level: &str) -> Result<LogControl, LogError> {
 }
 
 impl LogControl {
-    fn new(reload: Option<reload::Handle<Targets, Registry>>, current: Spec) -> Self {
-        Self { shared: Arc::new(Shared { reload, level: Mutex::new(Level { current, change: 0 }) }) }
+    fn new(reload: Option<reload::Handle<Targets, Registry>>, current: LevelSpec) -> Self {
+        Self { shared: Arc::new(Shared { reload, level: Mutex::new(Level { current, change_count: 0 }) }) }
     }
 
     /// Returns a handle that remembers its level but is not connected to a subscriber.
     #[must_use]
     pub fn detached() -> Self {
-        let info = Spec { text: "info".to_owned(), everything: LevelFilter::INFO, targets: Vec::new() };
+        let info = LevelSpec { text: "info".to_owned(), default_level: LevelFilter::INFO, targets: Vec::new() };
         Self::new(None, info)
     }
 
@@ -194,17 +194,17 @@ impl LogControl {
 
     /// Sets the level permanently.
     pub fn set(&self, level: &str) -> Result<(), LogError> {
-        self.change(Spec::parse(level)?, None).map(drop)
+        self.change_level(LevelSpec::parse(level)?, None).map(drop)
     }
 
     /// Sets the level for `duration`. The previous level is then restored, unless the level was changed again.
     pub fn set_for(&self, level: &str, duration: Duration, tasks: &TaskSet) -> Result<(), LogError> {
         let before = self.shared.level.lock().current.clone();
-        let Some(mine) = self.change(Spec::parse(level)?, None)? else { return Ok(()) };
+        let Some(mine) = self.change_level(LevelSpec::parse(level)?, None)? else { return Ok(()) };
         let control = self.clone();
         tasks.spawn_until_stop("log level", async move {
             tokio::time::sleep(duration).await;
-            if let Err(error) = control.change(before, Some(mine)) {
+            if let Err(error) = control.change_level(before, Some(mine)) {
                 tracing::warn!(%error, "failed to restore the previous log level");
             }
         });
@@ -213,17 +213,17 @@ impl LogControl {
 
     /// Changes the level and returns the number of this change. If `expected` is given and is no longer the latest
     /// change, does nothing and returns `None`.
-    fn change(&self, to: Spec, expected: Option<u64>) -> Result<Option<u64>, LogError> {
+    fn change_level(&self, to: LevelSpec, expected: Option<u64>) -> Result<Option<u64>, LogError> {
         let mut level = self.shared.level.lock();
-        if expected.is_some_and(|expected| expected != level.change) {
+        if expected.is_some_and(|expected| expected != level.change_count) {
             return Ok(None);
         }
         if let Some(reload) = &self.shared.reload {
-            reload.reload(to.filter()).map_err(|_| LogError::Gone)?;
+            reload.reload(to.build_filter()).map_err(|_| LogError::Gone)?;
         }
         level.current = to;
-        level.change += 1;
-        Ok(Some(level.change))
+        level.change_count += 1;
+        Ok(Some(level.change_count))
     }
 }
 
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_level_for_a_while_reverts_by_itself() {
+    async fn temporary_level_reverts_after_its_duration() {
         let (control, tasks) = (LogControl::detached(), TaskSet::new());
         control.set_for("debug", Duration::from_secs(600), &tasks).unwrap();
         assert_eq!(control.level(), "debug");
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_later_change_outlives_the_revert() {
+    async fn later_level_change_cancels_the_pending_revert() {
         let (control, tasks) = (LogControl::detached(), TaskSet::new());
         control.set_for("debug", Duration::from_secs(600), &tasks).unwrap();
         control.set("trace").unwrap();
@@ -263,32 +263,35 @@ mod tests {
         assert_eq!(escape_controls("ü\x1b[2J\u{9b}\r\nb"), "ü\\u{1b}[2J\\u{9b}\\r\n    b");
     }
 
-    fn directives(text: &str) -> Vec<String> {
-        let text = Spec::parse(text).unwrap().filter().to_string();
+    fn parse_directives(text: &str) -> Vec<String> {
+        let text = LevelSpec::parse(text).unwrap().build_filter().to_string();
         text.split(',').map(str::to_owned).collect()
     }
 
     #[test]
     fn libraries_stay_quiet_at_every_level() {
         for level in ["info", "debug", "trace"] {
-            let found = directives(level);
+            let found = parse_directives(level);
             for (library, quiet) in QUIET_LIBRARIES {
                 assert!(found.contains(&format!("{library}={quiet}")), "{library} at {level}: {found:?}");
             }
             assert!(found.contains(&level.to_owned()));
         }
         assert!(
-            directives("error").iter().all(|directive| directive.ends_with("error")),
+            parse_directives("error").iter().all(|directive| directive.ends_with("error")),
             "quieter than that, if asked"
         );
     }
 
     #[test]
-    fn a_library_that_is_named_speaks() {
-        let found = directives("debug,openraft=debug,sled::pagecache=trace,tenure::raft=trace");
+    fn explicitly_named_library_gets_the_requested_level() {
+        let found = parse_directives("debug,openraft=debug,sled::pagecache=trace,tenure::raft=trace");
         assert!(found.contains(&"openraft=debug".to_owned()) && !found.contains(&"openraft=warn".to_owned()));
         assert!(found.contains(&"sled::pagecache=trace".to_owned()) && !found.contains(&"sled=warn".to_owned()));
         assert!(found.contains(&"tenure::raft=trace".to_owned()) && found.contains(&"hyper=info".to_owned()));
-        assert!(directives("debug,sledge=trace").contains(&"sled=warn".to_owned()), "another's name is not its own");
+        assert!(
+            parse_directives("debug,sledge=trace").contains(&"sled=warn".to_owned()),
+            "another's name is not its own"
+        );
     }
 }

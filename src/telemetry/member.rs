@@ -1,11 +1,13 @@
 //! Metrics about this member and its peers, sampled at each scrape.
 
 use super::peers::PeerMetrics;
-use super::sampled::{family, gauge, number, write_with};
+use super::sampled::{encode_gauge, encode_labelled_series, register_scrape_callback, to_const_gauge};
+#[doc(hidden)]
+pub use crate::compat::renamed::telemetry_member::*;
 use prometheus_client::registry::Registry;
 
 #[derive(Debug, Clone, Default)]
-pub struct Facts {
+pub struct MemberSample {
     pub files_bytes: u64,
     /// Bytes of live data and retained history, as the quota counts them.
     pub logical_bytes: u64,
@@ -16,12 +18,12 @@ pub struct Facts {
     /// The other members' ids and names.
     pub peers: Vec<(u64, String)>,
     /// The replication status of all members, if this member is the leader.
-    pub followed: Vec<Followed>,
+    pub followed: Vec<ReplicationStatus>,
 }
 
 /// A member's replication status, as the leader sees it.
 #[derive(Debug, Clone)]
-pub struct Followed {
+pub struct ReplicationStatus {
     pub name: String,
     pub is_reachable: bool,
     pub lag_entries: u64,
@@ -30,22 +32,23 @@ pub struct Followed {
 /// Registers the metrics. Call it once per registry. `facts` is called at each scrape.
 pub fn register<F>(registry: &mut Registry, peers: PeerMetrics, facts: F)
 where
-    F: Fn() -> Facts + Send + Sync + 'static,
+    F: Fn() -> MemberSample + Send + Sync + 'static,
 {
-    write_with(registry, move |encoder| {
+    register_scrape_callback(registry, move |encoder| {
         let facts = facts();
-        gauge(encoder, "tenure_store_files_bytes", "Bytes of the data directory's files", facts.files_bytes)?;
-        gauge(encoder, "tenure_store_quota_bytes", "Quota of logical bytes", facts.quota_bytes)?;
-        gauge(encoder, "tenure_leases", "Leases and TTLs", facts.leases)?;
-        let alarms = facts.alarms.iter().map(|(alarm, is_on)| (alarm, number(u64::from(*is_on))));
-        family(encoder, "tenure_alarm", "1 while the alarm is on", "alarm", alarms)?;
-        let reachable = facts.followed.iter().map(|member| (&member.name, number(u64::from(member.is_reachable))));
+        encode_gauge(encoder, "tenure_store_files_bytes", "Bytes of the data directory's files", facts.files_bytes)?;
+        encode_gauge(encoder, "tenure_store_quota_bytes", "Quota of logical bytes", facts.quota_bytes)?;
+        encode_gauge(encoder, "tenure_leases", "Leases and TTLs", facts.leases)?;
+        let alarms = facts.alarms.iter().map(|(alarm, is_on)| (alarm, to_const_gauge(u64::from(*is_on))));
+        encode_labelled_series(encoder, "tenure_alarm", "1 while the alarm is on", "alarm", alarms)?;
+        let reachable =
+            facts.followed.iter().map(|member| (&member.name, to_const_gauge(u64::from(member.is_reachable))));
         let help = "1 if this member, leading, has heard from that one lately";
-        family(encoder, "tenure_raft_member_reachable", help, "member", reachable)?;
-        let lags = facts.followed.iter().map(|member| (&member.name, number(member.lag_entries)));
+        encode_labelled_series(encoder, "tenure_raft_member_reachable", help, "member", reachable)?;
+        let lags = facts.followed.iter().map(|member| (&member.name, to_const_gauge(member.lag_entries)));
         let help = "Entries of this member's log, leading, that that one has not got";
-        family(encoder, "tenure_raft_member_lag_entries", help, "member", lags)?;
-        peers.write(encoder, "tenure_peer_round_trip_seconds", "tenure_peer_failures", "peer", &facts.peers)
+        encode_labelled_series(encoder, "tenure_raft_member_lag_entries", help, "member", lags)?;
+        peers.encode_series(encoder, "tenure_peer_round_trip_seconds", "tenure_peer_failures", "peer", &facts.peers)
     });
 }
 
@@ -53,7 +56,7 @@ where
 mod tests {
     use super::*;
 
-    fn scrape(facts: Facts, peers: &PeerMetrics) -> String {
+    fn scrape(facts: MemberSample, peers: &PeerMetrics) -> String {
         let mut registry = Registry::default();
         register(&mut registry, peers.clone(), move || facts.clone());
         let mut text = String::new();
@@ -68,15 +71,15 @@ mod tests {
         peers.calls_to(2).round_trip.observe(0.003);
         peers.calls_to(9).failures.inc();
         let followed =
-            |name: &str, is_reachable, lag_entries| Followed { name: name.into(), is_reachable, lag_entries };
-        let facts = Facts {
+            |name: &str, is_reachable, lag_entries| ReplicationStatus { name: name.into(), is_reachable, lag_entries };
+        let facts = MemberSample {
             files_bytes: 7,
             quota_bytes: 9,
             leases: 3,
             alarms: vec![("corrupt", false), ("slow-disk", true)],
             peers: vec![(2, "n2".into()), (3, "n\"3".into())],
             followed: vec![followed("n1", true, 0), followed("n2", false, 12)],
-            ..Facts::default()
+            ..MemberSample::default()
         };
         let text = scrape(facts, &peers);
         for line in [
@@ -99,8 +102,8 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_lead_says_nothing_of_others() {
-        let text = scrape(Facts::default(), &PeerMetrics::default());
+    fn follower_exports_no_replication_metrics() {
+        let text = scrape(MemberSample::default(), &PeerMetrics::default());
         assert!(text.contains("tenure_leases 0") && !text.contains("tenure_raft_member"), "{text}");
     }
 }

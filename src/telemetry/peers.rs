@@ -2,7 +2,7 @@
 //! each scrape. So every peer has its series before anything fails, and a removed member's series disappears.
 
 use super::SECONDS;
-use super::sampled::family;
+use super::sampled::encode_labelled_series;
 use parking_lot::Mutex;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::counter::Counter;
@@ -41,7 +41,7 @@ impl PeerMetrics {
     }
 
     /// Writes one series for each peer, given by its id and the value of its label.
-    pub(super) fn write(
+    pub(super) fn encode_series(
         &self,
         encoder: &mut DescriptorEncoder<'_>,
         round_trip: &str,
@@ -51,8 +51,8 @@ impl PeerMetrics {
     ) -> fmt::Result {
         let calls: Vec<(&String, PeerCalls)> = peers.iter().map(|(id, value)| (value, self.calls_to(*id))).collect();
         let round_trips = calls.iter().map(|(value, calls)| (value, calls.round_trip.clone()));
-        family(encoder, round_trip, "Time of a heartbeat there and back", label, round_trips)?;
+        encode_labelled_series(encoder, round_trip, "Time of a heartbeat there and back", label, round_trips)?;
         let failed = calls.iter().map(|(value, calls)| (value, calls.failures.clone()));
-        family(encoder, failures, "Calls to the member that failed", label, failed)
+        encode_labelled_series(encoder, failures, "Calls to the member that failed", label, failed)
     }
 }

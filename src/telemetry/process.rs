@@ -1,7 +1,7 @@
 //! Process metrics (memory, CPU time, file descriptors) under the standard Prometheus names. They are read from `/proc`
 //! at each scrape, and are absent on systems without it.
 
-use super::sampled::gauge;
+use super::sampled::encode_gauge;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
@@ -29,43 +29,50 @@ struct Usage {
 
 impl Collector for ProcessCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        if let Some(usage) = usage() {
-            counter(&mut encoder, "process_cpu_seconds", "User and system time spent", usage.cpu_seconds)?;
-            gauge(&mut encoder, "process_resident_memory_bytes", "Resident memory", usage.resident_bytes)?;
-            gauge(&mut encoder, "process_virtual_memory_bytes", "Virtual memory", usage.virtual_bytes)?;
-            gauge(&mut encoder, "process_threads", "Threads", usage.threads)?;
+        if let Some(usage) = read_usage() {
+            encode_counter(&mut encoder, "process_cpu_seconds", "User and system time spent", usage.cpu_seconds)?;
+            encode_gauge(&mut encoder, "process_resident_memory_bytes", "Resident memory", usage.resident_bytes)?;
+            encode_gauge(&mut encoder, "process_virtual_memory_bytes", "Virtual memory", usage.virtual_bytes)?;
+            encode_gauge(&mut encoder, "process_threads", "Threads", usage.threads)?;
         }
-        if let Some(open) = open_files() {
-            gauge(&mut encoder, "process_open_fds", "Open file descriptors", open)?;
+        if let Some(open) = count_open_files() {
+            encode_gauge(&mut encoder, "process_open_fds", "Open file descriptors", open)?;
         }
-        if let Some(max) = fs::read_to_string("/proc/self/limits").ok().and_then(|limits| files_max(&limits)) {
-            gauge(&mut encoder, "process_max_fds", "File descriptors allowed", max)?;
+        if let Some(max) =
+            fs::read_to_string("/proc/self/limits").ok().and_then(|limits| parse_open_files_limit(&limits))
+        {
+            encode_gauge(&mut encoder, "process_max_fds", "File descriptors allowed", max)?;
         }
         Ok(())
     }
 }
 
-fn counter(encoder: &mut DescriptorEncoder<'_>, name: &str, help: &str, value: f64) -> Result<(), std::fmt::Error> {
+fn encode_counter(
+    encoder: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    value: f64,
+) -> Result<(), std::fmt::Error> {
     let metric = ConstCounter::new(value);
     metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
 }
 
-fn usage() -> Option<Usage> {
+fn read_usage() -> Option<Usage> {
     parse_stat(&fs::read_to_string("/proc/self/stat").ok()?)
 }
 
 /// Returns the resident memory of this process, if the system reports it.
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {
-    usage().map(|usage| usage.resident_bytes)
+    read_usage().map(|usage| usage.resident_bytes)
 }
 
-fn open_files() -> Option<u64> {
+fn count_open_files() -> Option<u64> {
     // Do not count the descriptor that is open to read the directory.
     Some((fs::read_dir("/proc/self/fd").ok()?.count() as u64).saturating_sub(1))
 }
 
-fn files_max(limits: &str) -> Option<u64> {
+fn parse_open_files_limit(limits: &str) -> Option<u64> {
     let line = limits.lines().find(|line| line.starts_with("Max open files"))?;
     line.split_whitespace().nth(3)?.parse().ok()
 }
@@ -102,6 +109,6 @@ mod tests {
     #[test]
     fn the_limit_of_open_files_is_found() {
         let limits = "Limit  Soft Limit  Hard Limit  Units\nMax open files            1024                 4096                 files\n";
-        assert_eq!(files_max(limits), Some(1024));
+        assert_eq!(parse_open_files_limit(limits), Some(1024));
     }
 }

@@ -8,32 +8,35 @@ use prometheus_client::registry::Registry;
 use std::fmt::{self, Debug};
 
 /// A gauge's name, help text and value.
-pub(super) type Row = (&'static str, &'static str, u64);
+pub(super) type GaugeSample = (&'static str, &'static str, u64);
 
 /// Registers one gauge per row. Call it once per registry. `sample` is called at each scrape.
-pub(super) fn register<const N: usize>(registry: &mut Registry, sample: impl Fn() -> [Row; N] + Send + Sync + 'static) {
-    write_with(registry, move |encoder| {
-        sample().into_iter().try_for_each(|(name, help, value)| gauge(encoder, name, help, value))
+pub(super) fn register_gauges<const N: usize>(
+    registry: &mut Registry,
+    sample: impl Fn() -> [GaugeSample; N] + Send + Sync + 'static,
+) {
+    register_scrape_callback(registry, move |encoder| {
+        sample().into_iter().try_for_each(|(name, help, value)| encode_gauge(encoder, name, help, value))
     });
 }
 
 /// Registers a callback that writes its own metrics into each scrape. Use it for metrics with labels.
-pub(super) fn write_with<F>(registry: &mut Registry, write: F)
+pub(super) fn register_scrape_callback<F>(registry: &mut Registry, write: F)
 where
     F: Fn(&mut DescriptorEncoder<'_>) -> fmt::Result + Send + Sync + 'static,
 {
-    registry.register_collector(Box::new(Sampled(write)));
+    registry.register_collector(Box::new(CallbackCollector(write)));
 }
 
-struct Sampled<F>(F);
+struct CallbackCollector<F>(F);
 
-impl<F> Debug for Sampled<F> {
+impl<F> Debug for CallbackCollector<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Sampled")
     }
 }
 
-impl<F> Collector for Sampled<F>
+impl<F> Collector for CallbackCollector<F>
 where
     F: Fn(&mut DescriptorEncoder<'_>) -> fmt::Result + Send + Sync + 'static,
 {
@@ -42,18 +45,18 @@ where
     }
 }
 
-pub(super) fn number(value: u64) -> ConstGauge<i64> {
+pub(super) fn to_const_gauge(value: u64) -> ConstGauge<i64> {
     ConstGauge::new(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
 /// Writes one gauge into a scrape.
-pub(super) fn gauge(encoder: &mut DescriptorEncoder<'_>, name: &str, help: &str, value: u64) -> fmt::Result {
-    let metric = number(value);
+pub(super) fn encode_gauge(encoder: &mut DescriptorEncoder<'_>, name: &str, help: &str, value: u64) -> fmt::Result {
+    let metric = to_const_gauge(value);
     metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
 }
 
 /// Writes a metric with one series per label value. Writes nothing if there are no series.
-pub(super) fn family<M: EncodeMetric>(
+pub(super) fn encode_labelled_series<M: EncodeMetric>(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
     help: &str,

@@ -18,7 +18,7 @@ pub fn register<F>(registry: &mut Registry, lag: F)
 where
     F: Fn() -> WatchLag + Send + Sync + 'static,
 {
-    sampled::register(registry, move || {
+    sampled::register_gauges(registry, move || {
         let lag = lag();
         [
             ("tenure_watch_lag_revisions", "Revisions that the slowest watch stream is behind", lag.slowest_revisions),
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scrape_asks_for_the_lag_of_now() {
+    fn scrape_samples_the_current_lag() {
         let mut registry = Registry::default();
         register(&mut registry, || WatchLag { slowest_revisions: 7, catching_up: 2, buffered_bytes: 4096 });
         let mut text = String::new();

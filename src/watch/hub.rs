@@ -2,8 +2,8 @@
 
 use super::History;
 use super::group::Group;
-use super::index::parts_of;
-use super::live::{HubOptions, Live, Reader, Shared, Slot};
+use super::index::to_visible_ranges;
+use super::live::{HubOptions, LiveWatchers, Mailbox, Reader, Shared};
 use super::ring::Ring;
 use super::watcher::{KeyWait, WatchSpec, Watcher};
 use crate::env::TaskSet;
@@ -38,7 +38,7 @@ pub struct Lag {
 
 /// A stream whose reader has not yet taken events that were published some time ago.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Slow {
+pub struct SlowWatch {
     /// The number of revisions from the first one waiting to the newest.
     pub revisions: u64,
     /// Whether the stream is currently reading from history.
@@ -59,17 +59,17 @@ impl Hub {
     #[must_use]
     pub fn new(history: Arc<dyn History>, options: HubOptions, tasks: TaskSet, metrics: Metrics) -> Self {
         let catch_ups = Arc::new(Semaphore::new(options.catch_ups));
-        Self::with(history, options, tasks, metrics, catch_ups, true)
+        Self::from_parts(history, options, tasks, metrics, catch_ups, true)
     }
 
     /// Creates a hub for another store, sharing this one's limit on history reads. There can be thousands of these, so
     /// they keep no events while they have no watchers.
-    pub(super) fn beside(&self, history: Arc<dyn History>, options: HubOptions) -> Self {
-        let Shared { tasks, metrics, catch_ups, .. } = &*self.shared;
-        Self::with(history, options, tasks.clone(), metrics.clone(), Arc::clone(catch_ups), false)
+    pub(super) fn create_sibling(&self, history: Arc<dyn History>, options: HubOptions) -> Self {
+        let Shared { tasks, metrics, history_permits: catch_ups, .. } = &*self.shared;
+        Self::from_parts(history, options, tasks.clone(), metrics.clone(), Arc::clone(catch_ups), false)
     }
 
-    fn with(
+    fn from_parts(
         history: Arc<dyn History>,
         options: HubOptions,
         tasks: TaskSet,
@@ -80,14 +80,14 @@ impl Hub {
         let revision = history.revision();
         let shared = Shared {
             ring: RwLock::new(Ring::new(revision, options.ring_bytes)),
-            live: Mutex::new(Live::new()),
+            live: Mutex::new(LiveWatchers::new()),
             matched: AtomicI64::new(revision),
             streams: AtomicUsize::new(0),
             published: Notify::new(),
-            over: AtomicBool::new(false),
+            is_shut_down: AtomicBool::new(false),
             keeps_unwatched_events,
             history,
-            catch_ups,
+            history_permits: catch_ups,
             tasks,
             metrics,
             options,
@@ -96,17 +96,17 @@ impl Hub {
     }
 
     /// Spawns `run` on the member's task set.
-    pub(super) fn start(self) {
+    pub(super) fn spawn(self) {
         self.shared.tasks.clone().spawn("watch hub", self.run());
     }
 
-    pub(super) fn drops_events(&self) -> bool {
-        !self.shared.keeps_unwatched_events && self.streams() == 0
+    pub(super) fn should_drop_events(&self) -> bool {
+        !self.shared.keeps_unwatched_events && self.stream_count() == 0
     }
 
     /// Shuts the hub down and ends its watchers.
-    pub(super) fn end(&self) {
-        drop(Over(&self.shared));
+    pub(super) fn shut_down(&self) {
+        drop(ShutdownGuard(&self.shared));
         self.shared.published.notify_one();
     }
 
@@ -121,25 +121,25 @@ impl Hub {
                 ring.push(events.clone());
             }
         }
-        self.wake();
+        self.wake_matcher();
     }
 
     /// Makes every watcher continue from history. Call this when the store has jumped to `revision` without publishing
     /// the revisions before it, as after a snapshot install, and `revision` is readable.
     pub fn reset(&self, revision: Revision) {
         self.shared.ring.write().reset(revision);
-        self.wake();
+        self.wake_matcher();
     }
 
     /// Makes every watcher return `Nudged`, to signal that something its caller depends on has changed.
-    pub fn nudge(&self) {
+    pub fn nudge_watchers(&self) {
         for slot in self.shared.live.lock().slots.values() {
             slot.nudged.store(true, Ordering::Release);
-            slot.wake.give();
+            slot.wake.notify();
         }
     }
 
-    fn wake(&self) {
+    fn wake_matcher(&self) {
         if self.shared.streams.load(Ordering::Acquire) > 0 {
             self.shared.published.notify_one();
         }
@@ -153,17 +153,17 @@ impl Hub {
 
     /// Returns the number of open streams and key waits.
     #[must_use]
-    pub fn streams(&self) -> usize {
+    pub fn stream_count(&self) -> usize {
         self.shared.streams.load(Ordering::Acquire)
     }
 
     /// Returns the watched ranges in which any of these keys is visible.
     #[must_use]
-    pub fn watched(&self, keys: &[Bytes]) -> Vec<Watched> {
+    pub fn find_watched_ranges(&self, keys: &[Bytes]) -> Vec<Watched> {
         let mut ranges: BTreeMap<KeyRange, usize> = BTreeMap::new();
         let live = self.shared.live.lock();
         for key in keys {
-            live.index.watched(key, |range, watchers| {
+            live.index.for_each_watched_range(key, |range, watchers| {
                 ranges.insert(range.clone(), watchers);
             });
         }
@@ -176,11 +176,11 @@ impl Hub {
     #[must_use]
     pub fn lag(&self) -> Lag {
         let published = self.revision();
-        let slots: Vec<Arc<Slot>> = {
+        let slots: Vec<Arc<Mailbox>> = {
             let live = self.shared.live.lock();
             live.slots.values().chain(live.groups.values()).cloned().collect()
         };
-        let first = slots.iter().filter_map(|slot| slot.first_due()).min();
+        let first = slots.iter().filter_map(|slot| slot.first_pending_revision()).min();
         let slowest = first.map_or(0, |first| published.saturating_add(1).saturating_sub(first));
         Lag {
             slowest_revisions: u64::try_from(slowest).unwrap_or(0),
@@ -190,13 +190,13 @@ impl Hub {
 
     /// Returns the streams that still have a revision up to `published` waiting, slowest first. Visits every stream.
     #[must_use]
-    pub fn slow(&self, published: Revision, most: usize) -> Vec<Slow> {
+    pub fn list_slow_watches(&self, published: Revision, most: usize) -> Vec<SlowWatch> {
         let newest = self.revision();
-        let slots: Vec<Arc<Slot>> = self.shared.live.lock().slots.values().cloned().collect();
-        let due = |slot: Arc<Slot>| Some((slot.first_due().filter(|first| *first <= published)?, slot));
-        let mut slow: Vec<(Revision, Arc<Slot>)> = slots.into_iter().filter_map(due).collect();
+        let slots: Vec<Arc<Mailbox>> = self.shared.live.lock().slots.values().cloned().collect();
+        let due = |slot: Arc<Mailbox>| Some((slot.first_pending_revision().filter(|first| *first <= published)?, slot));
+        let mut slow: Vec<(Revision, Arc<Mailbox>)> = slots.into_iter().filter_map(due).collect();
         slow.sort_by_key(|(first, _)| *first);
-        let told = |(first, slot): (Revision, Arc<Slot>)| Slow {
+        let told = |(first, slot): (Revision, Arc<Mailbox>)| SlowWatch {
             revisions: u64::try_from(newest.saturating_add(1).saturating_sub(first)).unwrap_or(0),
             in_history: slot.in_history.load(Ordering::Relaxed),
             ranges: slot.parts.iter().flat_map(|parts| parts.iter().cloned()).collect(),
@@ -208,16 +208,18 @@ impl Hub {
     /// Matches published events against the live watchers until the node stops or the hub is ended. Then ends the
     /// watchers.
     pub async fn run(self) {
-        let _over = Over(&self.shared);
+        let _over = ShutdownGuard(&self.shared);
         let stopping = self.shared.tasks.stopping().clone();
         let mut told = Vec::new();
         loop {
-            while self.shared.match_some(&mut told) {
-                wake_in_turn(&mut told).await;
+            while self.shared.match_next_batch(&mut told) {
+                wake_in_batches(&mut told).await;
                 tokio::task::yield_now().await;
             }
-            wake_in_turn(&mut told).await;
-            if stopping.run_until_cancelled(self.shared.published.notified()).await.is_none() || self.shared.is_over() {
+            wake_in_batches(&mut told).await;
+            if stopping.run_until_cancelled(self.shared.published.notified()).await.is_none()
+                || self.shared.is_shut_down()
+            {
                 return;
             }
         }
@@ -231,7 +233,7 @@ impl Hub {
             let problem = format!("{count} given, allowed are 1 to {}", limits::WATCH_TARGETS_MAX);
             return Err(Rejection::Invalid { field: "targets".to_owned(), problem }.into());
         }
-        let (registration, current) = self.shared.register(parts_of(&spec.targets))?;
+        let (registration, current) = self.shared.register_watcher(to_visible_ranges(&spec.targets))?;
         let next = spec.after.unwrap_or(current).saturating_add(1);
         let compacted = self.shared.history.compacted_revision();
         if next < compacted {
@@ -241,52 +243,52 @@ impl Hub {
     }
 
     /// Registers a wait for changes to one key, without their content. Register first, then read the key, then wait.
-    pub fn wait_key(&self, key: Bytes) -> Result<KeyWait, Failure> {
-        let (registration, _) = self.shared.register(parts_of(&[KeyRange::key(key)]))?;
+    pub fn register_key_wait(&self, key: Bytes) -> Result<KeyWait, Failure> {
+        let (registration, _) = self.shared.register_watcher(to_visible_ranges(&[KeyRange::key(key)]))?;
         Ok(KeyWait::new(registration))
     }
 
     /// Creates a group for watchers that are polled by one task.
     #[must_use]
-    pub fn group(&self) -> Group {
+    pub fn create_group(&self) -> Group {
         let mut live = self.shared.live.lock();
         live.next_id += 1;
-        let (id, slot) = (live.next_id, Arc::new(Slot::default()));
+        let (id, slot) = (live.next_id, Arc::new(Mailbox::default()));
         live.groups.insert(id, Arc::clone(&slot));
         Group::new(Arc::clone(&self.shared), slot, id)
     }
 }
 
-async fn wake_in_turn(told: &mut Vec<Arc<Slot>>) {
+async fn wake_in_batches(told: &mut Vec<Arc<Mailbox>>) {
     for (woken, slot) in told.drain(..).enumerate() {
         if woken > 0 && woken % WAKE_MAX == 0 {
             tokio::task::yield_now().await;
         }
-        slot.wake.give();
+        slot.wake.notify();
     }
 }
 
 /// Ends all watchers when it is dropped.
-struct Over<'a>(&'a Shared);
+struct ShutdownGuard<'a>(&'a Shared);
 
-impl Drop for Over<'_> {
+impl Drop for ShutdownGuard<'_> {
     fn drop(&mut self) {
         let live = self.0.live.lock();
-        self.0.over.store(true, Ordering::Release);
-        live.slots.values().for_each(|slot| slot.wake.give());
+        self.0.is_shut_down.store(true, Ordering::Release);
+        live.slots.values().for_each(|slot| slot.wake.notify());
     }
 }
 
 #[cfg(test)]
 impl Hub {
-    pub(super) fn match_all(&self) {
+    pub(super) fn match_all_published(&self) {
         let mut told = Vec::new();
-        while self.shared.match_some(&mut told) {}
-        told.iter().for_each(|slot| slot.wake.give());
+        while self.shared.match_next_batch(&mut told) {}
+        told.iter().for_each(|slot| slot.wake.notify());
     }
 
     pub(super) fn is_empty(&self) -> bool {
         let live = self.shared.live.lock();
-        live.index.is_empty() && live.slots.is_empty() && live.groups.is_empty() && live.due.is_empty()
+        live.index.is_empty() && live.slots.is_empty() && live.groups.is_empty() && live.scheduled_wakeups.is_empty()
     }
 }

@@ -4,8 +4,8 @@
 //! watchers end when it is deleted.
 
 use super::HubOptions;
-use super::hub::{Hub, Lag, Slow};
-use super::stored::Stored;
+use super::hub::{Hub, Lag, SlowWatch};
+use super::stored::StoreHistory;
 use crate::machine::{Changes, Readers};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{NamespaceId, Rejection, Revision, limits};
@@ -30,7 +30,7 @@ impl Hubs {
 
     /// The hub of `default`.
     #[must_use]
-    pub fn root(&self) -> &Hub {
+    pub fn default_hub(&self) -> &Hub {
         &self.default
     }
 
@@ -38,22 +38,22 @@ impl Hubs {
     ///
     /// # Errors
     /// `NamespaceNotFound` if the namespace was deleted.
-    pub fn of(&self, namespace: NamespaceId, readers: &Readers) -> Result<Hub, Rejection> {
+    pub fn get_or_create(&self, namespace: NamespaceId, readers: &Readers) -> Result<Hub, Rejection> {
         if let Some(hub) = self.all.read().get(&namespace) {
             return Ok(hub.clone());
         }
         let mut all = self.all.write();
         // The lock is held for this lookup: `remove_namespace` is called only after the reader is gone.
-        let reader = readers.of(namespace).ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()))?;
+        let reader = readers.get(namespace).ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()))?;
         let hub = all.entry(namespace).or_insert_with(|| {
             // Revisions that are already readable may still be published later. `publish` skips them.
             let options = HubOptions {
-                ring_bytes: limits::WATCH_RING_BYTES_BESIDE,
-                streams: limits::WATCH_STREAMS_BESIDE,
+                ring_bytes: limits::NAMESPACE_WATCH_RING_BYTES,
+                streams: limits::NAMESPACE_WATCH_STREAMS_MAX,
                 ..HubOptions::default()
             };
-            let hub = self.default.beside(Arc::new(Stored(reader)), options);
-            hub.clone().start();
+            let hub = self.default.create_sibling(Arc::new(StoreHistory(reader)), options);
+            hub.clone().spawn();
             hub
         });
         Ok(hub.clone())
@@ -64,7 +64,7 @@ impl Hubs {
         let Some(hub) = self.all.read().get(namespace).cloned() else { return };
         match (replaced_at, events.last()) {
             (Some(revision), _) => hub.reset(*revision),
-            (None, Some(last)) if hub.drops_events() => hub.reset(last.revision),
+            (None, Some(last)) if hub.should_drop_events() => hub.reset(last.revision),
             (None, Some(_)) => {
                 let known = hub.revision();
                 hub.publish(&events[events.partition_point(|events| events.revision <= known)..]);
@@ -76,13 +76,13 @@ impl Hubs {
     /// Ends the watchers of a deleted namespace.
     pub(crate) fn remove_namespace(&self, namespace: NamespaceId) {
         if let Some(hub) = self.all.write().remove(&namespace) {
-            hub.end();
+            hub.shut_down();
         }
     }
 
     /// Makes every watcher check its rights again.
-    pub fn nudge(&self) {
-        self.all.read().values().for_each(Hub::nudge);
+    pub fn nudge_watchers(&self) {
+        self.all.read().values().for_each(Hub::nudge_watchers);
     }
 
     /// The newest revision of each namespace that has a hub.
@@ -102,13 +102,18 @@ impl Hubs {
 
     /// The slowest streams of all namespaces, among those that have had events waiting since `published`.
     #[must_use]
-    pub fn slow(&self, published: &BTreeMap<NamespaceId, Revision>, most: usize) -> Vec<(NamespaceId, Slow)> {
+    pub fn list_slow_watches(
+        &self,
+        published: &BTreeMap<NamespaceId, Revision>,
+        most: usize,
+    ) -> Vec<(NamespaceId, SlowWatch)> {
         let slow = |(namespace, hub): (NamespaceId, Hub)| {
-            let slow = published.get(&namespace).map_or_else(Vec::new, |published| hub.slow(*published, most));
+            let slow =
+                published.get(&namespace).map_or_else(Vec::new, |published| hub.list_slow_watches(*published, most));
             slow.into_iter().map(move |slow| (namespace, slow))
         };
         let hubs = self.all.read().clone();
-        let mut all: Vec<(NamespaceId, Slow)> = hubs.into_iter().flat_map(slow).collect();
+        let mut all: Vec<(NamespaceId, SlowWatch)> = hubs.into_iter().flat_map(slow).collect();
         all.sort_by_key(|(_, slow)| std::cmp::Reverse(slow.revisions));
         all.truncate(most);
         all
@@ -116,14 +121,14 @@ impl Hubs {
 
     /// The number of open streams and waits in one namespace.
     #[must_use]
-    pub fn streams_of(&self, namespace: NamespaceId) -> usize {
-        self.all.read().get(&namespace).map_or(0, Hub::streams)
+    pub fn stream_count_in(&self, namespace: NamespaceId) -> usize {
+        self.all.read().get(&namespace).map_or(0, Hub::stream_count)
     }
 
     /// The number of open streams and waits in all namespaces.
     #[must_use]
-    pub fn streams(&self) -> usize {
-        self.all.read().values().map(Hub::streams).sum()
+    pub fn stream_count(&self) -> usize {
+        self.all.read().values().map(Hub::stream_count).sum()
     }
 }
 

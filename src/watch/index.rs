@@ -1,6 +1,6 @@
 //! Finds the watchers of a key: an exact-key map for single keys and an interval tree for ranges.
 
-use super::intervals::Intervals;
+use super::intervals::IntervalTree;
 use crate::model::KeyRange;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,23 +8,23 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug)]
 pub(super) struct Index<T> {
     exact: BTreeMap<Bytes, BTreeMap<u64, T>>,
-    ranges: Intervals<T>,
+    ranges: IntervalTree<T>,
 }
 
 /// The parts of a watcher's targets that can match, without duplicates.
-pub(super) type Parts = BTreeSet<KeyRange>;
+pub(super) type VisibleRanges = BTreeSet<KeyRange>;
 
 /// Returns the visible parts of `targets`: drops empty ranges and cuts out the hidden prefix.
-pub(super) fn parts_of(targets: &[KeyRange]) -> Parts {
+pub(super) fn to_visible_ranges(targets: &[KeyRange]) -> VisibleRanges {
     targets.iter().flat_map(KeyRange::visible_parts).collect()
 }
 
 impl<T: Clone> Index<T> {
     pub(super) fn new() -> Self {
-        Self { exact: BTreeMap::new(), ranges: Intervals::new() }
+        Self { exact: BTreeMap::new(), ranges: IntervalTree::new() }
     }
 
-    pub(super) fn insert(&mut self, parts: &Parts, id: u64, member: &T) {
+    pub(super) fn insert(&mut self, parts: &VisibleRanges, id: u64, member: &T) {
         for part in parts {
             match part.single_key() {
                 Some(key) => {
@@ -35,7 +35,7 @@ impl<T: Clone> Index<T> {
         }
     }
 
-    pub(super) fn remove(&mut self, parts: &Parts, id: u64) {
+    pub(super) fn remove(&mut self, parts: &VisibleRanges, id: u64) {
         for part in parts {
             let Some(key) = part.single_key() else {
                 self.ranges.remove(part, id);
@@ -52,7 +52,7 @@ impl<T: Clone> Index<T> {
 
     /// Calls `hit` for each watcher of `key`, once per matching part. Returns the cost: tree nodes visited plus members
     /// hit, with the exact-key map counted as one node.
-    pub(super) fn matching(&self, key: &[u8], mut hit: impl FnMut(&T)) -> usize {
+    pub(super) fn for_each_watcher(&self, key: &[u8], mut hit: impl FnMut(&T)) -> usize {
         let mut hits = 0;
         let mut count = |member: &T| {
             hits += 1;
@@ -61,16 +61,16 @@ impl<T: Clone> Index<T> {
         if let Some(members) = self.exact.get(key) {
             members.values().for_each(&mut count);
         }
-        let visited = self.ranges.containing(key, &mut count);
+        let visited = self.ranges.for_each_member_at(key, &mut count);
         1 + visited + hits
     }
 
     /// Calls `hit` for each watched range that contains `key`, with its number of watchers.
-    pub(super) fn watched(&self, key: &Bytes, mut hit: impl FnMut(&KeyRange, usize)) {
+    pub(super) fn for_each_watched_range(&self, key: &Bytes, mut hit: impl FnMut(&KeyRange, usize)) {
         if let Some(members) = self.exact.get(key) {
             hit(&KeyRange::key(key.clone()), members.len());
         }
-        self.ranges.ranges(key, &mut hit);
+        self.ranges.for_each_range_at(key, &mut hit);
     }
 
     #[cfg(test)]

@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 #[derive(Debug)]
-pub(super) struct Intervals<T> {
+pub(super) struct IntervalTree<T> {
     root: Link<T>,
     inserted: u64,
 }
@@ -28,7 +28,7 @@ struct Node<T> {
     right: Link<T>,
 }
 
-impl<T> Intervals<T> {
+impl<T> IntervalTree<T> {
     pub(super) fn new() -> Self {
         Self { root: None, inserted: 0 }
     }
@@ -42,7 +42,7 @@ impl<T> Intervals<T> {
         let node = Node {
             range: range.clone(),
             end_max: range.end.clone(),
-            priority: mix(self.inserted),
+            priority: hash_to_priority(self.inserted),
             members: BTreeMap::from([(id, member)]),
             left: None,
             right: None,
@@ -59,13 +59,13 @@ impl<T> Intervals<T> {
     }
 
     /// Calls `hit` for every member of every range that contains `key`; returns the nodes visited.
-    pub(super) fn containing(&self, key: &[u8], hit: &mut impl FnMut(&T)) -> usize {
-        stab(&self.root, key, &mut |node| node.members.values().for_each(&mut *hit))
+    pub(super) fn for_each_member_at(&self, key: &[u8], hit: &mut impl FnMut(&T)) -> usize {
+        visit_nodes_containing(&self.root, key, &mut |node| node.members.values().for_each(&mut *hit))
     }
 
     /// Calls `hit` for every range that contains `key`, with how many members it has.
-    pub(super) fn ranges(&self, key: &[u8], hit: &mut impl FnMut(&KeyRange, usize)) {
-        stab(&self.root, key, &mut |node| hit(&node.range, node.members.len()));
+    pub(super) fn for_each_range_at(&self, key: &[u8], hit: &mut impl FnMut(&KeyRange, usize)) {
+        visit_nodes_containing(&self.root, key, &mut |node| hit(&node.range, node.members.len()));
     }
 
     #[cfg(test)]
@@ -75,7 +75,7 @@ impl<T> Intervals<T> {
 }
 
 impl<T> Node<T> {
-    fn refresh(&mut self) {
+    fn update_end_max(&mut self) {
         let below = [&self.left, &self.right];
         let ends = below.into_iter().flatten().map(|node| &node.end_max);
         self.end_max = ends.fold(self.range.end.clone(), |max, end| match compare_ends(end, &max) {
@@ -94,13 +94,13 @@ fn compare_ends(a: &Option<Bytes>, b: &Option<Bytes>) -> Ordering {
     }
 }
 
-fn compare(a: &KeyRange, b: &KeyRange) -> Ordering {
+fn compare_ranges(a: &KeyRange, b: &KeyRange) -> Ordering {
     a.start.cmp(&b.start).then_with(|| compare_ends(&a.end, &b.end))
 }
 
 fn find<'a, T>(mut link: &'a mut Link<T>, range: &KeyRange) -> Option<&'a mut Node<T>> {
     while let Some(node) = link {
-        match compare(range, &node.range) {
+        match compare_ranges(range, &node.range) {
             Ordering::Less => link = &mut node.left,
             Ordering::Greater => link = &mut node.right,
             Ordering::Equal => return Some(node),
@@ -113,17 +113,17 @@ fn insert<T>(link: Link<T>, mut new: Box<Node<T>>) -> Link<T> {
     match link {
         None => Some(new),
         Some(mut node) if node.priority >= new.priority => {
-            if compare(&new.range, &node.range).is_lt() {
+            if compare_ranges(&new.range, &node.range).is_lt() {
                 node.left = insert(node.left.take(), new);
             } else {
                 node.right = insert(node.right.take(), new);
             }
-            node.refresh();
+            node.update_end_max();
             Some(node)
         }
         Some(node) => {
             (new.left, new.right) = split(Some(node), &new.range);
-            new.refresh();
+            new.update_end_max();
             Some(new)
         }
     }
@@ -132,27 +132,27 @@ fn insert<T>(link: Link<T>, mut new: Box<Node<T>>) -> Link<T> {
 /// Splits a tree into the nodes before `range` and those after it. `range` itself must not be in the tree.
 fn split<T>(link: Link<T>, range: &KeyRange) -> (Link<T>, Link<T>) {
     let Some(mut node) = link else { return (None, None) };
-    if compare(&node.range, range).is_lt() {
+    if compare_ranges(&node.range, range).is_lt() {
         let (left, right) = split(node.right.take(), range);
         node.right = left;
-        node.refresh();
+        node.update_end_max();
         (Some(node), right)
     } else {
         let (left, right) = split(node.left.take(), range);
         node.left = right;
-        node.refresh();
+        node.update_end_max();
         (left, Some(node))
     }
 }
 
 fn remove<T>(link: Link<T>, range: &KeyRange) -> Link<T> {
     let mut node = link?;
-    match compare(range, &node.range) {
+    match compare_ranges(range, &node.range) {
         Ordering::Less => node.left = remove(node.left.take(), range),
         Ordering::Greater => node.right = remove(node.right.take(), range),
         Ordering::Equal => return merge(node.left.take(), node.right.take()),
     }
-    node.refresh();
+    node.update_end_max();
     Some(node)
 }
 
@@ -161,34 +161,34 @@ fn merge<T>(left: Link<T>, right: Link<T>) -> Link<T> {
         (None, other) | (other, None) => other,
         (Some(mut left), Some(right)) if left.priority >= right.priority => {
             left.right = merge(left.right.take(), Some(right));
-            left.refresh();
+            left.update_end_max();
             Some(left)
         }
         (left, Some(mut right)) => {
             right.left = merge(left, right.left.take());
-            right.refresh();
+            right.update_end_max();
             Some(right)
         }
     }
 }
 
-fn stab<T>(link: &Link<T>, key: &[u8], hit: &mut impl FnMut(&Node<T>)) -> usize {
+fn visit_nodes_containing<T>(link: &Link<T>, key: &[u8], hit: &mut impl FnMut(&Node<T>)) -> usize {
     let Some(node) = link else { return 0 };
     if node.end_max.as_ref().is_some_and(|end| &end[..] <= key) {
         return 1;
     }
-    let mut visited = 1 + stab(&node.left, key, hit);
+    let mut visited = 1 + visit_nodes_containing(&node.left, key, hit);
     if &node.range.start[..] <= key {
         if node.range.contains(key) {
             hit(node);
         }
-        visited += stab(&node.right, key, hit);
+        visited += visit_nodes_containing(&node.right, key, hit);
     }
     visited
 }
 
 /// SplitMix64's finaliser.
-fn mix(counter: u64) -> u64 {
+fn hash_to_priority(counter: u64) -> u64 {
     let mut x = counter.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -1,13 +1,13 @@
 //! The state that a hub shares with its watchers: the ring and the set of live watchers.
 //!
 //! Publishing touches only the ring. Matching runs in the hub's own task, slightly behind the published revision;
-//! `matched` says how far it has got. A watcher's `Slot` holds a hint: the first matching revision that its reader has
+//! `matched_revision` says how far it has got. A watcher's `Mailbox` holds a hint: the first matching revision that its reader has
 //! not taken yet. The reader clears the hint *before* it reads the ring, so any later match sets it again and no event
 //! is missed.
 
 use super::History;
-use super::index::{Index, Parts};
-use super::ring::{Ring, Taken};
+use super::index::{Index, VisibleRanges};
+use super::ring::{Ring, RingRead};
 use crate::env::{Signal, TaskSet};
 use crate::model::{Failure, Revision, RevisionEvents, Why, limits};
 use crate::telemetry::Metrics;
@@ -48,7 +48,7 @@ impl Default for HubOptions {
 pub(super) struct Shared {
     pub(super) options: HubOptions,
     pub(super) ring: RwLock<Ring>,
-    pub(super) live: Mutex<Live>,
+    pub(super) live: Mutex<LiveWatchers>,
     /// Every revision up to this one has been matched against the live watchers.
     pub(super) matched: AtomicI64,
     /// The number of registered streams. The publisher reads it to avoid waking a hub that has no watchers.
@@ -56,28 +56,28 @@ pub(super) struct Shared {
     pub(super) published: Notify,
     /// Whether the hub has ended, as on shutdown. Set with `live` held. It is separate from the token of `tasks`, whose
     /// single lock all watchers would contend for on every event.
-    pub(super) over: AtomicBool,
+    pub(super) is_shut_down: AtomicBool,
     pub(super) keeps_unwatched_events: bool,
     pub(super) history: Arc<dyn History>,
-    pub(super) catch_ups: Arc<Semaphore>,
+    pub(super) history_permits: Arc<Semaphore>,
     pub(super) tasks: TaskSet,
     pub(super) metrics: Metrics,
 }
 
 #[derive(Debug)]
-pub(super) struct Live {
+pub(super) struct LiveWatchers {
     /// The slot to notify for each watcher: its own, or that of the group that reads for it.
-    pub(super) index: Index<Arc<Slot>>,
-    pub(super) slots: BTreeMap<u64, Arc<Slot>>,
-    pub(super) groups: BTreeMap<u64, Arc<Slot>>,
+    pub(super) index: Index<Arc<Mailbox>>,
+    pub(super) slots: BTreeMap<u64, Arc<Mailbox>>,
+    pub(super) groups: BTreeMap<u64, Arc<Mailbox>>,
     /// Watchers to wake once a revision is matched, whatever keys they watch. Keyed by revision and watcher id.
-    pub(super) due: BTreeMap<(Revision, u64), Arc<Slot>>,
+    pub(super) scheduled_wakeups: BTreeMap<(Revision, u64), Arc<Mailbox>>,
     pub(super) next_id: u64,
 }
 
 /// The mailbox through which the hub notifies one reader.
 #[derive(Debug, Default)]
-pub(super) struct Slot {
+pub(super) struct Mailbox {
     /// The first matching revision since the reader last took the hint, or 0 if there is none.
     hint: AtomicI64,
     pub(super) wake: Signal,
@@ -89,25 +89,25 @@ pub(super) struct Slot {
     pub(super) behind: AtomicI64,
     pub(super) in_history: AtomicBool,
     /// The watched ranges, for reports on slow readers.
-    pub(super) parts: Option<Arc<Parts>>,
+    pub(super) parts: Option<Arc<VisibleRanges>>,
     pub(super) reader: OnceLock<Reader>,
 }
 
-impl Slot {
+impl Mailbox {
     /// Returns the first revision that is waiting for the reader, if any.
-    pub(super) fn first_due(&self) -> Option<Revision> {
-        let waiting = [self.behind.load(Ordering::Relaxed), self.peek().unwrap_or(0)];
+    pub(super) fn first_pending_revision(&self) -> Option<Revision> {
+        let waiting = [self.behind.load(Ordering::Relaxed), self.peek_hint().unwrap_or(0)];
         waiting.into_iter().filter(|revision| *revision != 0).min()
     }
 
-    pub(super) fn offer(&self, revision: Revision) {
-        if self.leave_word(revision) {
-            self.wake.give();
+    pub(super) fn set_hint_and_wake(&self, revision: Revision) {
+        if self.try_set_hint(revision) {
+            self.wake.notify();
         }
     }
 
     /// Sets the hint unless there already is one. Returns true if the reader must be woken.
-    fn leave_word(&self, revision: Revision) -> bool {
+    fn try_set_hint(&self, revision: Revision) -> bool {
         // This runs for every watcher of a group, so try a plain load first. A stale hint is harmless: a reader that
         // has just taken it reads the ring afterwards, and the revision being matched is already there.
         self.hint.load(Ordering::Relaxed) == 0
@@ -115,16 +115,16 @@ impl Slot {
     }
 
     /// Takes the first matching revision since the last call, if any. Call this before reading the ring.
-    pub(super) fn take(&self) -> Option<Revision> {
+    pub(super) fn take_hint(&self) -> Option<Revision> {
         Some(self.hint.swap(0, Ordering::AcqRel)).filter(|hint| *hint != 0)
     }
 
     /// Whether the reader was nudged since the last call.
-    pub(super) fn was_nudged(&self) -> bool {
+    pub(super) fn take_nudge(&self) -> bool {
         self.nudged.load(Ordering::Relaxed) && self.nudged.swap(false, Ordering::Acquire)
     }
 
-    pub(super) fn peek(&self) -> Option<Revision> {
+    pub(super) fn peek_hint(&self) -> Option<Revision> {
         Some(self.hint.load(Ordering::Acquire)).filter(|hint| *hint != 0)
     }
 }
@@ -140,18 +140,21 @@ pub struct Reader {
 #[derive(Debug)]
 pub(super) struct Registration {
     pub(super) shared: Arc<Shared>,
-    pub(super) slot: Arc<Slot>,
+    pub(super) slot: Arc<Mailbox>,
     pub(super) id: u64,
-    pub(super) parts: Arc<Parts>,
+    pub(super) parts: Arc<VisibleRanges>,
     /// The revision at which to wake the watcher.
-    due: Option<Revision>,
+    wake_revision: Option<Revision>,
 }
 
 impl Shared {
     /// Adds a watcher to the live set. Also returns the newest revision published by then.
-    pub(super) fn register(self: &Arc<Self>, parts: Parts) -> Result<(Registration, Revision), Failure> {
+    pub(super) fn register_watcher(
+        self: &Arc<Self>,
+        parts: VisibleRanges,
+    ) -> Result<(Registration, Revision), Failure> {
         let mut live = self.live.lock();
-        if self.is_over() || self.tasks.stopping().is_cancelled() {
+        if self.is_shut_down() || self.tasks.stopping().is_cancelled() {
             return Err(Failure::not_proposed(Why::ShuttingDown));
         }
         if live.slots.len() >= self.options.streams {
@@ -164,7 +167,7 @@ impl Shared {
         live.next_id += 1;
         let id = live.next_id;
         let parts = Arc::new(parts);
-        let slot = Arc::new(Slot { parts: Some(Arc::clone(&parts)), ..Slot::default() });
+        let slot = Arc::new(Mailbox { parts: Some(Arc::clone(&parts)), ..Mailbox::default() });
         live.index.insert(&parts, id, &slot);
         live.slots.insert(id, Arc::clone(&slot));
         self.streams.store(live.slots.len(), Ordering::Release);
@@ -173,14 +176,14 @@ impl Shared {
         // Read the revision only now: later publishers see the new stream, and the caller can read whatever was
         // published earlier.
         let current = self.ring.read().revision();
-        Ok((Registration { shared: Arc::clone(self), slot, id, parts, due: None }, current))
+        Ok((Registration { shared: Arc::clone(self), slot, id, parts, wake_revision: None }, current))
     }
 
     /// Matches a bounded number of revisions, and adds the slots to wake to `told`. Returns true if more revisions
     /// remain.
-    pub(super) fn match_some(&self, told: &mut Vec<Arc<Slot>>) -> bool {
-        let mut tell = |slot: &Arc<Slot>, revision| {
-            if slot.leave_word(revision) {
+    pub(super) fn match_next_batch(&self, told: &mut Vec<Arc<Mailbox>>) -> bool {
+        let mut tell = |slot: &Arc<Mailbox>, revision| {
+            if slot.try_set_hint(revision) {
                 told.push(Arc::clone(slot));
             }
         };
@@ -188,21 +191,21 @@ impl Shared {
         let from = self.matched.load(Ordering::Acquire).saturating_add(1);
         let (taken, published) = {
             let ring = self.ring.read();
-            (ring.take(from, MATCH_EVENTS_MAX, usize::MAX), ring.revision())
+            (ring.read_from(from, MATCH_EVENTS_MAX, usize::MAX), ring.revision())
         };
         let (matched, more) = match taken {
-            Taken::None => return false,
+            RingRead::NotPublished => return false,
             // Matching fell behind the ring, or the store jumped. Every watcher has to check for itself.
-            Taken::Gone => {
+            RingRead::Evicted => {
                 let alone = live.slots.values().filter(|slot| !slot.grouped.load(Ordering::Relaxed));
                 alone.chain(live.groups.values()).for_each(|slot| tell(slot, from));
                 (published, false)
             }
-            Taken::Some { revisions, more } => {
+            RingRead::Revisions { revisions, more } => {
                 let mut matched = from;
                 for RevisionEvents { revision, events, .. } in &revisions {
                     for event in events.iter() {
-                        live.index.matching(&event.kv.key, |slot| tell(slot, *revision));
+                        live.index.for_each_watcher(&event.kv.key, |slot| tell(slot, *revision));
                     }
                     matched = *revision;
                 }
@@ -210,47 +213,53 @@ impl Shared {
             }
         };
         self.matched.store(matched, Ordering::Release);
-        while let Some(first) = live.due.first_entry().filter(|first| first.key().0 <= matched) {
+        while let Some(first) = live.scheduled_wakeups.first_entry().filter(|first| first.key().0 <= matched) {
             told.push(first.remove());
         }
         more
     }
 
-    pub(super) fn matched(&self) -> Revision {
+    pub(super) fn matched_revision(&self) -> Revision {
         self.matched.load(Ordering::Acquire)
     }
 
-    pub(super) fn take(&self, from: Revision) -> Taken {
-        self.ring.read().take(from, self.options.queue_events, self.options.queue_bytes)
+    pub(super) fn read_ring(&self, from: Revision) -> RingRead {
+        self.ring.read().read_from(from, self.options.queue_events, self.options.queue_bytes)
     }
 
-    pub(super) fn published(&self) -> Revision {
+    pub(super) fn published_revision(&self) -> Revision {
         self.ring.read().revision()
     }
 
-    pub(super) fn is_over(&self) -> bool {
-        self.over.load(Ordering::Acquire)
+    pub(super) fn is_shut_down(&self) -> bool {
+        self.is_shut_down.load(Ordering::Acquire)
     }
 }
 
-impl Live {
+impl LiveWatchers {
     pub(super) fn new() -> Self {
-        Self { index: Index::new(), slots: BTreeMap::new(), groups: BTreeMap::new(), due: BTreeMap::new(), next_id: 0 }
+        Self {
+            index: Index::new(),
+            slots: BTreeMap::new(),
+            groups: BTreeMap::new(),
+            scheduled_wakeups: BTreeMap::new(),
+            next_id: 0,
+        }
     }
 }
 
 impl Registration {
     /// Schedules a wake-up for when `revision` has been matched.
-    pub(super) fn wake_at(&mut self, revision: Revision) {
-        if self.due.is_some() {
+    pub(super) fn wake_at_revision(&mut self, revision: Revision) {
+        if self.wake_revision.is_some() {
             return;
         }
-        self.due = Some(revision);
+        self.wake_revision = Some(revision);
         let mut live = self.shared.live.lock();
-        if self.shared.matched() < revision {
-            live.due.insert((revision, self.id), Arc::clone(&self.slot));
+        if self.shared.matched_revision() < revision {
+            live.scheduled_wakeups.insert((revision, self.id), Arc::clone(&self.slot));
         } else {
-            self.slot.wake.give();
+            self.slot.wake.notify();
         }
     }
 
@@ -265,8 +274,8 @@ impl Drop for Registration {
         let mut live = self.shared.live.lock();
         live.index.remove(&self.parts, self.id);
         live.slots.remove(&self.id);
-        if let Some(due) = self.due {
-            live.due.remove(&(due, self.id));
+        if let Some(due) = self.wake_revision {
+            live.scheduled_wakeups.remove(&(due, self.id));
         }
         self.shared.streams.store(live.slots.len(), Ordering::Release);
         self.shared.metrics.watchers.dec();

@@ -22,8 +22,10 @@ mod stored;
 mod wanted;
 mod watcher;
 
-pub use group::{Group, Handed, Tag};
-pub use hub::{Hub, Lag, Slow, Watched};
+#[doc(hidden)]
+pub use crate::compat::renamed::watch::*;
+pub use group::{Delivery, Group, Tag};
+pub use hub::{Hub, Lag, SlowWatch, Watched};
 pub use hubs::Hubs;
 pub use live::{HubOptions, Reader};
 pub use ring::events_bytes;

@@ -20,13 +20,13 @@ pub(super) struct Ring {
 }
 
 #[derive(Debug)]
-pub(super) enum Taken {
+pub(super) enum RingRead {
     /// Whole revisions in order; `more` if the ring holds further ones.
-    Some { revisions: Vec<RevisionEvents>, more: bool },
+    Revisions { revisions: Vec<RevisionEvents>, more: bool },
     /// The requested revision has not been published yet.
-    None,
+    NotPublished,
     /// The requested revision is no longer in the ring.
-    Gone,
+    Evicted,
 }
 
 impl Ring {
@@ -65,25 +65,25 @@ impl Ring {
     }
 
     /// Returns revisions from `from` on: at least one, then as many as fit both limits.
-    pub(super) fn take(&self, from: Revision, events_max: usize, bytes_max: usize) -> Taken {
+    pub(super) fn read_from(&self, from: Revision, events_max: usize, bytes_max: usize) -> RingRead {
         if from > self.revision {
-            return Taken::None;
+            return RingRead::NotPublished;
         }
         if from <= self.floor {
-            return Taken::Gone;
+            return RingRead::Evicted;
         }
         let first = self.entries.partition_point(|(entry, _)| entry.revision < from);
         let (mut revisions, mut events_left, mut bytes_left) = (Vec::new(), events_max, bytes_max);
         for (entry, bytes) in self.entries.range(first..) {
             let fits = entry.events.len() <= events_left && *bytes <= bytes_left;
             if !fits && !revisions.is_empty() {
-                return Taken::Some { revisions, more: true };
+                return RingRead::Revisions { revisions, more: true };
             }
             events_left = events_left.saturating_sub(entry.events.len());
             bytes_left = bytes_left.saturating_sub(*bytes);
             revisions.push(entry.clone());
         }
-        Taken::Some { revisions, more: false }
+        RingRead::Revisions { revisions, more: false }
     }
 }
 

@@ -7,9 +7,9 @@ use std::sync::OnceLock;
 
 /// A store's history. It stays valid when the store's state is replaced.
 #[derive(Debug)]
-pub(super) struct Stored(pub(super) Reader);
+pub(super) struct StoreHistory(pub(super) Reader);
 
-impl History for Stored {
+impl History for StoreHistory {
     fn revision(&self) -> Revision {
         self.0.view().revision()
     }
@@ -19,7 +19,7 @@ impl History for Stored {
     }
 
     fn events(&self, ranges: &[KeyRange], from: Revision, max_records: usize) -> Result<EventPage, Fault> {
-        match self.0.view().events_of(ranges, from, max_records) {
+        match self.0.view().events_in_ranges(ranges, from, max_records) {
             Ok(page) => Ok(page),
             // The caller detects a concurrent compaction through `compacted_revision`.
             Err(Failure::Rejected(Rejection::Compacted { .. })) => Ok(EventPage::default()),
@@ -30,12 +30,12 @@ impl History for Stored {
 
 /// The history of a store that is opened after its hub is created.
 #[derive(Debug, Default)]
-pub struct LateHistory(OnceLock<Stored>);
+pub struct LateHistory(OnceLock<StoreHistory>);
 
 impl LateHistory {
     pub fn set(&self, reader: Reader) {
         // This is called once, when the member starts.
-        drop(self.0.set(Stored(reader)));
+        drop(self.0.set(StoreHistory(reader)));
     }
 }
 

@@ -16,16 +16,17 @@ impl Kinds {
 
 /// A watcher's event filter.
 #[derive(Debug, Clone)]
-pub(super) struct Wanted {
+pub(super) struct EventFilter {
     /// The watched ranges, shared with history reads in progress.
     pub(super) targets: Arc<[KeyRange]>,
     pub(super) kinds: Kinds,
 }
 
-impl Wanted {
-    pub(super) fn of(&self, all: &RevisionEvents) -> Option<RevisionEvents> {
-        let wants =
-            |event: &Event| self.is_of_kind(event) && self.targets.iter().any(|target| target.shows(&event.kv.key));
+impl EventFilter {
+    pub(super) fn select_events(&self, all: &RevisionEvents) -> Option<RevisionEvents> {
+        let wants = |event: &Event| {
+            self.matches_kind(event) && self.targets.iter().any(|target| target.contains_visible(&event.kv.key))
+        };
         if all.events.iter().all(wants) {
             return (!all.events.is_empty()).then(|| all.clone());
         }
@@ -33,7 +34,7 @@ impl Wanted {
         (!events.is_empty()).then_some(RevisionEvents { revision: all.revision, stamp: all.stamp.clone(), events })
     }
 
-    pub(super) fn is_of_kind(&self, event: &Event) -> bool {
+    pub(super) fn matches_kind(&self, event: &Event) -> bool {
         match event.kind {
             EventKind::Put => self.kinds.puts,
             EventKind::Delete(_) => self.kinds.deletes,

@@ -5,8 +5,8 @@
 
 use super::group::{Group, Tag};
 use super::live::{Reader, Registration, Shared};
-use super::ring::{Taken, events_bytes};
-use super::wanted::{Kinds, Wanted};
+use super::ring::{RingRead, events_bytes};
+use super::wanted::{EventFilter, Kinds};
 use crate::model::{EventPage, Fault, KeyRange, Revision, RevisionEvents};
 use std::collections::VecDeque;
 use std::future::Future;
@@ -22,7 +22,7 @@ const READ_RECORDS_MAX: usize = 1024;
 pub struct WatchSpec {
     /// The key ranges to watch: 1 to `limits::WATCH_TARGETS_MAX`, which may overlap.
     pub targets: Vec<KeyRange>,
-    /// The revision after which events are delivered. `None` starts after the current revision.
+    /// The revision after which events are delivered. `NotPublished` starts after the current revision.
     pub after: Option<Revision>,
     pub kinds: Kinds,
 }
@@ -33,7 +33,7 @@ pub enum WatchItem {
     Events(RevisionEvents),
     /// Every matching event up to this revision has been delivered.
     Progress(Revision),
-    /// `Hub::nudge` was called.
+    /// `Hub::nudge_watchers` was called.
     Nudged,
     /// The next events have been compacted, so the watch ends. `requested` is the first missing revision.
     Compacted { requested: Revision, compacted: Revision, current: Revision },
@@ -54,7 +54,7 @@ pub enum Closed {
 /// A watch. Dropping it frees everything it holds.
 pub struct Watcher {
     registration: Registration,
-    wanted: Wanted,
+    filter: EventFilter,
     /// The group that reads on this watcher's behalf whenever it has caught up.
     group: Option<Group>,
     /// Identifies this watcher to the group's reader.
@@ -65,13 +65,13 @@ pub struct Watcher {
     ready: VecDeque<RevisionEvents>,
     progress_wanted: bool,
     /// The history read in progress. It is stored here so that cancelling `next` does not lose it.
-    reading: Option<Reading>,
+    history_read: Option<HistoryFuture>,
     read_records: usize,
     in_history: bool,
     closed: Option<Closed>,
 }
 
-type Reading = Pin<Box<dyn Future<Output = Result<HistoryRead, Fault>> + Send>>;
+type HistoryFuture = Pin<Box<dyn Future<Output = Result<HistoryRead, Fault>> + Send>>;
 
 #[derive(Debug)]
 struct HistoryRead {
@@ -82,15 +82,15 @@ struct HistoryRead {
 
 enum Step {
     /// Something was read, so step again.
-    Moved,
+    Advanced,
     Idle,
-    Read,
+    ReadHistory,
 }
 
 impl Drop for Watcher {
     fn drop(&mut self) {
         if let Some(group) = &self.group {
-            group.forget(self.registration.id);
+            group.remove_watcher(self.registration.id);
         }
     }
 }
@@ -99,7 +99,7 @@ impl Watcher {
     pub(super) fn new(registration: Registration, spec: WatchSpec, next: Revision) -> Self {
         Self {
             registration,
-            wanted: Wanted { targets: spec.targets.into(), kinds: spec.kinds },
+            filter: EventFilter { targets: spec.targets.into(), kinds: spec.kinds },
             group: None,
             tag: None,
             start: next.saturating_sub(1),
@@ -107,7 +107,7 @@ impl Watcher {
             behind: true,
             ready: VecDeque::new(),
             progress_wanted: false,
-            reading: None,
+            history_read: None,
             read_records: READ_RECORDS_FIRST,
             in_history: false,
             closed: None,
@@ -116,29 +116,29 @@ impl Watcher {
 
     /// The revision after which this watch began.
     #[must_use]
-    pub fn start(&self) -> Revision {
+    pub fn start_revision(&self) -> Revision {
         self.start
     }
 
     /// Returns the revision up to which all matching events have been delivered, so a new watch may resume after it.
-    /// `None` while the watch waits for a future start revision.
+    /// `NotPublished` while the watch waits for a future start revision.
     #[must_use]
     pub fn progress(&self) -> Option<Revision> {
         let shared = &self.registration.shared;
         // Read `matched` first: if there is no hint afterwards, nothing up to `matched` is outstanding.
-        let matched = shared.matched();
-        let position = match (self.ready.front(), self.registration.slot.peek()) {
+        let matched = shared.matched_revision();
+        let position = match (self.ready.front(), self.registration.slot.peek_hint()) {
             _ if self.registration.is_grouped() => self.group_position().max(self.next) - 1,
             (Some(events), _) => events.revision - 1,
             (None, _) if self.behind => self.next - 1,
             (None, Some(hint)) => self.next.max(hint) - 1,
             (None, None) => matched.max(self.next - 1),
         };
-        (position <= shared.published().max(shared.history.revision())).then_some(position)
+        (position <= shared.published_revision().max(shared.history.revision())).then_some(position)
     }
 
     /// Records which client reads this watch. Only the first call has an effect.
-    pub fn is_read_by(&self, reader: Reader) {
+    pub fn set_reader(&self, reader: Reader) {
         self.registration.slot.reader.get_or_init(|| reader);
     }
 
@@ -154,14 +154,14 @@ impl Watcher {
     }
 
     fn group_position(&self) -> Revision {
-        self.group.as_ref().map_or(0, Group::position)
+        self.group.as_ref().map_or(0, Group::next_undelivered_revision)
     }
 
     /// Hands reading over to the watcher's group, if it has one.
-    pub(super) fn rest(&mut self) {
+    pub(super) fn hand_over_to_group(&mut self) {
         let Some((group, tag)) = self.group.as_ref().zip(self.tag) else { return };
         if !self.registration.is_grouped()
-            && let Some(from) = group.take_in(&self.registration, tag, &self.wanted, self.next)
+            && let Some(from) = group.try_add_watcher(&self.registration, tag, &self.filter, self.next)
         {
             self.next = from;
         }
@@ -177,36 +177,36 @@ impl Watcher {
     /// returns `Closed`.
     pub async fn next(&mut self) -> WatchItem {
         loop {
-            if self.is_over() {
+            if self.is_shut_down() {
                 return WatchItem::Closed(Closed::Stopping);
             }
             if let Some(closed) = &self.closed {
                 return WatchItem::Closed(closed.clone());
             }
-            if self.registration.slot.was_nudged() {
+            if self.registration.slot.take_nudge() {
                 return WatchItem::Nudged;
             }
             if let Some(events) = self.next_ready() {
                 return WatchItem::Events(events);
             }
-            let step = self.step();
-            self.note_position();
+            let step = self.advance();
+            self.publish_position();
             let idle = match step {
                 Step::Idle => true,
-                Step::Moved => {
+                Step::Advanced => {
                     // A watcher that has events to deliver yields when they are written out.
                     if self.ready.is_empty() {
                         tokio::task::yield_now().await;
                     }
                     false
                 }
-                Step::Read => {
+                Step::ReadHistory => {
                     let slot = Arc::clone(&self.registration.slot);
                     let read = tokio::select! {
                         biased;
-                        read = self.read() => read,
+                        read = self.finish_history_read() => read,
                         // A nudge interrupts the wait. A hint stays in the slot until the read is done.
-                        () = slot.wake.heard() => None,
+                        () = slot.wake.wait() => None,
                     };
                     if let Some(item) = read {
                         return item;
@@ -221,19 +221,19 @@ impl Watcher {
                     return WatchItem::Progress(revision);
                 }
                 // The start revision is in the future, and may come without a matching event.
-                self.registration.wake_at(self.next - 1);
+                self.registration.wake_at_revision(self.next - 1);
             }
             if idle {
-                self.rest();
-                self.registration.slot.wake.heard().await;
+                self.hand_over_to_group();
+                self.registration.slot.wake.wait().await;
             }
         }
     }
 
     /// Whether the hub has ended: the member is shutting down, or the namespace was deleted.
     #[must_use]
-    pub fn is_over(&self) -> bool {
-        self.registration.shared.is_over()
+    pub fn is_shut_down(&self) -> bool {
+        self.registration.shared.is_shut_down()
     }
 
     /// Returns the next revision that has already been read, if any. Never waits.
@@ -241,61 +241,61 @@ impl Watcher {
         let events = self.ready.pop_front()?;
         let count = u64::try_from(events.events.len()).unwrap_or(u64::MAX);
         self.registration.shared.metrics.watch_events.inc_by(count);
-        self.note_position();
+        self.publish_position();
         Some(events)
     }
 
     /// Publishes this reader's position for lag measurements.
-    fn note_position(&self) {
+    fn publish_position(&self) {
         let first = self.ready.front().map(|events| events.revision);
         let behind = first.unwrap_or(if self.behind { self.next } else { 0 });
         self.registration.slot.behind.store(behind, Ordering::Relaxed);
         self.registration.slot.in_history.store(self.in_history, Ordering::Relaxed);
     }
 
-    fn step(&mut self) -> Step {
-        if self.reading.is_some() {
-            return Step::Read;
+    fn advance(&mut self) -> Step {
+        if self.history_read.is_some() {
+            return Step::ReadHistory;
         }
-        match (self.registration.slot.take(), self.behind) {
+        match (self.registration.slot.take_hint(), self.behind) {
             (None, false) => return Step::Idle,
             (Some(hint), false) => self.next = self.next.max(hint),
             (_, true) => {}
         }
-        match self.registration.shared.take(self.next) {
-            Taken::None => {
+        match self.registration.shared.read_ring(self.next) {
+            RingRead::NotPublished => {
                 self.behind = false;
                 self.in_history = false;
                 Step::Idle
             }
-            Taken::Some { revisions, more } => {
+            RingRead::Revisions { revisions, more } => {
                 self.behind = more;
                 self.in_history = false;
-                self.accept(revisions);
-                Step::Moved
+                self.queue_matching_events(revisions);
+                Step::Advanced
             }
-            Taken::Gone => {
+            RingRead::Evicted => {
                 self.behind = true;
                 if !self.in_history {
                     self.in_history = true;
                     self.registration.shared.metrics.watch_catchups.inc();
                 }
-                let targets = Arc::clone(&self.wanted.targets);
+                let targets = Arc::clone(&self.filter.targets);
                 let shared = &self.registration.shared;
-                self.reading = Some(start_reading(shared, targets, self.next, self.read_records));
-                Step::Read
+                self.history_read = Some(start_history_read(shared, targets, self.next, self.read_records));
+                Step::ReadHistory
             }
         }
     }
 
     /// Waits for the history read in progress.
-    async fn read(&mut self) -> Option<WatchItem> {
-        let reading = self.reading.as_mut()?;
+    async fn finish_history_read(&mut self) -> Option<WatchItem> {
+        let reading = self.history_read.as_mut()?;
         let stopping = self.registration.shared.tasks.stopping();
         let Some(read) = stopping.run_until_cancelled(reading).await else {
             return Some(WatchItem::Closed(Closed::Stopping));
         };
-        self.reading = None;
+        self.history_read = None;
         match read {
             Ok(read) if self.next < read.compacted => {
                 self.closed = Some(Closed::Compacted);
@@ -307,14 +307,14 @@ impl Watcher {
                 let problem = format!("history ends at {} but {} was published", read.page.upto, self.next);
                 self.closed = Some(Closed::Fault(Fault::Invariant(problem)));
             }
-            Ok(read) => self.accept_history(read.page),
+            Ok(read) => self.queue_history_page(read.page),
             Err(fault) => self.closed = Some(Closed::Fault(fault)),
         }
         None
     }
 
     /// Keeps as many revisions as fit the stream's byte limit, and at least one. The rest is read again later.
-    fn accept_history(&mut self, page: EventPage) {
+    fn queue_history_page(&mut self, page: EventPage) {
         let EventPage { mut revisions, upto } = page;
         let bytes_max = self.registration.shared.options.queue_bytes;
         let (mut kept, mut events, mut bytes) = (0, 0, 0);
@@ -331,28 +331,33 @@ impl Watcher {
         }
         let told = kept == revisions.len();
         revisions.truncate(kept);
-        self.accept(revisions);
+        self.queue_matching_events(revisions);
         if told {
             // Nothing matches between the last event and `upto`, which may be far ahead if other keys are busy.
             self.next = self.next.max(upto + 1);
         }
     }
 
-    fn accept(&mut self, revisions: Vec<RevisionEvents>) {
+    fn queue_matching_events(&mut self, revisions: Vec<RevisionEvents>) {
         for events in revisions {
             debug_assert!(events.revision >= self.next, "read back to {} at {}", events.revision, self.next);
             self.next = events.revision + 1;
-            if let Some(wanted) = self.wanted.of(&events) {
+            if let Some(wanted) = self.filter.select_events(&events) {
                 self.ready.push_back(wanted);
             }
         }
     }
 }
 
-fn start_reading(shared: &Arc<Shared>, targets: Arc<[KeyRange]>, from: Revision, max_records: usize) -> Reading {
+fn start_history_read(
+    shared: &Arc<Shared>,
+    targets: Arc<[KeyRange]>,
+    from: Revision,
+    max_records: usize,
+) -> HistoryFuture {
     let shared = Arc::clone(shared);
     Box::pin(async move {
-        let Ok(permit) = Arc::clone(&shared.catch_ups).acquire_owned().await else {
+        let Ok(permit) = Arc::clone(&shared.history_permits).acquire_owned().await else {
             return Err(Fault::Invariant("the hub's permits are gone".to_owned()));
         };
         let history = Arc::clone(&shared.history);
@@ -363,14 +368,14 @@ fn start_reading(shared: &Arc<Shared>, targets: Arc<[KeyRange]>, from: Revision,
             Ok(HistoryRead { page, compacted: history.compacted_revision() })
         };
         let panicked = || Fault::Invariant("reading history panicked".to_owned());
-        shared.tasks.blocking(read).await.unwrap_or_else(|| Err(panicked()))
+        shared.tasks.run_blocking(read).await.unwrap_or_else(|| Err(panicked()))
     })
 }
 
 impl std::fmt::Debug for Watcher {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Watcher")
-            .field("wanted", &self.wanted)
+            .field("wanted", &self.filter)
             .field("next", &self.next)
             .field("behind", &self.behind)
             .finish_non_exhaustive()
@@ -392,24 +397,24 @@ impl KeyWait {
     /// shutting down. The caller must read the key again, and may have seen the change already.
     pub async fn changed(&mut self) -> bool {
         loop {
-            if self.registration.shared.is_over() {
+            if self.registration.shared.is_shut_down() {
                 return false;
             }
-            if self.registration.slot.take().is_some() {
+            if self.registration.slot.take_hint().is_some() {
                 return true;
             }
-            self.registration.slot.wake.heard().await;
+            self.registration.slot.wake.wait().await;
         }
     }
 }
 
 #[cfg(test)]
 impl Watcher {
-    pub(super) fn is_unhinted(&self) -> bool {
-        self.registration.slot.peek().is_none()
+    pub(super) fn has_no_hint(&self) -> bool {
+        self.registration.slot.peek_hint().is_none()
     }
 
-    pub(super) fn is_reading(&self) -> bool {
-        self.reading.is_some()
+    pub(super) fn is_reading_history(&self) -> bool {
+        self.history_read.is_some()
     }
 }

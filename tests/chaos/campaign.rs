@@ -6,12 +6,12 @@
 
 use super::fleet::Fleet;
 use super::load::Load;
-use super::nemesis::{Acted, Fault, Nemesis, deck};
+use super::nemesis::{Fault, FaultOutcome, Nemesis, list_shuffled_faults};
 use super::op::Answer;
 use super::tenant::Tenant;
-use super::verdict::{judge, one_state};
-use super::witness::Witness;
-use super::{env_number, machine, seed, size};
+use super::verdict::{check_final_state, find_violations};
+use super::witness::Observers;
+use super::{choose_seed, env_number, lock_test_machine, size_for_run};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use std::collections::BTreeMap;
@@ -22,10 +22,10 @@ use std::time::{Duration, Instant};
 const WINDOW_OPS: u64 = 50;
 const WINDOW_WITHIN: Duration = Duration::from_secs(45);
 /// All members must serve again this soon after a fault ends, even on a busy machine. The report shows the outages.
-const WELL_WITHIN: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-struct Enough {
+struct Targets {
     seconds: u64,
     max_seconds: u64,
     ops: u64,
@@ -35,16 +35,16 @@ struct Enough {
 }
 
 #[derive(Debug, Default)]
-struct Tally {
-    struck: u64,
+struct FaultStats {
+    injected: u64,
     counted: u64,
     ops: u64,
-    void: Vec<String>,
+    uncounted: Vec<String>,
 }
 
 /// The time span of one fault, counted or not, on the journals' clock. Used to attribute outages to faults.
 #[derive(Debug)]
-struct Window {
+struct FaultWindow {
     fault: Fault,
     from: u64,
     to: u64,
@@ -53,38 +53,38 @@ struct Window {
 struct Campaign {
     fleet: Fleet,
     load: Load,
-    witness: Witness,
+    witness: Observers,
     rng: StdRng,
-    enough: Enough,
-    tallies: BTreeMap<Fault, Tally>,
-    windows: Vec<Window>,
+    targets: Targets,
+    tallies: BTreeMap<Fault, FaultStats>,
+    windows: Vec<FaultWindow>,
     failures: Vec<String>,
     begun: Instant,
 }
 
 impl Campaign {
-    fn elapsed(&self) -> u64 {
+    fn elapsed_seconds(&self) -> u64 {
         self.begun.elapsed().as_secs()
     }
 
-    fn counted(&self) -> u64 {
+    fn counted_faults(&self) -> u64 {
         self.tallies.values().map(|tally| tally.counted).sum()
     }
 
-    fn cuts(&self) -> u64 {
+    fn counted_power_cuts(&self) -> u64 {
         let cuts = self.tallies.iter().filter(|(fault, _)| fault.is_power_cut());
         cuts.map(|(_, tally)| tally.counted).sum()
     }
 
-    fn lacks(&self) -> Vec<String> {
-        let leaders = u64::try_from(self.witness.leaders()).unwrap().saturating_sub(1);
-        let cuts = if self.fleet.has_disks() { self.enough.cuts } else { 0 };
+    fn list_unmet_targets(&self) -> Vec<String> {
+        let leaders = u64::try_from(self.witness.leader_count()).unwrap().saturating_sub(1);
+        let cuts = if self.fleet.has_disks() { self.targets.cuts } else { 0 };
         let rows = [
-            ("seconds", self.elapsed(), self.enough.seconds),
-            ("operations", self.load.answered(), self.enough.ops),
-            ("faults", self.counted(), self.enough.faults),
-            ("leader changes", leaders, self.enough.leaders),
-            ("power cuts", self.cuts(), cuts),
+            ("seconds", self.elapsed_seconds(), self.targets.seconds),
+            ("operations", self.load.answered_count(), self.targets.ops),
+            ("faults", self.counted_faults(), self.targets.faults),
+            ("leader changes", leaders, self.targets.leaders),
+            ("power cuts", self.counted_power_cuts(), cuts),
         ];
         let short = rows.iter().filter(|(_, is, wanted)| is < wanted);
         short.map(|(what, is, wanted)| format!("{is} of {wanted} {what}")).collect()
@@ -93,71 +93,72 @@ impl Campaign {
     fn run(&mut self) {
         let mut weighted = false;
         loop {
-            for fault in deck(&self.fleet, &mut self.rng, weighted) {
-                let over = self.lacks().is_empty() && (weighted || self.elapsed() >= self.enough.seconds);
+            for fault in list_shuffled_faults(&self.fleet, &mut self.rng, weighted) {
+                let over = self.list_unmet_targets().is_empty()
+                    && (weighted || self.elapsed_seconds() >= self.targets.seconds);
                 if over || !self.failures.is_empty() || self.load.has_failed() {
                     return;
                 }
-                if self.elapsed() > self.enough.max_seconds {
-                    self.failures.push(format!("out of time with {}", self.lacks().join(", ")));
+                if self.elapsed_seconds() > self.targets.max_seconds {
+                    self.failures.push(format!("out of time with {}", self.list_unmet_targets().join(", ")));
                     return;
                 }
-                self.one(fault);
+                self.inject_and_recover(fault);
             }
             // The first deck has one of each kind, so that no kind is left out of a short run.
             weighted = true;
-            if self.lacks().is_empty() {
+            if self.list_unmet_targets().is_empty() {
                 return;
             }
         }
     }
 
-    fn one(&mut self, fault: Fault) {
-        let (before, from, began) = (self.load.answered(), self.load.now(), Instant::now());
-        let acted = Nemesis { fleet: &mut self.fleet, rng: &mut self.rng }.strike(fault);
-        if let Err(why) = self.fleet.await_ready(WELL_WITHIN) {
+    fn inject_and_recover(&mut self, fault: Fault) {
+        let (before, from, began) = (self.load.answered_count(), self.load.now(), Instant::now());
+        let acted = Nemesis { fleet: &mut self.fleet, rng: &mut self.rng }.inject_fault(fault);
+        if let Err(why) = self.fleet.wait_until_ready(RECOVERY_TIMEOUT) {
             self.failures.push(format!("after {fault:?}: {why}"));
         }
         let patience = Instant::now() + WINDOW_WITHIN;
-        let written = self.load.written();
-        while self.load.answered() < before + WINDOW_OPS || self.load.written() == written {
+        let written = self.load.written_count();
+        while self.load.answered_count() < before + WINDOW_OPS || self.load.written_count() == written {
             if Instant::now() > patience {
                 self.failures.push(format!("after {fault:?} nothing is written within {WINDOW_WITHIN:?}"));
                 break;
             }
             std::thread::sleep(Duration::from_millis(5));
         }
-        self.windows.push(Window { fault, from, to: self.load.now() });
-        self.note(fault, &acted, self.load.answered() - before, began.elapsed());
+        self.windows.push(FaultWindow { fault, from, to: self.load.now() });
+        self.record_fault(fault, &acted, self.load.answered_count() - before, began.elapsed());
     }
 
-    fn note(&mut self, fault: Fault, acted: &Acted, ops: u64, took: Duration) {
+    fn record_fault(&mut self, fault: Fault, acted: &FaultOutcome, ops: u64, took: Duration) {
         let tally = self.tallies.entry(fault).or_default();
-        tally.struck += 1;
+        tally.injected += 1;
         tally.ops += ops;
         let counts = acted.is_ok() && ops >= WINDOW_OPS;
         if counts {
             tally.counted += 1;
         } else {
-            tally.void.push(format!("{acted:?}, {ops} operations"));
+            tally.uncounted.push(format!("{acted:?}, {ops} operations"));
         }
         eprintln!(
             "[{:>5} s] {:>4} {fault:?}: {}{}; {ops} operations in {:.1} s; {} in all, {} leaders",
             self.begun.elapsed().as_secs(),
-            self.counted(),
+            self.counted_faults(),
             if counts { "" } else { "VOID " },
             match acted {
                 Ok(what) | Err(what) => what,
             },
             took.as_secs_f64(),
-            self.load.answered(),
-            self.witness.leaders(),
+            self.load.answered_count(),
+            self.witness.leader_count(),
         );
     }
 }
 
 /// Returns the longest gap between acknowledged writes, for each kind of fault and overall.
-fn outages(written: &mut [u64], windows: &[Window]) -> (BTreeMap<Fault, Duration>, Duration) {
+fn measure_outages(written: &mut [u64], windows: &[FaultWindow]) -> (BTreeMap<Fault, Duration>, Duration) {
     written.sort_unstable();
     let mut by_fault = BTreeMap::new();
     let mut longest = 0;
@@ -177,52 +178,52 @@ fn outages(written: &mut [u64], windows: &[Window]) -> (BTreeMap<Fault, Duration
     (by_fault, Duration::from_nanos(longest))
 }
 
-fn campaign(name: &str, enough: Enough) {
-    let seed = seed(name);
+fn run_campaign(name: &str, enough: Targets) {
+    let seed = choose_seed(name);
     let members = env_number("TENURE_CHAOS_MEMBERS").unwrap_or(3);
     let clients = env_number("TENURE_CHAOS_CLIENTS").unwrap_or(18);
     let pace = Duration::from_millis(env_number("TENURE_CHAOS_PACE_MS").unwrap_or(10));
     // Snapshot often, so that faults also hit snapshot writes, log purges and catch-up by snapshot.
     let flags = ["--snapshot-bytes=256KiB", "--disk-reserve-bytes=64MiB", "--disk-stall-abort=20s"];
-    let fleet = Fleet::start_with_everything(members, &flags);
+    let fleet = Fleet::start_with_disks_and_clocks(members, &flags);
     let load = Load::start(&fleet.view, clients, pace, seed);
-    let witness = Witness::start(&fleet.view);
+    let witness = Observers::start(&fleet.view);
     let tenant = Tenant::start(&fleet.view);
     let mut campaign = Campaign {
         fleet,
         load,
         witness,
         rng: StdRng::seed_from_u64(seed),
-        enough,
+        targets: enough,
         tallies: BTreeMap::new(),
         windows: Vec::new(),
         failures: Vec::new(),
         begun: Instant::now(),
     };
     campaign.run();
-    let lacks = campaign.lacks();
+    let lacks = campaign.list_unmet_targets();
     let Campaign { mut fleet, load, witness, tallies, windows, mut failures, begun, .. } = campaign;
     let ran = begun.elapsed();
     let journal = load.stop();
-    let beside = tenant.end().unwrap_or_else(|why| {
+    let beside = tenant.stop().unwrap_or_else(|why| {
         failures.push(why);
         0
     });
     // Wait until the witness has recorded the last acknowledged revision.
     let last = journal.ops.iter().filter_map(|op| op.answer.revision()).max().unwrap_or(1);
-    let patience = Instant::now() + WELL_WITHIN;
-    while witness.position() < last && Instant::now() < patience {
+    let patience = Instant::now() + RECOVERY_TIMEOUT;
+    while witness.last_recorded_revision() < last && Instant::now() < patience {
         std::thread::sleep(Duration::from_millis(20));
     }
     // Operations with an unknown outcome may still be applied until the members have caught up.
     std::thread::sleep(Duration::from_secs(3));
-    let testimony = witness.end();
-    let hash = one_state(&mut fleet, &testimony.log).unwrap_or_else(|why| {
+    let testimony = witness.stop();
+    let hash = check_final_state(&mut fleet, &testimony.log).unwrap_or_else(|why| {
         failures.push(why);
         String::new()
     });
-    failures.extend(fleet.panics());
-    let (violations, keys) = judge(&journal, &testimony);
+    failures.extend(fleet.find_panic_lines());
+    let (violations, keys) = find_violations(&journal, &testimony);
     failures.extend(violations.into_iter().map(|what| format!("VIOLATION: {what}")));
     if failures.is_empty() && !lacks.is_empty() {
         failures.push(format!("too little happened: {}", lacks.join(", ")));
@@ -233,7 +234,7 @@ fn campaign(name: &str, enough: Enough) {
     let answered = journal.ops.len() - unknown - refused;
     let mut written: Vec<u64> =
         journal.ops.iter().filter(|op| matches!(op.answer, Answer::Written { .. })).map(|op| op.returned).collect();
-    let (gaps, longest) = outages(&mut written, &windows);
+    let (gaps, longest) = measure_outages(&mut written, &windows);
     let mut report =
         format!("\n{:<16} {:>6} {:>6} {:>10} {:>16}\n", "fault", "struck", "counts", "operations", "longest outage");
     let mut void = 0;
@@ -243,14 +244,14 @@ fn campaign(name: &str, enough: Enough) {
             report,
             "{:<16} {:>6} {:>6} {:>10} {:>14.2} s",
             format!("{fault:?}"),
-            tally.struck,
+            tally.injected,
             tally.counted,
             tally.ops,
             gap.as_secs_f64()
         )
         .unwrap();
-        void += tally.void.len();
-        for why in &tally.void {
+        void += tally.uncounted.len();
+        for why in &tally.uncounted {
             writeln!(report, "    void: {why}").unwrap();
         }
     }
@@ -265,12 +266,12 @@ fn campaign(name: &str, enough: Enough) {
          {} revisions, {} compactions, {} stretches of watches compared, {keys} keys searched for a linear order\n\
          state hash {hash}, the same on every member",
         ran.as_secs_f64(),
-        journal.repeats,
+        journal.retries,
         fleet.snapshots_installed(),
         longest.as_secs_f64(),
         testimony.log.len(),
         testimony.compactions,
-        testimony.heard.len(),
+        testimony.watch_digests.len(),
     )
     .unwrap();
     eprintln!("{report}");
@@ -283,14 +284,14 @@ fn campaign(name: &str, enough: Enough) {
 /// The short run picks a few kinds of fault at random. The long run has time for all of them.
 #[test]
 fn faults_break_no_promise() {
-    let _machine = machine();
-    let enough = Enough {
-        seconds: size("TENURE_CHAOS_SECONDS", 12, 90),
+    let _machine = lock_test_machine();
+    let enough = Targets {
+        seconds: size_for_run("TENURE_CHAOS_SECONDS", 12, 90),
         max_seconds: env_number("TENURE_CHAOS_MAX_SECONDS").unwrap_or(600),
-        ops: size("TENURE_CHAOS_OPS", 500, 3_000),
-        faults: size("TENURE_CHAOS_FAULTS", 5, 15),
-        leaders: size("TENURE_CHAOS_LEADERS", 1, 4),
-        cuts: size("TENURE_CHAOS_CUTS", 0, 2),
+        ops: size_for_run("TENURE_CHAOS_OPS", 500, 3_000),
+        faults: size_for_run("TENURE_CHAOS_FAULTS", 5, 15),
+        leaders: size_for_run("TENURE_CHAOS_LEADERS", 1, 4),
+        cuts: size_for_run("TENURE_CHAOS_CUTS", 0, 2),
     };
-    campaign("chaos", enough);
+    run_campaign("chaos", enough);
 }

@@ -3,22 +3,22 @@
 
 use super::fleet::Fleet;
 use super::http::Client;
-use super::proxy::Rule;
-use super::{eventually, machine};
+use super::proxy::LinkRule;
+use super::{eventually, lock_test_machine};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-const WELL: Duration = Duration::from_secs(40);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 
-fn isolate(fleet: &Fleet, slot: usize, rule: Rule) {
-    let me = fleet.number(slot);
-    let others = (0..fleet.count()).map(|slot| fleet.number(slot)).filter(|number| *number != me);
-    fleet.net.set(&others.flat_map(|other| [(me, other), (other, me)]).collect::<Vec<_>>(), rule);
+fn isolate_member(fleet: &Fleet, slot: usize, rule: LinkRule) {
+    let me = fleet.member_number(slot);
+    let others = (0..fleet.member_count()).map(|slot| fleet.member_number(slot)).filter(|number| *number != me);
+    fleet.net.set_link_rule(&others.flat_map(|other| [(me, other), (other, me)]).collect::<Vec<_>>(), rule);
 }
 
 /// Runs `count` two-key transactions through this member.
-fn transfer(fleet: &Fleet, slot: usize, count: usize, tag: &str) {
+fn run_two_key_txns(fleet: &Fleet, slot: usize, count: usize, tag: &str) {
     let mut client = fleet.client(slot, Duration::from_secs(5));
     for number in 0..count {
         let body = format!(
@@ -32,27 +32,27 @@ fn transfer(fleet: &Fleet, slot: usize, count: usize, tag: &str) {
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn issue_13766_what_is_applied_and_what_is_stored_never_part() {
-    let _machine = machine();
+fn issue_13766_members_stay_consistent_after_kills() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
     for round in 0..4 {
         std::thread::scope(|scope| {
             let shared = &fleet;
             for slot in 0..3 {
-                scope.spawn(move || transfer(shared, slot, 60, &format!("t{slot}/{round}")));
+                scope.spawn(move || run_two_key_txns(shared, slot, 60, &format!("t{slot}/{round}")));
             }
         });
         let slots: Vec<usize> = if round % 2 == 0 { vec![0, 1, 2] } else { vec![round % 3] };
         slots.iter().for_each(|slot| assert!(fleet.kill(*slot), "it had ended before"));
         slots.iter().for_each(|slot| fleet.launch(*slot));
-        fleet.await_ready(WELL).unwrap();
-        fleet.one_hash(&[0, 1, 2]);
+        fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+        fleet.assert_same_state_hash(&[0, 1, 2]);
     }
 }
 
 #[test]
-fn issue_14370_a_single_member_keeps_what_it_has_answered() {
-    let _machine = machine();
+fn issue_14370_single_member_keeps_acknowledged_writes() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(1, &[], true);
     for round in 0..8 {
         let key = format!("k/{round}");
@@ -64,7 +64,7 @@ fn issue_14370_a_single_member_keeps_what_it_has_answered() {
             fleet.kill(0);
         }
         fleet.launch(0);
-        fleet.await_ready(WELL).unwrap();
+        fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
         assert_eq!(fleet.get(0, &key).as_deref(), Some("x"), "VIOLATION: {key} of revision {revision} is lost");
     }
 }
@@ -72,43 +72,43 @@ fn issue_14370_a_single_member_keeps_what_it_has_answered() {
 /// Snapshots are installed while history is compacted and the state is rewritten below them.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn issues_14685_and_20271_a_snapshot_installed_amid_maintenance_is_whole() {
-    let _machine = machine();
+fn issues_14685_and_20271_snapshot_sent_during_compaction_is_complete() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
     for round in 0..3 {
-        let slot = (fleet.leader().0 + 1) % 3;
+        let slot = (fleet.wait_for_leader().0 + 1) % 3;
         let others = [(slot + 1) % 3, (slot + 2) % 3];
-        isolate(&fleet, slot, Rule::Lose);
+        isolate_member(&fleet, slot, LinkRule::Lose);
         // Write enough for several snapshots, so that the log is purged.
         for number in 0..160 {
             let revision = fleet.put(others[number % 2], &format!("k/{}/{round}", number % 40), &"x".repeat(2_000));
             if number % 10 == 9 {
                 let target = format!("/v1/compact?revision={revision}");
-                fleet.ask(others[0], "POST", &target, Duration::from_secs(5)).expect("compacted");
+                fleet.request(others[0], "POST", &target, Duration::from_secs(5)).expect("compacted");
             }
         }
         fleet.net.heal();
         for number in 0..30 {
             let revision = fleet.put(others[number % 2], &format!("after/{number}"), &"x".repeat(2_000));
             let target = format!("/v1/compact?revision={}", revision - 1);
-            fleet.ask(others[0], "POST", &target, Duration::from_secs(5)).expect("compacted");
+            fleet.request(others[0], "POST", &target, Duration::from_secs(5)).expect("compacted");
         }
-        fleet.await_ready(WELL).unwrap();
-        fleet.one_hash(&[0, 1, 2]);
+        fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+        fleet.assert_same_state_hash(&[0, 1, 2]);
     }
     assert!(fleet.snapshots_installed() >= 2, "too few snapshots were installed");
-    assert!(fleet.panics().is_empty(), "{:?}", fleet.panics());
+    assert!(fleet.find_panic_lines().is_empty(), "{:?}", fleet.find_panic_lines());
 }
 
 /// A second snapshot is in flight before the first has been installed.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn issue_18055_two_snapshots_in_quick_succession_are_survived() {
-    let _machine = machine();
+fn issue_18055_follower_survives_back_to_back_snapshots() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
-    let slot = (fleet.leader().0 + 1) % 3;
+    let slot = (fleet.wait_for_leader().0 + 1) % 3;
     let other = (slot + 1) % 3;
-    isolate(&fleet, slot, Rule::Lose);
+    isolate_member(&fleet, slot, LinkRule::Lose);
     for round in 0..6 {
         for number in 0..40 {
             fleet.put(other, &format!("k/{round}/{number}"), &"x".repeat(2_000));
@@ -116,21 +116,21 @@ fn issue_18055_two_snapshots_in_quick_succession_are_survived() {
         // Long enough for a snapshot transfer to start, but usually not to finish.
         fleet.net.heal();
         std::thread::sleep(Duration::from_millis(60 * round));
-        isolate(&fleet, slot, if round % 2 == 0 { Rule::Lose } else { Rule::Hold });
+        isolate_member(&fleet, slot, if round % 2 == 0 { LinkRule::Lose } else { LinkRule::Hold });
     }
-    assert!(fleet.net.touched() > 0);
+    assert!(fleet.net.affected_bytes() > 0);
     fleet.net.heal();
-    fleet.await_ready(WELL).unwrap();
-    fleet.one_hash(&[0, 1, 2]);
+    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+    fleet.assert_same_state_hash(&[0, 1, 2]);
     assert!(fleet.snapshots_installed() >= 1, "no snapshot was installed");
-    assert!(fleet.panics().is_empty(), "{:?}", fleet.panics());
+    assert!(fleet.find_panic_lines().is_empty(), "{:?}", fleet.find_panic_lines());
 }
 
 /// A read that waited through an election must not be answered using a read barrier from before it.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn issues_20418_and_7331_no_read_is_stale_through_pauses_at_elections() {
-    let _machine = machine();
+fn issues_20418_and_7331_leader_pauses_cause_no_stale_reads() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
     fleet.put(0, "n", "0");
     let (over, floor, reads) =
@@ -179,22 +179,22 @@ fn issues_20418_and_7331_no_read_is_stale_through_pauses_at_elections() {
             })
         })
         .collect();
-    let (_, before) = fleet.leader();
+    let (_, before) = fleet.wait_for_leader();
     for round in 0..8_u64 {
-        let (leader, _) = fleet.leader();
+        let (leader, _) = fleet.wait_for_leader();
         fleet.pause(leader);
         // Pause for about an election timeout, so that pauses end before, during and after elections.
         std::thread::sleep(Duration::from_millis(350 + 150 * round));
         fleet.resume(leader);
         let target = floor.load(Ordering::SeqCst) + 3;
-        eventually("writes go on", WELL, || (floor.load(Ordering::SeqCst) >= target).then_some(()));
+        eventually("writes go on", RECOVERY_TIMEOUT, || (floor.load(Ordering::SeqCst) >= target).then_some(()));
     }
     over.store(true, Ordering::SeqCst);
     let written = writer.join().unwrap();
     for reader in readers {
         reader.join().expect("no read was stale");
     }
-    let (_, after) = fleet.leader();
+    let (_, after) = fleet.wait_for_leader();
     assert!(after > before, "no pause brought an election");
     let reads = reads.load(Ordering::SeqCst);
     eprintln!("{written} writes, {reads} reads, terms {before} to {after}");
@@ -205,28 +205,28 @@ fn issues_20418_and_7331_no_read_is_stale_through_pauses_at_elections() {
 /// own.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn issues_15247_12528_and_20615_a_leader_that_stood_still_ends_and_renews_no_lease() {
-    let _machine = machine();
+fn issues_15247_12528_and_20615_paused_leader_expires_and_renews_no_lease() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
-    let (leader, term) = fleet.leader();
+    let (leader, term) = fleet.wait_for_leader();
     let other = (leader + 1) % 3;
     for id in ["a1", "a2"] {
-        let answer = fleet.ask(other, "POST", &format!("/v1/leases?id={id}&ttl=3s"), Duration::from_secs(5));
+        let answer = fleet.request(other, "POST", &format!("/v1/leases?id={id}&ttl=3s"), Duration::from_secs(5));
         assert_eq!(answer.map(|answer| answer.status), Some(201));
         let mut client = fleet.client(other, Duration::from_secs(5));
         client.request("PUT", &format!("/v1/kv/leased/{id}?lease={id}"), &[], b"x").expect("written");
     }
     let keep = |fleet: &Fleet, slot: usize, id: &str| {
         let target = format!("/v1/leases/{id}/keepalive?timeout=1s");
-        fleet.ask(slot, "POST", &target, Duration::from_secs(2)).map(|answer| answer.status)
+        fleet.request(slot, "POST", &target, Duration::from_secs(2)).map(|answer| answer.status)
     };
     fleet.pause(leader);
-    eventually("another leads", WELL, || {
-        let status = fleet.json(other, "/v1/status")?;
+    eventually("another leads", RECOVERY_TIMEOUT, || {
+        let status = fleet.get_json(other, "/v1/status")?;
         (status["term"].as_u64() > Some(term) && status["leader"].is_string()).then_some(())
     });
     // The new leader revokes one lease. The other is renewed past its deadline on the old leader's clock.
-    let revoked = fleet.ask(other, "DELETE", "/v1/leases/a2", Duration::from_secs(5));
+    let revoked = fleet.request(other, "DELETE", "/v1/leases/a2", Duration::from_secs(5));
     assert_eq!(revoked.map(|answer| answer.status), Some(200));
     let address = fleet.view.address(leader);
     let asked_while_paused = std::thread::spawn(move || {
@@ -251,21 +251,21 @@ fn issues_15247_12528_and_20615_a_leader_that_stood_still_ends_and_renews_no_lea
         }
     }
     assert_eq!(fleet.get(leader, "leased/a2"), None);
-    fleet.await_ready(WELL).unwrap();
-    fleet.one_hash(&[0, 1, 2]);
+    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+    fleet.assert_same_state_hash(&[0, 1, 2]);
 }
 
 /// openraft #2080: the cluster keeps working when two members cannot reach each other but both reach a third.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_partial_partition_does_not_stop_the_cluster() {
-    let _machine = machine();
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
     for round in 0..3 {
-        let (leader, _) = fleet.leader();
-        let (one, two) = (fleet.number(leader), fleet.number((leader + 1 + round % 2) % 3));
-        let before = fleet.net.touched();
-        fleet.net.set(&[(one, two), (two, one)], Rule::Hold);
+        let (leader, _) = fleet.wait_for_leader();
+        let (one, two) = (fleet.member_number(leader), fleet.member_number((leader + 1 + round % 2) % 3));
+        let before = fleet.net.affected_bytes();
+        fleet.net.set_link_rule(&[(one, two), (two, one)], LinkRule::Hold);
         for number in 0..20 {
             // Write through any member that is the leader or can reach it.
             let slot = (leader + number) % 3;
@@ -281,9 +281,9 @@ fn a_partial_partition_does_not_stop_the_cluster() {
             });
             std::thread::sleep(Duration::from_millis(100));
         }
-        assert!(fleet.net.touched() > before, "the cut held nothing back");
+        assert!(fleet.net.affected_bytes() > before, "the cut held nothing back");
         fleet.net.heal();
-        fleet.await_ready(WELL).unwrap();
+        fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
     }
-    fleet.one_hash(&[0, 1, 2]);
+    fleet.assert_same_state_hash(&[0, 1, 2]);
 }

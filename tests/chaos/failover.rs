@@ -5,27 +5,27 @@
 //! `TENURE_HAND_OVERS=30`, with a release binary in `TENURE_TEST_BINARY`).
 
 use super::fleet::{Fleet, View};
-use super::http::{Client, Lost, Response};
-use super::{env_number, eventually, machine};
+use super::http::{Client, RequestError, Response};
+use super::{env_number, eventually, lock_test_machine};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// How long writes may stall after the leader has died.
-const RESUMED_WITHIN: Duration = Duration::from_millis(1_500);
-const HANDED_OVER_WITHIN: Duration = Duration::from_millis(50);
-const GIVE_UP: Duration = Duration::from_secs(30);
+const FAILOVER_STALL_MAX: Duration = Duration::from_millis(1_500);
+const TRANSFER_STALL_MAX: Duration = Duration::from_millis(50);
+const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
 
 /// The outcomes of one writer's writes.
 #[derive(Debug, Default)]
-struct Writes {
+struct WriteResults {
     /// When each write was acknowledged.
     acknowledged: Vec<Instant>,
     /// Keys that were acknowledged.
     keys: Vec<String>,
     /// The attempts that had to be retried, with the reasons.
-    repeated: Vec<String>,
+    retried: Vec<String>,
     /// The writes that were never acknowledged.
     failed: Vec<String>,
     slowest: Duration,
@@ -36,7 +36,7 @@ struct Writes {
 struct Writers {
     stopping: Arc<AtomicBool>,
     count: Arc<AtomicU64>,
-    threads: Vec<std::thread::JoinHandle<Writes>>,
+    threads: Vec<std::thread::JoinHandle<WriteResults>>,
 }
 
 impl Writers {
@@ -45,27 +45,27 @@ impl Writers {
         let threads = (0..count).map(|writer| {
             let (view, stopping, done) = (Arc::clone(view), Arc::clone(&stopping), Arc::clone(&done));
             let tag = format!("{tag}/{writer}");
-            std::thread::spawn(move || write(&view, writer, &tag, &stopping, &done))
+            std::thread::spawn(move || run_writer(&view, writer, &tag, &stopping, &done))
         });
         let threads = threads.collect();
         Self { stopping, count: done, threads }
     }
 
-    fn await_some(&self, more: u64) {
+    fn wait_for_more_writes(&self, more: u64) {
         let before = self.count.load(Ordering::SeqCst);
-        eventually("writes are acknowledged", GIVE_UP, || {
+        eventually("writes are acknowledged", GIVE_UP_AFTER, || {
             (self.count.load(Ordering::SeqCst) >= before + more).then_some(())
         });
     }
 
-    fn stop(self) -> Writes {
+    fn stop(self) -> WriteResults {
         self.stopping.store(true, Ordering::SeqCst);
-        let mut all = Writes::default();
+        let mut all = WriteResults::default();
         for thread in self.threads {
             let writes = thread.join().expect("a writer ended");
             all.acknowledged.extend(writes.acknowledged);
             all.keys.extend(writes.keys);
-            all.repeated.extend(writes.repeated);
+            all.retried.extend(writes.retried);
             all.failed.extend(writes.failed);
             all.slowest = all.slowest.max(writes.slowest);
         }
@@ -74,8 +74,8 @@ impl Writers {
     }
 }
 
-fn write(view: &View, writer: usize, tag: &str, stopping: &AtomicBool, done: &AtomicU64) -> Writes {
-    let mut writes = Writes::default();
+fn run_writer(view: &View, writer: usize, tag: &str, stopping: &AtomicBool, done: &AtomicU64) -> WriteResults {
+    let mut writes = WriteResults::default();
     let mut slot = writer % view.len();
     let mut client = Client::new(view.address(slot), Duration::from_secs(5));
     for number in 0.. {
@@ -90,10 +90,10 @@ fn write(view: &View, writer: usize, tag: &str, stopping: &AtomicBool, done: &At
             let why = match answer {
                 Ok(answer) if answer.status < 300 => break,
                 Ok(answer) => format!("{}: {}", answer.status, String::from_utf8_lossy(&answer.body)),
-                Err(Lost::NotSent(error) | Lost::Unknown(error)) => error.to_string(),
+                Err(RequestError::NotSent(error) | RequestError::Unknown(error)) => error.to_string(),
             };
-            writes.repeated.push(format!("{key} through slot {slot}: {why}"));
-            if begun.elapsed() > GIVE_UP {
+            writes.retried.push(format!("{key} through slot {slot}: {why}"));
+            if begun.elapsed() > GIVE_UP_AFTER {
                 writes.failed.push(key);
                 return writes;
             }
@@ -109,12 +109,12 @@ fn write(view: &View, writer: usize, tag: &str, stopping: &AtomicBool, done: &At
 }
 
 /// Asserts that all of these keys exist, using a linearizable listing through this member.
-fn all_there(fleet: &Fleet, slot: usize, tag: &str, keys: &[String]) {
+fn assert_keys_exist(fleet: &Fleet, slot: usize, tag: &str, keys: &[String]) {
     let mut there = BTreeSet::new();
     let mut cursor = String::new();
     loop {
         let target = format!("/v1/kv?prefix={tag}/&keys_only&limit=10000{cursor}");
-        let page = eventually("the keys are listed", GIVE_UP, || fleet.json(slot, &target));
+        let page = eventually("the keys are listed", GIVE_UP_AFTER, || fleet.get_json(slot, &target));
         let items = page["items"].as_array().expect("items").iter();
         there.extend(items.map(|item| item["key"].as_str().expect("a text key").to_owned()));
         match page["next"].as_str() {
@@ -127,12 +127,12 @@ fn all_there(fleet: &Fleet, slot: usize, tag: &str, keys: &[String]) {
 }
 
 /// Returns the longest gap between two acknowledgements that overlaps the time from `from` to `to`.
-fn gap(acknowledged: &[Instant], from: Instant, to: Instant) -> Duration {
+fn longest_write_gap(acknowledged: &[Instant], from: Instant, to: Instant) -> Duration {
     let pairs = acknowledged.windows(2).filter(|pair| pair[1] >= from && pair[0] <= to);
     pairs.map(|pair| pair[1] - pair[0]).max().expect("writes went on")
 }
 
-fn middle(times: &mut [Duration]) -> Duration {
+fn median(times: &mut [Duration]) -> Duration {
     times.sort_unstable();
     times[times.len() / 2]
 }
@@ -144,123 +144,123 @@ fn percentile_99(times: &mut [Duration]) -> Duration {
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn writes_go_on_soon_after_the_leader_is_killed() {
-    let _machine = machine();
+fn writes_resume_soon_after_the_leader_is_killed() {
+    let _machine = lock_test_machine();
     let kills = env_number("TENURE_KILLS").unwrap_or(5);
     let mut fleet = Fleet::start(3, &[], false);
     let mut times = Vec::new();
     for kill in 0..kills {
-        let (leader, term) = fleet.leader();
+        let (leader, term) = fleet.wait_for_leader();
         let writers = Writers::start(&fleet.view, 6, &format!("killed/{kill}"));
-        writers.await_some(30);
+        writers.wait_for_more_writes(30);
         let killed = Instant::now();
         fleet.kill(leader);
         // By now the writers have failed over to live members.
-        writers.await_some(30);
+        writers.wait_for_more_writes(30);
         let resumed = Instant::now();
         let writes = writers.stop();
         assert!(writes.failed.is_empty(), "{:?}", writes.failed);
-        times.push(gap(&writes.acknowledged, killed, resumed));
+        times.push(longest_write_gap(&writes.acknowledged, killed, resumed));
         fleet.launch(leader);
-        fleet.await_ready(Duration::from_secs(30)).unwrap();
-        assert!(fleet.leader().1 > term, "no new leader: the kill did nothing");
-        all_there(&fleet, leader, &format!("killed/{kill}"), &writes.keys);
+        fleet.wait_until_ready(Duration::from_secs(30)).unwrap();
+        assert!(fleet.wait_for_leader().1 > term, "no new leader: the kill did nothing");
+        assert_keys_exist(&fleet, leader, &format!("killed/{kill}"), &writes.keys);
     }
-    let (half, most) = (middle(&mut times), percentile_99(&mut times));
+    let (half, most) = (median(&mut times), percentile_99(&mut times));
     eprintln!("{kills} kills of the leader: writes stood still for {half:?} in the middle, {most:?} at most (p99)");
     let judged = if kills >= 50 { most } else { half };
-    assert!(judged <= RESUMED_WITHIN, "{times:?}");
-    assert!(most <= 2 * RESUMED_WITHIN, "{times:?}");
+    assert!(judged <= FAILOVER_STALL_MAX, "{times:?}");
+    assert!(most <= 2 * FAILOVER_STALL_MAX, "{times:?}");
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_planned_hand_over_fails_no_request_and_is_hardly_felt() {
-    let _machine = machine();
+fn leadership_transfer_is_fast_and_fails_no_request() {
+    let _machine = lock_test_machine();
     let rounds = env_number("TENURE_HAND_OVERS").unwrap_or(9);
     let mut fleet = Fleet::start(3, &[], false);
     let mut times = Vec::new();
     for round in 0..rounds {
-        let (leader, term) = fleet.leader();
+        let (leader, term) = fleet.wait_for_leader();
         let to = fleet.name((leader + 1) % 3);
         let writers = Writers::start(&fleet.view, 6, &format!("handed/{round}"));
-        writers.await_some(60);
+        writers.wait_for_more_writes(60);
         let begun = Instant::now();
-        let answer = fleet.ask(leader, "POST", &format!("/v1/cluster/leader?to={to}"), Duration::from_secs(10));
+        let answer = fleet.request(leader, "POST", &format!("/v1/cluster/leader?to={to}"), Duration::from_secs(10));
         let status = answer.as_ref().map(|answer| answer.status);
         assert_eq!(status, Some(200), "{answer:?}");
-        writers.await_some(60);
+        writers.wait_for_more_writes(60);
         let ended = Instant::now();
         let writes = writers.stop();
-        assert!(writes.repeated.is_empty(), "not one request may fail: {:?}", writes.repeated);
-        assert!(fleet.leader().1 > term, "the lead has not moved");
-        times.push(gap(&writes.acknowledged, begun, ended));
+        assert!(writes.retried.is_empty(), "not one request may fail: {:?}", writes.retried);
+        assert!(fleet.wait_for_leader().1 > term, "the lead has not moved");
+        times.push(longest_write_gap(&writes.acknowledged, begun, ended));
     }
-    let (half, most) = (middle(&mut times), percentile_99(&mut times));
+    let (half, most) = (median(&mut times), percentile_99(&mut times));
     eprintln!("{rounds} hand-overs: writes stood still for {half:?} in the middle, {most:?} at most (p99)");
     // A small sample on a machine that also builds and tests is only checked for its order of magnitude.
-    let bound = if rounds >= 30 { HANDED_OVER_WITHIN } else { 5 * HANDED_OVER_WITHIN };
+    let bound = if rounds >= 30 { TRANSFER_STALL_MAX } else { 5 * TRANSFER_STALL_MAX };
     assert!(half <= bound, "{times:?}");
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn a_rolling_restart_under_load_fails_no_write() {
-    let _machine = machine();
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
     let writers = Writers::start(&fleet.view, 9, "rolling");
     for round in 0..2 {
         for slot in 0..3 {
-            writers.await_some(50);
+            writers.wait_for_more_writes(50);
             let status = fleet.terminate(slot);
             assert!(status.success(), "round {round}: {} ended with {status}", fleet.name(slot));
-            writers.await_some(50);
+            writers.wait_for_more_writes(50);
             fleet.launch(slot);
-            fleet.await_ready(Duration::from_secs(30)).unwrap();
+            fleet.wait_until_ready(Duration::from_secs(30)).unwrap();
         }
     }
     let writes = writers.stop();
     eprintln!(
         "six restarts: {} writes, none failed, {} repeated at another member, the slowest took {:?}",
         writes.keys.len(),
-        writes.repeated.len(),
+        writes.retried.len(),
         writes.slowest
     );
     assert!(writes.failed.is_empty(), "{:?}", writes.failed);
     // A graceful stop is not an outage: rejected or interrupted requests succeed at once on another member.
-    assert!(writes.slowest < Duration::from_secs(3), "{:?}: {:?}", writes.slowest, writes.repeated);
+    assert!(writes.slowest < Duration::from_secs(3), "{:?}: {:?}", writes.slowest, writes.retried);
     for slot in 0..3 {
-        all_there(&fleet, slot, "rolling", &writes.keys);
+        assert_keys_exist(&fleet, slot, "rolling", &writes.keys);
     }
-    assert!(fleet.panics().is_empty(), "{:?}", fleet.panics());
+    assert!(fleet.find_panic_lines().is_empty(), "{:?}", fleet.find_panic_lines());
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn full_load_brings_no_election() {
-    let _machine = machine();
+fn full_load_causes_no_election() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
-    let (leader, term) = fleet.leader();
+    let (leader, term) = fleet.wait_for_leader();
     let seconds = env_number("TENURE_FULL_LOAD_SECONDS").unwrap_or(10);
     let writers = Writers::start(&fleet.view, 64, "full");
     let end = Instant::now() + Duration::from_secs(seconds);
     while Instant::now() < end {
         std::thread::sleep(Duration::from_millis(500));
-        assert_eq!(fleet.leadership(), Some((leader, term)), "an election nobody needed");
+        assert_eq!(fleet.find_leader_and_term(), Some((leader, term)), "an election nobody needed");
     }
     let writes = writers.stop();
     eprintln!("{} writes in {seconds} s, the leader stayed; the slowest took {:?}", writes.keys.len(), writes.slowest);
-    assert!(writes.repeated.is_empty(), "{:?}", writes.repeated);
-    assert_eq!(fleet.leader(), (leader, term));
+    assert!(writes.retried.is_empty(), "{:?}", writes.retried);
+    assert_eq!(fleet.wait_for_leader(), (leader, term));
     assert!(writes.keys.len() > 500, "that was no load");
 }
 
 /// A partitioned member must return an error, never answer from its own stale state.
 #[test]
-fn a_leader_that_is_cut_off_answers_no_linearizable_read() {
-    let _machine = machine();
+fn partitioned_leader_serves_no_stale_linearizable_read() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
-    let (leader, _) = fleet.leader();
+    let (leader, _) = fleet.wait_for_leader();
     let other = (leader + 1) % 3;
     let put = |fleet: &Fleet, slot: usize, value: &str| -> Option<Response> {
         let mut client = fleet.client(slot, Duration::from_secs(5));
@@ -268,13 +268,13 @@ fn a_leader_that_is_cut_off_answers_no_linearizable_read() {
         (answer.status < 300).then_some(answer)
     };
     put(&fleet, leader, "old").expect("written");
-    let numbers: Vec<usize> = (0..3).map(|slot| fleet.number(slot)).collect();
+    let numbers: Vec<usize> = (0..3).map(|slot| fleet.member_number(slot)).collect();
     let cut: Vec<(usize, usize)> = numbers
         .iter()
         .filter(|number| **number != numbers[leader])
         .flat_map(|number| [(numbers[leader], *number), (*number, numbers[leader])])
         .collect();
-    fleet.net.set(&cut, super::proxy::Rule::Hold);
+    fleet.net.set_link_rule(&cut, super::proxy::LinkRule::Hold);
     // Keep reading from the old leader while the others elect a new one and write.
     let address = fleet.view.address(leader);
     let (over, stale) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
@@ -297,10 +297,10 @@ fn a_leader_that_is_cut_off_answers_no_linearizable_read() {
     let written =
         eventually("the others go on", Duration::from_secs(20), || put(&fleet, other, "new").map(|_| Instant::now()));
     std::thread::sleep(Duration::from_secs(2));
-    assert!(fleet.net.touched() > 0, "the cut held nothing back");
+    assert!(fleet.net.affected_bytes() > 0, "the cut held nothing back");
     fleet.net.heal();
     eventually("the former leader reads again", Duration::from_secs(20), || {
-        let answer = fleet.ask(leader, "GET", "/v1/kv/k?timeout=1s", Duration::from_secs(5))?;
+        let answer = fleet.request(leader, "GET", "/v1/kv/k?timeout=1s", Duration::from_secs(5))?;
         (answer.status == 200 && answer.body == b"new").then_some(())
     });
     over.store(true, Ordering::SeqCst);
@@ -316,10 +316,10 @@ fn a_leader_that_is_cut_off_answers_no_linearizable_read() {
 /// without the time, the next leader's log time would jump to today, and that jump must not age earlier requests.
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_repetition_is_known_though_the_first_term_began_in_a_standstill() {
-    let _machine = machine();
+fn retry_is_deduplicated_if_followers_were_paused_in_the_first_term() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
-    let (leader, _) = fleet.leader();
+    let (leader, _) = fleet.wait_for_leader();
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     others.iter().for_each(|slot| fleet.pause(*slot));
     let first = std::thread::scope(|scope| {

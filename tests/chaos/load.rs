@@ -2,9 +2,9 @@
 //! stale reads. Two out of three clients are pinned to one member and never retry. The others pick members at random,
 //! and retry with an idempotency key until they know the outcome.
 
-use super::act::{Manner, answer, interpret};
+use super::act::{RequestOptions, interpret_response, send_action};
 use super::fleet::View;
-use super::http::{Client, Lost};
+use super::http::{Client, RequestError};
 use super::op::{Action, Answer, Key, Op, Version};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -22,12 +22,12 @@ const COUNTERS: usize = 4;
 const SERVER_TIMEOUT: &str = "2s";
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long an unpinned client keeps retrying.
-const REPEAT_FOR: Duration = Duration::from_secs(15);
+const RETRY_FOR: Duration = Duration::from_secs(15);
 
 /// The revision that one process reported for a read. Used to check that it never decreases.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sight {
-    pub(crate) life: u64,
+pub(crate) struct ObservedRevision {
+    pub(crate) generation: u64,
     pub(crate) call: u64,
     pub(crate) returned: u64,
     pub(crate) revision: i64,
@@ -36,13 +36,13 @@ pub(crate) struct Sight {
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     pub(crate) ops: Vec<Op>,
-    pub(crate) sights: Vec<Sight>,
+    pub(crate) observed_revisions: Vec<ObservedRevision>,
     /// How many retries the unpinned clients needed.
-    pub(crate) repeats: u64,
+    pub(crate) retries: u64,
 }
 
 #[derive(Debug)]
-struct Board {
+struct SharedState {
     slots: Mutex<Vec<(Key, u32)>>,
     next: AtomicU64,
     origin: Instant,
@@ -53,21 +53,21 @@ struct Board {
     pace: Duration,
 }
 
-impl Board {
-    fn unique(&self) -> u64 {
+impl SharedState {
+    fn next_unique_number(&self) -> u64 {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn name(&self, slot: usize) -> Key {
+    fn new_key_name(&self, slot: usize) -> Key {
         let kind = if slot < COUNTERS { "counter" } else { "key" };
-        format!("{kind}/{slot}/{}", self.unique())
+        format!("{kind}/{slot}/{}", self.next_unique_number())
     }
 
-    fn take(&self, slot: usize) -> Key {
+    fn take_key(&self, slot: usize) -> Key {
         let mut slots = self.slots.lock().unwrap();
         slots[slot].1 += 1;
         if slots[slot].1 > KEY_OPS_MAX {
-            slots[slot] = (self.name(slot), 1);
+            slots[slot] = (self.new_key_name(slot), 1);
         }
         slots[slot].0.clone()
     }
@@ -80,13 +80,13 @@ impl Board {
 /// The running clients. `stop` returns their combined journal.
 #[derive(Debug)]
 pub(crate) struct Load {
-    board: Arc<Board>,
+    board: Arc<SharedState>,
     threads: Vec<std::thread::JoinHandle<Journal>>,
 }
 
 impl Load {
     pub(crate) fn start(view: &Arc<View>, clients: usize, pace: Duration, seed: u64) -> Self {
-        let board = Board {
+        let board = SharedState {
             slots: Mutex::default(),
             next: AtomicU64::new(1),
             origin: Instant::now(),
@@ -96,7 +96,7 @@ impl Load {
             pace,
         };
         for slot in 0..SLOTS {
-            let name = board.name(slot);
+            let name = board.new_key_name(slot);
             board.slots.lock().unwrap().push((name, 0));
         }
         let board = Arc::new(board);
@@ -119,12 +119,12 @@ impl Load {
     }
 
     /// Operations answered so far.
-    pub(crate) fn answered(&self) -> u64 {
+    pub(crate) fn answered_count(&self) -> u64 {
         self.board.answered.load(Ordering::Relaxed)
     }
 
     /// Writes acknowledged so far.
-    pub(crate) fn written(&self) -> u64 {
+    pub(crate) fn written_count(&self) -> u64 {
         self.board.written.load(Ordering::Relaxed)
     }
 
@@ -144,15 +144,15 @@ impl Load {
         for thread in self.threads {
             let journal = thread.join().expect("a client met an answer that breaks the contract");
             whole.ops.extend(journal.ops);
-            whole.sights.extend(journal.sights);
-            whole.repeats += journal.repeats;
+            whole.observed_revisions.extend(journal.observed_revisions);
+            whole.retries += journal.retries;
         }
         whole
     }
 }
 
 struct Worker {
-    board: Arc<Board>,
+    board: Arc<SharedState>,
     view: Arc<View>,
     pinned: Option<usize>,
     connections: BTreeMap<usize, (SocketAddr, Client)>,
@@ -164,11 +164,11 @@ struct Worker {
 impl Worker {
     fn run(mut self) -> Journal {
         while !self.board.stopping.load(Ordering::Relaxed) {
-            let action = self.choose();
+            let action = self.pick_action();
             let call = self.board.now();
-            let answer = self.perform(&action);
+            let answer = self.perform_with_retries(&action);
             let ended = self.board.now();
-            self.learn(&action, &answer);
+            self.update_known_versions(&action, &answer);
             let idle = matches!(answer, Answer::No | Answer::Unknown);
             if !idle {
                 self.board.answered.fetch_add(1, Ordering::Relaxed);
@@ -187,49 +187,52 @@ impl Worker {
         self.journal
     }
 
-    fn choose(&mut self) -> Action {
+    fn pick_action(&mut self) -> Action {
         let slot = self.rng.random_range(0..SLOTS);
-        let key = self.board.take(slot);
+        let key = self.board.take_key(slot);
         if slot < COUNTERS {
             return match self.rng.random_range(0..4) {
                 0 => Action::Read { key },
-                _ => Action::Add { key, by: i64::try_from(self.board.unique()).unwrap() },
+                _ => Action::Add { key, by: i64::try_from(self.board.next_unique_number()).unwrap() },
             };
         }
-        let value = self.value();
+        let value = self.unique_value();
         match self.rng.random_range(0..24) {
             0..7 => Action::Put { key, value },
-            7..11 => Action::Cas { expected: self.expected(&key), key, value },
+            7..11 => Action::Cas { expected: self.last_known_version(&key), key, value },
             11..13 => Action::Delete { key },
             13..16 => {
-                let mut puts = BTreeMap::from([(self.another(slot), self.value()), (self.another(slot), self.value())]);
+                let mut puts = BTreeMap::from([
+                    (self.pick_other_key(slot), self.unique_value()),
+                    (self.pick_other_key(slot), self.unique_value()),
+                ]);
                 puts.insert(key.clone(), value);
-                Action::Txn { expected: self.expected(&key), key, puts }
+                Action::Txn { expected: self.last_known_version(&key), key, puts }
             }
-            16..18 => Action::ReadMany { keys: BTreeSet::from([self.another(slot), key]) },
+            16..18 => Action::ReadMany { keys: BTreeSet::from([self.pick_other_key(slot), key]) },
             18..21 => Action::StaleRead { key },
             _ => Action::Read { key },
         }
     }
 
     /// Returns the key of a different slot.
-    fn another(&mut self, slot: usize) -> Key {
+    fn pick_other_key(&mut self, slot: usize) -> Key {
         let slots = SLOTS - COUNTERS;
         let step = self.rng.random_range(1..slots);
-        self.board.take(COUNTERS + (slot - COUNTERS + step) % slots)
+        self.board.take_key(COUNTERS + (slot - COUNTERS + step) % slots)
     }
 
     /// Returns a unique value, occasionally long enough to cross a page boundary in the log.
-    fn value(&mut self) -> String {
+    fn unique_value(&mut self) -> String {
         let padding = if self.rng.random_ratio(1, 25) { self.rng.random_range(1..6_000) } else { 0 };
-        format!("v{}{}", self.board.unique(), "-".repeat(padding))
+        format!("v{}{}", self.board.next_unique_number(), "-".repeat(padding))
     }
 
-    fn expected(&self, key: &Key) -> Option<Version> {
+    fn last_known_version(&self, key: &Key) -> Option<Version> {
         self.known.get(key).cloned().flatten()
     }
 
-    fn learn(&mut self, action: &Action, answer: &Answer) {
+    fn update_known_versions(&mut self, action: &Action, answer: &Answer) {
         // Retired keys are never used again, so drop the cache now and then.
         if self.known.len() > 4 * SLOTS {
             self.known.clear();
@@ -251,23 +254,23 @@ impl Worker {
         }
     }
 
-    fn perform(&mut self, action: &Action) -> Answer {
-        let manner = Manner { timeout: Some(SERVER_TIMEOUT.to_owned()), idempotency_key: None };
+    fn perform_with_retries(&mut self, action: &Action) -> Answer {
+        let manner = RequestOptions { timeout: Some(SERVER_TIMEOUT.to_owned()), idempotency_key: None };
         if let Some(slot) = self.pinned {
-            return self.send(slot, action, &manner);
+            return self.send_to_member(slot, action, &manner);
         }
-        let key = (!action.is_read()).then(|| format!("k{}", self.board.unique()));
-        let manner = Manner { idempotency_key: key, ..manner };
+        let key = (!action.is_read()).then(|| format!("k{}", self.board.next_unique_number()));
+        let manner = RequestOptions { idempotency_key: key, ..manner };
         let begun = Instant::now();
         let mut sent = false;
         loop {
             let slot = self.rng.random_range(0..self.view.len());
-            let answer = self.send(slot, action, &manner);
+            let answer = self.send_to_member(slot, action, &manner);
             sent |= answer == Answer::Unknown;
-            let over = self.board.stopping.load(Ordering::Relaxed) || begun.elapsed() > REPEAT_FOR;
+            let over = self.board.stopping.load(Ordering::Relaxed) || begun.elapsed() > RETRY_FOR;
             match answer {
                 Answer::No | Answer::Unknown if !over && !action.is_read() => {
-                    self.journal.repeats += 1;
+                    self.journal.retries += 1;
                     std::thread::sleep(Duration::from_millis(20));
                 }
                 // If any attempt may have been applied, the outcome is unknown.
@@ -277,30 +280,35 @@ impl Worker {
         }
     }
 
-    fn send(&mut self, slot: usize, action: &Action, manner: &Manner) -> Answer {
+    fn send_to_member(&mut self, slot: usize, action: &Action, manner: &RequestOptions) -> Answer {
         let address = self.view.address(slot);
         let connection =
             self.connections.entry(slot).or_insert_with(|| (address, Client::new(address, CLIENT_TIMEOUT)));
         if connection.0 != address {
             *connection = (address, Client::new(address, CLIENT_TIMEOUT));
         }
-        let (life, call) = (self.view.life(slot), self.board.now());
-        match answer(&mut connection.1, action, manner) {
+        let (life, call) = (self.view.process_generation(slot), self.board.now());
+        match send_action(&mut connection.1, action, manner) {
             Ok(response) => {
-                let answer = interpret(action, &response);
+                let answer = interpret_response(action, &response);
                 // Record reads only. A write's revision comes from the leader, and this member may reach it a little
                 // later.
                 let own = matches!(action, Action::Read { .. } | Action::StaleRead { .. });
                 if let Some(revision) = answer.revision()
                     && own
-                    && self.view.life(slot) == life
+                    && self.view.process_generation(slot) == life
                 {
-                    self.journal.sights.push(Sight { life, call, returned: self.board.now(), revision });
+                    self.journal.observed_revisions.push(ObservedRevision {
+                        generation: life,
+                        call,
+                        returned: self.board.now(),
+                        revision,
+                    });
                 }
                 answer
             }
-            Err(Lost::NotSent(_)) => Answer::No,
-            Err(Lost::Unknown(_)) => Answer::Unknown,
+            Err(RequestError::NotSent(_)) => Answer::No,
+            Err(RequestError::Unknown(_)) => Answer::Unknown,
         }
     }
 }

@@ -2,80 +2,80 @@
 //! cannot trust, and can always come back, if only as a new member.
 
 use super::fleet::Fleet;
-use super::machine;
-use super::zeros::written;
+use super::lock_test_machine;
+use super::zeros::len_without_trailing_zeros;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const WELL: Duration = Duration::from_secs(40);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(40);
 
-fn files(dir: &Path, suffix: &str) -> Vec<PathBuf> {
+fn list_files_with_suffix(dir: &Path, suffix: &str) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut files: Vec<PathBuf> = entries.filter(|path| path.to_string_lossy().ends_with(suffix)).collect();
     files.sort();
     files
 }
 
-fn flip_middle(path: &Path) {
+fn flip_bit_in_middle(path: &Path) {
     let mut bytes = std::fs::read(path).unwrap();
-    let at = written(&bytes) / 2;
+    let at = len_without_trailing_zeros(&bytes) / 2;
     bytes[at] ^= 0x10;
     std::fs::write(path, bytes).unwrap();
 }
 
-fn fill(fleet: &Fleet, slot: usize, tag: &str, count: usize) {
+fn put_numbered_keys(fleet: &Fleet, slot: usize, tag: &str, count: usize) {
     for number in 0..count {
         fleet.put(slot, &format!("{tag}/{number}"), &"x".repeat(1_000));
     }
 }
 
-fn follower(fleet: &mut Fleet) -> usize {
-    (fleet.leader().0 + 1) % 3
+fn pick_follower(fleet: &mut Fleet) -> usize {
+    (fleet.wait_for_leader().0 + 1) % 3
 }
 
 /// Replaces the slot's member, which cannot restart, and checks that no data is lost.
-fn comes_back_as_another(fleet: &mut Fleet, slot: usize, tag: &str, count: usize) {
+fn replace_member_and_check_keys(fleet: &mut Fleet, slot: usize, tag: &str, count: usize) {
     let member = |fleet: &Fleet, slot: usize| {
         let other = (slot + 1) % 3;
-        let known = fleet.json(other, &format!("/v1/cluster/members/{}", fleet.name(slot))).expect("it is known");
+        let known = fleet.get_json(other, &format!("/v1/cluster/members/{}", fleet.name(slot))).expect("it is known");
         known["id"].as_str().expect("an id").to_owned()
     };
     let before = member(fleet, slot);
-    fleet.replace(slot).unwrap();
+    fleet.replace_member(slot).unwrap();
     assert_ne!(member(fleet, slot), before, "a member's id was used again");
-    fleet.one_hash(&[0, 1, 2]);
+    fleet.assert_same_state_hash(&[0, 1, 2]);
     for number in 0..count {
         assert!(fleet.get(slot, &format!("{tag}/{number}")).is_some(), "VIOLATION: {tag}/{number} is lost");
     }
 }
 
 #[test]
-fn a_member_that_lost_its_disk_does_not_come_back_under_its_name() {
-    let _machine = machine();
+fn member_that_lost_its_disk_cannot_rejoin_under_its_name() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
-    let slot = follower(&mut fleet);
-    fill(&fleet, slot, "before", 20);
+    let slot = pick_follower(&mut fleet);
+    put_numbered_keys(&fleet, slot, "before", 20);
     fleet.kill(slot);
-    std::fs::remove_dir_all(fleet.data(slot)).unwrap();
-    let said = fleet.launch_refused(slot);
+    std::fs::remove_dir_all(fleet.data_dir(slot)).unwrap();
+    let said = fleet.launch_expecting_failure(slot);
     assert!(said.contains("lost"), "it does not say why:\n{said}");
-    comes_back_as_another(&mut fleet, slot, "before", 20);
+    replace_member_and_check_keys(&mut fleet, slot, "before", 20);
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_voter_that_lost_its_disk_and_a_stale_one_elect_nobody() {
-    let _machine = machine();
+fn wiped_voter_and_stale_voter_elect_no_leader() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
-    let (leader, _) = fleet.leader();
+    let (leader, _) = fleet.wait_for_leader();
     let (stale, lost) = ((leader + 1) % 3, (leader + 2) % 3);
-    fill(&fleet, leader, "all", 5);
+    put_numbered_keys(&fleet, leader, "all", 5);
     fleet.kill(stale);
     // Only the leader and the member that will lose its disk acknowledge these writes.
-    fill(&fleet, leader, "two", 20);
+    put_numbered_keys(&fleet, leader, "two", 20);
     fleet.kill(leader);
     fleet.kill(lost);
-    std::fs::remove_dir_all(fleet.data(lost)).unwrap();
+    std::fs::remove_dir_all(fleet.data_dir(lost)).unwrap();
     fleet.launch(stale);
     fleet.launch(lost);
     // No write or read may succeed, even after many election timeouts.
@@ -83,7 +83,7 @@ fn a_voter_that_lost_its_disk_and_a_stale_one_elect_nobody() {
         for slot in [stale, lost] {
             let write = fleet.client(slot, Duration::from_secs(3)).request("PUT", "/v1/kv/new?timeout=1s", &[], b"x");
             assert!(!write.is_ok_and(|answer| answer.status < 300), "VIOLATION: written without a majority");
-            let read = fleet.ask(slot, "GET", "/v1/kv/all/0?timeout=1s", Duration::from_secs(3));
+            let read = fleet.request(slot, "GET", "/v1/kv/all/0?timeout=1s", Duration::from_secs(3));
             assert!(read.is_none_or(|answer| answer.status >= 500), "VIOLATION: read without a majority");
         }
     }
@@ -95,95 +95,95 @@ fn a_voter_that_lost_its_disk_and_a_stale_one_elect_nobody() {
             assert!(fleet.get(leader, &format!("{tag}/{number}")).is_some(), "VIOLATION: {tag}/{number} is lost");
         }
     }
-    fleet.one_hash(&[leader, stale]);
+    fleet.assert_same_state_hash(&[leader, stale]);
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_log_lost_while_the_rest_is_kept_is_refused() {
-    let _machine = machine();
+fn member_that_lost_only_its_log_fails_to_start() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
-    let slot = follower(&mut fleet);
-    fill(&fleet, slot, "before", 60);
+    let slot = pick_follower(&mut fleet);
+    put_numbered_keys(&fleet, slot, "before", 60);
     fleet.kill(slot);
-    let wal = fleet.data(slot).join("wal");
+    let wal = fleet.data_dir(slot).join("wal");
     // First remove only the segments, then the whole directory with its copy of the identity.
-    for path in files(&wal, ".wal") {
+    for path in list_files_with_suffix(&wal, ".wal") {
         std::fs::remove_file(path).unwrap();
     }
-    let said = fleet.launch_refused(slot);
+    let said = fleet.launch_expecting_failure(slot);
     assert!(said.contains("hint"), "it does not say what to do:\n{said}");
     std::fs::remove_dir_all(&wal).unwrap();
-    let said = fleet.launch_refused(slot);
+    let said = fleet.launch_expecting_failure(slot);
     assert!(said.contains("hint"), "it does not say what to do:\n{said}");
-    comes_back_as_another(&mut fleet, slot, "before", 60);
+    replace_member_and_check_keys(&mut fleet, slot, "before", 60);
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_log_damaged_in_the_middle_is_refused_and_the_member_replaced() {
-    let _machine = machine();
+fn member_with_a_damaged_log_fails_to_start_and_can_be_replaced() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
-    let slot = follower(&mut fleet);
-    fill(&fleet, slot, "before", 40);
+    let slot = pick_follower(&mut fleet);
+    put_numbered_keys(&fleet, slot, "before", 40);
     fleet.kill(slot);
-    let log = files(&fleet.data(slot).join("wal"), ".wal").pop().expect("a log");
-    flip_middle(&log);
-    let said = fleet.launch_refused(slot);
+    let log = list_files_with_suffix(&fleet.data_dir(slot).join("wal"), ".wal").pop().expect("a log");
+    flip_bit_in_middle(&log);
+    let said = fleet.launch_expecting_failure(slot);
     assert!(said.contains("damaged"), "it does not say why:\n{said}");
-    comes_back_as_another(&mut fleet, slot, "before", 40);
+    replace_member_and_check_keys(&mut fleet, slot, "before", 40);
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_torn_end_of_the_log_is_cut_and_made_up_for_by_the_others() {
-    let _machine = machine();
+fn torn_log_tail_is_truncated_and_the_member_catches_up() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
-    let slot = follower(&mut fleet);
-    fill(&fleet, slot, "before", 20);
+    let slot = pick_follower(&mut fleet);
+    put_numbered_keys(&fleet, slot, "before", 20);
     fleet.kill(slot);
-    let log = files(&fleet.data(slot).join("wal"), ".wal").pop().expect("a log");
+    let log = list_files_with_suffix(&fleet.data_dir(slot).join("wal"), ".wal").pop().expect("a log");
     let mut bytes = std::fs::read(&log).unwrap();
-    let end = written(&bytes).next_multiple_of(512);
+    let end = len_without_trailing_zeros(&bytes).next_multiple_of(512);
     bytes[end..end + 300].fill(0xA5);
     std::fs::write(&log, bytes).unwrap();
-    fill(&fleet, (slot + 1) % 3, "meanwhile", 20);
+    put_numbered_keys(&fleet, (slot + 1) % 3, "meanwhile", 20);
     fleet.launch(slot);
-    fleet.await_ready(WELL).unwrap();
-    fleet.one_hash(&[0, 1, 2]);
+    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+    fleet.assert_same_state_hash(&[0, 1, 2]);
     assert!(fleet.get(slot, "meanwhile/19").is_some());
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_damaged_snapshot_falls_back_to_the_older_and_two_to_the_others() {
-    let _machine = machine();
+fn member_survives_one_damaged_snapshot_but_not_all() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=16KiB"], false);
-    let slot = follower(&mut fleet);
-    let snapshots = fleet.data(slot).join("snapshot");
+    let slot = pick_follower(&mut fleet);
+    let snapshots = fleet.data_dir(slot).join("snapshot");
     let mut count = 0;
-    while files(&snapshots, ".snap").len() < 2 && count < 2_000 {
+    while list_files_with_suffix(&snapshots, ".snap").len() < 2 && count < 2_000 {
         fleet.put(slot, &format!("before/{count}"), &"x".repeat(1_000));
         count += 1;
     }
     fleet.kill(slot);
-    flip_middle(&files(&snapshots, ".snap").pop().expect("a snapshot"));
+    flip_bit_in_middle(&list_files_with_suffix(&snapshots, ".snap").pop().expect("a snapshot"));
     fleet.launch(slot);
-    fleet.await_ready(WELL).unwrap();
-    fleet.one_hash(&[0, 1, 2]);
+    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+    fleet.assert_same_state_hash(&[0, 1, 2]);
     fleet.kill(slot);
-    files(&snapshots, ".snap").iter().for_each(|path| flip_middle(path));
-    let said = fleet.launch_refused(slot);
+    list_files_with_suffix(&snapshots, ".snap").iter().for_each(|path| flip_bit_in_middle(path));
+    let said = fleet.launch_expecting_failure(slot);
     assert!(said.contains("damaged") || said.contains("snapshot"), "it does not say why:\n{said}");
-    comes_back_as_another(&mut fleet, slot, "before", count);
+    replace_member_and_check_keys(&mut fleet, slot, "before", count);
 }
 
 /// Overwrites every file under `dir` with garbage, and returns how many there were.
-fn garble(dir: &Path) -> usize {
+fn overwrite_with_garbage(dir: &Path) -> usize {
     let entries = std::fs::read_dir(dir).unwrap().flatten().map(|entry| entry.path());
     let garble_one = |path: PathBuf| {
         if path.is_dir() {
-            return garble(&path);
+            return overwrite_with_garbage(&path);
         }
         std::fs::write(path, [0xA5; 4096]).unwrap();
         1
@@ -193,23 +193,23 @@ fn garble(dir: &Path) -> usize {
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_lost_or_damaged_state_is_built_anew() {
-    let _machine = machine();
+fn lost_or_damaged_state_dir_is_rebuilt() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &["--snapshot-bytes=64KiB"], false);
-    let slot = follower(&mut fleet);
-    fill(&fleet, slot, "before", 150);
-    let state = fleet.data(slot).join("state");
+    let slot = pick_follower(&mut fleet);
+    put_numbered_keys(&fleet, slot, "before", 150);
+    let state = fleet.data_dir(slot).join("state");
     fleet.kill(slot);
     std::fs::remove_dir_all(&state).unwrap();
     fleet.launch(slot);
-    fleet.await_ready(WELL).unwrap();
-    fleet.one_hash(&[0, 1, 2]);
+    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+    fleet.assert_same_state_hash(&[0, 1, 2]);
     fleet.kill(slot);
-    let garbled = garble(&state);
+    let garbled = overwrite_with_garbage(&state);
     assert!(garbled > 0, "nothing was damaged");
     fleet.launch(slot);
-    fleet.await_ready(WELL).unwrap();
-    fleet.one_hash(&[0, 1, 2]);
+    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+    fleet.assert_same_state_hash(&[0, 1, 2]);
     for number in 0..150 {
         assert!(fleet.get(slot, &format!("before/{number}")).is_some());
     }
@@ -217,11 +217,11 @@ fn a_lost_or_damaged_state_is_built_anew() {
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_restart_of_all_founds_no_second_cluster() {
-    let _machine = machine();
+fn restart_of_all_members_creates_no_second_cluster() {
+    let _machine = lock_test_machine();
     let mut fleet = Fleet::start(3, &[], false);
-    fill(&fleet, 0, "before", 5);
-    let id = |fleet: &Fleet, slot: usize| fleet.json(slot, "/v1/status").expect("an answer")["cluster_id"].clone();
+    put_numbered_keys(&fleet, 0, "before", 5);
+    let id = |fleet: &Fleet, slot: usize| fleet.get_json(slot, "/v1/status").expect("an answer")["cluster_id"].clone();
     let before = id(&fleet, 0);
     (0..3).for_each(|slot| assert!(fleet.kill(slot), "it had ended before"));
     // The founder alone must not found a new cluster, although its settings list all members.
@@ -231,8 +231,8 @@ fn a_restart_of_all_founds_no_second_cluster() {
     assert!(write.map_or(true, |answer| answer.status >= 300), "VIOLATION: written without a majority");
     fleet.launch(1);
     fleet.launch(2);
-    fleet.await_ready(WELL).unwrap();
+    fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
     assert!((0..3).all(|slot| id(&fleet, slot) == before), "another cluster was founded");
     assert!(fleet.get(1, "before/4").is_some() && fleet.get(2, "alone").is_none());
-    fleet.one_hash(&[0, 1, 2]);
+    fleet.assert_same_state_hash(&[0, 1, 2]);
 }

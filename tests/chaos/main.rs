@@ -49,13 +49,13 @@ mod witness;
 #[path = "../support/zeros.rs"]
 mod zeros;
 
-use settings::{env_number, seed, size};
-use skip::skipped;
+use settings::{choose_seed, env_number, size_for_run};
+use skip::report_skipped;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Takes the lock that lets only one test run at a time.
-fn machine() -> MutexGuard<'static, ()> {
+fn lock_test_machine() -> MutexGuard<'static, ()> {
     static MACHINE: Mutex<()> = Mutex::new(());
     MACHINE.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -17,12 +17,12 @@ use tokio::sync::{mpsc, watch};
 
 /// The most members that a run can create. Each replacement counts as a new one.
 pub(crate) const MEMBERS_MAX: usize = 256;
-const CHUNK: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 /// The most chunks in flight on a slow link.
-const DELAYED_MAX: usize = 256;
+const DELAYED_CHUNKS_MAX: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) enum Rule {
+pub(crate) enum LinkRule {
     #[default]
     Pass,
     Hold,
@@ -32,20 +32,20 @@ pub(crate) enum Rule {
 
 #[derive(Debug)]
 struct State {
-    rules: Mutex<Vec<Vec<Rule>>>,
+    rules: Mutex<Vec<Vec<LinkRule>>>,
     changed: watch::Sender<u64>,
     /// Each member's process id, used to identify its connections.
     processes: Mutex<Vec<Option<u32>>>,
-    touched: AtomicU64,
+    affected_bytes: AtomicU64,
 }
 
 impl State {
-    fn rule(&self, from: usize, to: usize) -> Rule {
+    fn rule(&self, from: usize, to: usize) -> LinkRule {
         self.rules.lock().unwrap()[from][to]
     }
 
-    fn touch(&self, bytes: usize) {
-        self.touched.fetch_add(u64::try_from(bytes).unwrap(), Ordering::Relaxed);
+    fn count_affected_bytes(&self, bytes: usize) {
+        self.affected_bytes.fetch_add(u64::try_from(bytes).unwrap(), Ordering::Relaxed);
     }
 }
 
@@ -58,11 +58,11 @@ pub(crate) struct Net {
 
 /// A member's proxy listener. It closes when dropped.
 #[derive(Debug)]
-pub(crate) struct Door {
+pub(crate) struct MemberProxy {
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Drop for Door {
+impl Drop for MemberProxy {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -72,20 +72,20 @@ impl Net {
     pub(crate) fn new() -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
         let state = State {
-            rules: Mutex::new(vec![vec![Rule::Pass; MEMBERS_MAX]; MEMBERS_MAX]),
+            rules: Mutex::new(vec![vec![LinkRule::Pass; MEMBERS_MAX]; MEMBERS_MAX]),
             changed: watch::Sender::new(0),
             processes: Mutex::new(vec![None; MEMBERS_MAX]),
-            touched: AtomicU64::new(0),
+            affected_bytes: AtomicU64::new(0),
         };
         Self { state: Arc::new(state), runtime: Arc::new(runtime) }
     }
 
-    pub(crate) fn is_process_of(&self, member: usize, process: Option<u32>) {
+    pub(crate) fn set_member_pid(&self, member: usize, process: Option<u32>) {
         self.state.processes.lock().unwrap()[member] = process;
     }
 
     /// Forwards connections from the listener `door` to `member`, which listens at `target`.
-    pub(crate) fn open(&self, member: usize, door: Bound, target: SocketAddr) -> Door {
+    pub(crate) fn start_proxy(&self, member: usize, door: Bound, target: SocketAddr) -> MemberProxy {
         door.set_nonblocking(true).unwrap();
         let state = Arc::clone(&self.state);
         let task = self.runtime.spawn(async move {
@@ -95,17 +95,19 @@ impl Net {
                 let door = stream.local_addr().map_or(0, |at| at.port());
                 tokio::spawn(async move {
                     let asked = Arc::clone(&state);
-                    let caller = tokio::task::spawn_blocking(move || asked.caller(from.port(), door)).await.unwrap();
+                    let caller = tokio::task::spawn_blocking(move || asked.find_calling_member(from.port(), door))
+                        .await
+                        .unwrap();
                     if let (Some(caller), Ok(onward)) = (caller, TcpStream::connect(target).await) {
-                        join(&state, caller, member, stream, onward).await;
+                        relay_connection(&state, caller, member, stream, onward).await;
                     }
                 });
             }
         });
-        Door { task }
+        MemberProxy { task }
     }
 
-    pub(crate) fn set(&self, links: &[(usize, usize)], rule: Rule) {
+    pub(crate) fn set_link_rule(&self, links: &[(usize, usize)], rule: LinkRule) {
         let mut rules = self.state.rules.lock().unwrap();
         for (from, to) in links {
             rules[*from][*to] = rule;
@@ -116,44 +118,50 @@ impl Net {
 
     pub(crate) fn heal(&self) {
         for row in self.state.rules.lock().unwrap().iter_mut() {
-            row.fill(Rule::Pass);
+            row.fill(LinkRule::Pass);
         }
         self.state.changed.send_modify(|turn| *turn += 1);
     }
 
     /// Bytes that were held, lost or delayed so far.
-    pub(crate) fn touched(&self) -> u64 {
-        self.state.touched.load(Ordering::Relaxed)
+    pub(crate) fn affected_bytes(&self) -> u64 {
+        self.state.affected_bytes.load(Ordering::Relaxed)
     }
 }
 
 impl State {
     /// Returns the member that owns the connection from local port `port` to the proxy port `door`.
-    fn caller(&self, port: u16, door: u16) -> Option<usize> {
-        const LOOKS: u32 = 50;
-        (0..LOOKS).find_map(|look| {
+    fn find_calling_member(&self, port: u16, door: u16) -> Option<usize> {
+        const LOOKUPS_MAX: u32 = 50;
+        (0..LOOKUPS_MAX).find_map(|look| {
             if look > 0 {
                 std::thread::sleep(Duration::from_millis(4));
             }
             let processes = self.processes.lock().unwrap().clone();
-            sockets::owner(port, door, &processes)
+            sockets::find_owner(port, door, &processes)
         })
     }
 }
 
-async fn join(state: &Arc<State>, caller: usize, member: usize, stream: TcpStream, onward: TcpStream) {
+async fn relay_connection(state: &Arc<State>, caller: usize, member: usize, stream: TcpStream, onward: TcpStream) {
     let _best_effort = (stream.set_nodelay(true), onward.set_nodelay(true));
     let (near_in, near_out) = stream.into_split();
     let (far_in, far_out) = onward.into_split();
     tokio::select! {
-        () = pump(state, caller, member, near_in, far_out) => {}
-        () = pump(state, member, caller, far_in, near_out) => {}
+        () = forward_bytes(state, caller, member, near_in, far_out) => {}
+        () = forward_bytes(state, member, caller, far_in, near_out) => {}
     }
 }
 
 /// Forwards bytes in one direction until that direction closes, which ends the other one too.
-async fn pump(state: &Arc<State>, from: usize, to: usize, mut source: OwnedReadHalf, mut sink: OwnedWriteHalf) {
-    let (delayed, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(DELAYED_MAX);
+async fn forward_bytes(
+    state: &Arc<State>,
+    from: usize,
+    to: usize,
+    mut source: OwnedReadHalf,
+    mut sink: OwnedWriteHalf,
+) {
+    let (delayed, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(DELAYED_CHUNKS_MAX);
     let writing = async move {
         while let Some((at, bytes)) = due.recv().await {
             tokio::time::sleep_until(at.into()).await;
@@ -164,7 +172,7 @@ async fn pump(state: &Arc<State>, from: usize, to: usize, mut source: OwnedReadH
     };
     let reading = async move {
         let mut changed = state.changed.subscribe();
-        let mut bytes = vec![0; CHUNK];
+        let mut bytes = vec![0; CHUNK_BYTES];
         let lost = AtomicBool::new(false);
         loop {
             let count = source.read(&mut bytes).await.unwrap_or(0);
@@ -172,18 +180,18 @@ async fn pump(state: &Arc<State>, from: usize, to: usize, mut source: OwnedReadH
             let due = loop {
                 let turn = *changed.borrow_and_update();
                 let rule = state.rule(from, to);
-                if rule != Rule::Pass && !counted.swap(true, Ordering::Relaxed) {
-                    state.touch(count);
+                if rule != LinkRule::Pass && !counted.swap(true, Ordering::Relaxed) {
+                    state.count_affected_bytes(count);
                 }
                 match rule {
-                    Rule::Pass => break Some(Instant::now()),
-                    Rule::Delay(by) => break Some(Instant::now() + by),
-                    Rule::Lose if count > 0 => {
+                    LinkRule::Pass => break Some(Instant::now()),
+                    LinkRule::Delay(by) => break Some(Instant::now() + by),
+                    LinkRule::Lose if count > 0 => {
                         lost.store(true, Ordering::Relaxed);
                         break None;
                     }
                     // A cut also blocks the end of the connection.
-                    Rule::Hold | Rule::Lose => {
+                    LinkRule::Hold | LinkRule::Lose => {
                         if changed.wait_for(|now| *now != turn).await.is_err() {
                             return;
                         }
@@ -203,6 +211,6 @@ async fn pump(state: &Arc<State>, from: usize, to: usize, mut source: OwnedReadH
 }
 
 /// Binds a proxy listener to `port`.
-pub(crate) fn listen(port: u16) -> Bound {
+pub(crate) fn bind_listener(port: u16) -> Bound {
     Bound::bind((Ipv4Addr::LOCALHOST, port)).expect("a free port")
 }

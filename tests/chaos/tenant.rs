@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-const CALL: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 const PAUSE: Duration = Duration::from_millis(20);
 const COUNTER: &str = "/v1/counters/count?ns=beside";
 
@@ -21,21 +21,21 @@ impl Tenant {
     pub(crate) fn start(view: &Arc<View>) -> Self {
         let stopping = Arc::new(AtomicBool::new(false));
         let (view, told) = (Arc::clone(view), Arc::clone(&stopping));
-        Self { stopping, thread: std::thread::spawn(move || work(&view, &told)) }
+        Self { stopping, thread: std::thread::spawn(move || increment_until_stopped(&view, &told)) }
     }
 
     /// Stops the client. Returns how many increments were acknowledged, or the violation that it found.
-    pub(crate) fn end(self) -> Result<i64, String> {
+    pub(crate) fn stop(self) -> Result<i64, String> {
         self.stopping.store(true, Ordering::SeqCst);
         self.thread.join().unwrap_or_else(|_| Err("the one beside panicked".to_owned()))
     }
 }
 
-fn work(view: &View, stopping: &AtomicBool) -> Result<i64, String> {
+fn increment_until_stopped(view: &View, stopping: &AtomicBool) -> Result<i64, String> {
     let mut slots = (0..view.len()).cycle();
     let mut ask = |target: &str, headers: &[(&str, &str)], body: &[u8]| {
         let slot = slots.next()?;
-        Client::new(view.address(slot), CALL).request("POST", target, headers, body).ok()
+        Client::new(view.address(slot), REQUEST_TIMEOUT).request("POST", target, headers, body).ok()
     };
     // Accept 409: an earlier attempt may have created the namespace.
     while !ask("/v1/namespaces", &[], br#"{"name":"beside"}"#).is_some_and(|made| matches!(made.status, 201 | 409)) {

@@ -4,14 +4,14 @@
 //!
 //! `TENURE_RELEASED` lists the released binaries, separated by colons. The test upgrades from each of them.
 
-use super::act::{Manner, perform};
-use super::fleet::{Fleet, View, binary};
+use super::act::{RequestOptions, perform_action};
+use super::fleet::{Fleet, View, binary_path};
 use super::http::Client;
 use super::load::Load;
 use super::op::{Action, Answer, Op};
-use super::verdict::{judge, one_state};
-use super::witness::Witness;
-use super::{eventually, machine, seed};
+use super::verdict::{check_final_state, find_violations};
+use super::witness::Observers;
+use super::{choose_seed, eventually, lock_test_machine};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,37 +20,44 @@ use std::time::{Duration, Instant};
 use tenure::service::FEATURE_LEVEL_MAX;
 
 /// Long enough for the members to compare their states, which they do every two seconds.
-const PHASE: Duration = Duration::from_millis(2_500);
-const WELL_WITHIN: Duration = Duration::from_secs(30);
-const CALL: Duration = Duration::from_secs(4);
+const PHASE_DURATION: Duration = Duration::from_millis(2_500);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// The longest that a client may wait for a response while it tries one member after another.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
 /// The feature level that introduced namespaces and TLS between members.
 const NAMESPACES_LEVEL: u64 = 3;
 
 /// A client's loop. It keeps retrying until it is told to stop.
-type Work = fn(&View, &Load, &AtomicBool) -> Vec<Op>;
+type ClientLoop = fn(&View, &Load, &AtomicBool) -> Vec<Op>;
 
-fn steadfast(view: &Arc<View>, load: &Arc<Load>, stopping: &Arc<AtomicBool>, work: Work) -> JoinHandle<Vec<Op>> {
+fn spawn_client(
+    view: &Arc<View>,
+    load: &Arc<Load>,
+    stopping: &Arc<AtomicBool>,
+    work: ClientLoop,
+) -> JoinHandle<Vec<Op>> {
     let (view, load, stopping) = (Arc::clone(view), Arc::clone(load), Arc::clone(stopping));
     std::thread::spawn(move || work(&view, &load, &stopping))
 }
 
 /// Asks one member after the other until there is an answer.
-fn insist<T>(view: &View, what: &str, mut ask: impl FnMut(&mut Client) -> Option<T>) -> T {
+fn retry_on_each_member<T>(view: &View, what: &str, mut ask: impl FnMut(&mut Client) -> Option<T>) -> T {
     let mut slots = (0..view.len()).cycle();
-    eventually(what, ANSWERED_WITHIN, || ask(&mut Client::new(view.address(slots.next()?), CALL)))
+    eventually(what, ANSWERED_WITHIN, || ask(&mut Client::new(view.address(slots.next()?), REQUEST_TIMEOUT)))
 }
 
 /// Increments a counter repeatedly. Each result must be one more than the last.
-fn count(view: &View, load: &Load, stopping: &AtomicBool) -> Vec<Op> {
+fn increment_until_stopped(view: &View, load: &Load, stopping: &AtomicBool) -> Vec<Op> {
     let action = Action::Add { key: "steadfast/count".to_owned(), by: 1 };
     let mut ops = Vec::new();
     while !stopping.load(Ordering::SeqCst) {
-        let manner = Manner { timeout: Some("2s".to_owned()), idempotency_key: Some(format!("count-{}", ops.len())) };
+        let manner =
+            RequestOptions { timeout: Some("2s".to_owned()), idempotency_key: Some(format!("count-{}", ops.len())) };
         let call = load.now();
-        let answer = insist(view, "an addition is answered", |client| {
-            Some(perform(client, &action, &manner)).filter(|answer| !matches!(answer, Answer::No | Answer::Unknown))
+        let answer = retry_on_each_member(view, "an addition is answered", |client| {
+            Some(perform_action(client, &action, &manner))
+                .filter(|answer| !matches!(answer, Answer::No | Answer::Unknown))
         });
         let Answer::Sum { value, .. } = answer else { panic!("{answer:?}") };
         assert_eq!(usize::try_from(value), Ok(ops.len() + 1), "VIOLATION: not done once: {answer:?}");
@@ -61,123 +68,128 @@ fn count(view: &View, load: &Load, stopping: &AtomicBool) -> Vec<Op> {
 }
 
 /// Attaches a key to a lease and keeps renewing it. The checkers would notice if the key disappeared.
-fn renew(view: &View, load: &Load, stopping: &AtomicBool) -> Vec<Op> {
+fn renew_lease_until_stopped(view: &View, load: &Load, stopping: &AtomicBool) -> Vec<Op> {
     let ask = |client: &mut Client, method: &str, target: &str| {
         let answer = client.request(method, target, &[], b"").ok()?;
         assert_ne!(answer.status, 404, "VIOLATION: {target}: {}", String::from_utf8_lossy(&answer.body));
         (answer.status < 300).then(|| answer.json())
     };
     // This runs before any member is replaced, so neither request is retried.
-    insist(view, "a lease is granted", |client| ask(client, "POST", "/v1/leases?ttl=20s&id=5e55"));
+    retry_on_each_member(view, "a lease is granted", |client| ask(client, "POST", "/v1/leases?ttl=20s&id=5e55"));
     let call = load.now();
-    let put = insist(view, "a key is put on it", |client| ask(client, "PUT", "/v1/kv/steadfast/leased?lease=5e55"));
+    let put = retry_on_each_member(view, "a key is put on it", |client| {
+        ask(client, "PUT", "/v1/kv/steadfast/leased?lease=5e55")
+    });
     let action = Action::Put { key: "steadfast/leased".to_owned(), value: String::new() };
     let answer = Answer::Written { revision: put["revision"].as_i64().expect("a revision") };
     let op = Op { call, returned: load.now(), action, answer };
     while !stopping.load(Ordering::SeqCst) {
-        insist(view, "a lease is renewed", |client| ask(client, "POST", "/v1/leases/5e55/keepalive"));
+        retry_on_each_member(view, "a lease is renewed", |client| ask(client, "POST", "/v1/leases/5e55/keepalive"));
         std::thread::sleep(Duration::from_millis(500));
     }
     vec![op]
 }
 
 /// Runs the load long enough for the members to compare their states, and checks that writes continue.
-fn go_on(load: &Load, when: &str) {
-    let before = load.written();
-    std::thread::sleep(PHASE);
-    assert!(load.written() > before + 50, "hardly anything is written {when}");
+fn assert_writes_continue(load: &Load, when: &str) {
+    let before = load.written_count();
+    std::thread::sleep(PHASE_DURATION);
+    assert!(load.written_count() > before + 50, "hardly anything is written {when}");
 }
 
 fn feature_level(fleet: &Fleet, slot: usize) -> Option<u64> {
-    fleet.json(slot, "/v1/status")?["feature_level"].as_u64()
+    fleet.get_json(slot, "/v1/status")?["feature_level"].as_u64()
 }
 
 /// The leader raises the level by itself once all members run this version.
-fn await_feature_level(fleet: &Fleet) {
-    for slot in 0..fleet.count() {
-        eventually("the feature level rises", WELL_WITHIN, || {
+fn wait_for_max_feature_level(fleet: &Fleet) {
+    for slot in 0..fleet.member_count() {
+        eventually("the feature level rises", RECOVERY_TIMEOUT, || {
             (feature_level(fleet, slot)? == u64::from(FEATURE_LEVEL_MAX)).then_some(())
         });
     }
 }
 
 /// Creates a namespace, and returns the HTTP status.
-fn make_namespace(fleet: &Fleet, slot: usize, name: &str) -> Option<u16> {
+fn create_namespace(fleet: &Fleet, slot: usize, name: &str) -> Option<u16> {
     let body = format!(r#"{{"name":"{name}"}}"#);
-    let made = fleet.client(slot, CALL).request("POST", "/v1/namespaces", &[], body.as_bytes());
+    let made = fleet.client(slot, REQUEST_TIMEOUT).request("POST", "/v1/namespaces", &[], body.as_bytes());
     made.ok().map(|answer| answer.status)
 }
 
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-fn a_released_cluster_is_upgraded_and_nobody_notices() {
+fn rolling_upgrade_from_a_release_does_not_affect_clients() {
     let Some(released) = std::env::var_os("TENURE_RELEASED") else {
-        return super::skipped("the upgrade", "TENURE_RELEASED names no released binary");
+        return super::report_skipped("the upgrade", "TENURE_RELEASED names no released binary");
     };
-    let _machine = machine();
+    let _machine = lock_test_machine();
     std::env::split_paths(&released).for_each(upgrade_from);
 }
 
 fn upgrade_from(released: PathBuf) {
-    let (seed, begun) = (seed(&format!("upgrade from {}", released.display())), Instant::now());
-    let mut fleet = Fleet::start_of(released, 3);
+    let (seed, begun) = (choose_seed(&format!("upgrade from {}", released.display())), Instant::now());
+    let mut fleet = Fleet::start_with_binary(released, 3);
     let load = Arc::new(Load::start(&fleet.view, 9, Duration::from_millis(20), seed));
-    let witness = Witness::start(&fleet.view);
+    let witness = Observers::start(&fleet.view);
     let stopping = Arc::new(AtomicBool::new(false));
-    let clients = [steadfast(&fleet.view, &load, &stopping, count), steadfast(&fleet.view, &load, &stopping, renew)];
-    go_on(&load, "with the released version");
-    let status = eventually("a member tells its status", WELL_WITHIN, || fleet.json(0, "/v1/status"));
+    let clients = [
+        spawn_client(&fleet.view, &load, &stopping, increment_until_stopped),
+        spawn_client(&fleet.view, &load, &stopping, renew_lease_until_stopped),
+    ];
+    assert_writes_continue(&load, "with the released version");
+    let status = eventually("a member tells its status", RECOVERY_TIMEOUT, || fleet.get_json(0, "/v1/status"));
     // 0.1.0 does not report its level.
     let released_level = status["feature_level_max"].as_u64().unwrap_or(NAMESPACES_LEVEL - 1);
     let is_before_namespaces = released_level < NAMESPACES_LEVEL;
 
-    fleet.binary = binary();
-    let leader = fleet.leader().0;
+    fleet.binary = binary_path();
+    let leader = fleet.wait_for_leader().0;
     let first = (leader + 1) % 3;
     for slot in [first, leader, (leader + 2) % 3] {
         assert!(fleet.terminate(slot).success());
         fleet.launch(slot);
-        fleet.await_ready(WELL_WITHIN).unwrap();
-        go_on(&load, &format!("with {} replaced", fleet.name(slot)));
+        fleet.wait_until_ready(RECOVERY_TIMEOUT).unwrap();
+        assert_writes_continue(&load, &format!("with {} replaced", fleet.name(slot)));
         if slot == first {
             // Transfer leadership, so that each version leads the other for a while.
             let target = format!("/v1/cluster/leader?to={}", fleet.name(first));
-            eventually("the newer one leads", WELL_WITHIN, || {
-                fleet.ask(first, "POST", &target, CALL).filter(|answer| answer.status == 200)
+            eventually("the newer one leads", RECOVERY_TIMEOUT, || {
+                fleet.request(first, "POST", &target, REQUEST_TIMEOUT).filter(|answer| answer.status == 200)
             });
             let expected = if is_before_namespaces { 400 } else { 201 };
-            assert_eq!(make_namespace(&fleet, first, "during"), Some(expected), "at feature level {released_level}");
-            go_on(&load, "with a newer leader");
-            let level = eventually("the feature level is known", WELL_WITHIN, || feature_level(&fleet, first));
+            assert_eq!(create_namespace(&fleet, first, "during"), Some(expected), "at feature level {released_level}");
+            assert_writes_continue(&load, "with a newer leader");
+            let level = eventually("the feature level is known", RECOVERY_TIMEOUT, || feature_level(&fleet, first));
             assert!(level <= released_level, "raised to {level} before all members support it");
         }
     }
-    await_feature_level(&fleet);
-    eventually("there can be namespaces", WELL_WITHIN, || {
-        (make_namespace(&fleet, first, "after")? == 201).then_some(())
+    wait_for_max_feature_level(&fleet);
+    eventually("there can be namespaces", RECOVERY_TIMEOUT, || {
+        (create_namespace(&fleet, first, "after")? == 201).then_some(())
     });
     if is_before_namespaces {
-        eventually("all are known by their keys, and speak TLS", WELL_WITHIN, || {
-            (fleet.count_said("the others know this member by its key from now on") == 3).then_some(())
+        eventually("all are known by their keys, and speak TLS", RECOVERY_TIMEOUT, || {
+            (fleet.count_in_logs("the others know this member by its key from now on") == 3).then_some(())
         });
     }
-    go_on(&load, "with all replaced");
+    assert_writes_continue(&load, "with all replaced");
 
     stopping.store(true, Ordering::SeqCst);
     let steady: Vec<Op> = clients.into_iter().flat_map(|client| client.join().expect("a promise was broken")).collect();
     let mut journal = Arc::into_inner(load).expect("nobody else has it").stop();
     journal.ops.extend(steady);
     let last = journal.ops.iter().filter_map(|op| op.answer.revision()).max().expect("answers");
-    eventually("all is written down", WELL_WITHIN, || (witness.position() >= last).then_some(()));
+    eventually("all is written down", RECOVERY_TIMEOUT, || (witness.last_recorded_revision() >= last).then_some(()));
     // Operations with an unknown outcome may still be applied during this wait.
     std::thread::sleep(Duration::from_secs(3));
-    let testimony = witness.end();
-    let hash = one_state(&mut fleet, &testimony.log).unwrap();
-    let (violations, _) = judge(&journal, &testimony);
+    let testimony = witness.stop();
+    let hash = check_final_state(&mut fleet, &testimony.log).unwrap();
+    let (violations, _) = find_violations(&journal, &testimony);
     assert!(violations.is_empty(), "VIOLATION: {}", violations.join("\n"));
-    assert!(fleet.panics().is_empty(), "{:?}", fleet.panics());
-    assert_eq!(fleet.count_said("state is not the majority's"), 0, "VIOLATION: a member was outvoted");
-    assert_eq!(fleet.count_said("members have different states"), 0, "VIOLATION: members had different states");
-    let (ops, repeats, took) = (journal.ops.len(), journal.repeats, begun.elapsed().as_secs());
+    assert!(fleet.find_panic_lines().is_empty(), "{:?}", fleet.find_panic_lines());
+    assert_eq!(fleet.count_in_logs("state is not the majority's"), 0, "VIOLATION: a member was outvoted");
+    assert_eq!(fleet.count_in_logs("members have different states"), 0, "VIOLATION: members had different states");
+    let (ops, repeats, took) = (journal.ops.len(), journal.retries, begun.elapsed().as_secs());
     eprintln!("upgrade: {ops} operations, {repeats} repeated, in {took} s; state hash {hash}");
 }

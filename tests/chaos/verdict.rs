@@ -1,51 +1,54 @@
 //! Verifies a whole run: both checkers pass on all operations, each member's watch events match the recorded log,
 //! revisions and terms never decrease, and all members end in the same state.
 
-use super::check::{Violation, check};
+use super::check::{Violation, check_history};
 use super::eventually;
 use super::fleet::Fleet;
 use super::linear;
-use super::load::{Journal, Sight};
+use super::load::{Journal, ObservedRevision};
 use super::op::{Log, Op, State};
-use super::witness::{Heard, Testimony, digest};
+use super::witness::{Observations, WatchDigest, hash_log};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const HEAL_WITHIN: Duration = Duration::from_secs(60);
 
 /// Returns all violations (none is a pass), and how many keys were checked for linearizability.
-pub(crate) fn judge(journal: &Journal, testimony: &Testimony) -> (Vec<String>, usize) {
+pub(crate) fn find_violations(journal: &Journal, testimony: &Observations) -> (Vec<String>, usize) {
     let mut found = testimony.violations.clone();
-    if let Err(Violation { kind, detail }) = check(&State::empty(), &journal.ops, &testimony.log) {
-        found.push(format!("by revisions: {kind:?}: {}", short(&detail)));
+    if let Err(Violation { kind, detail }) = check_history(&State::empty(), &journal.ops, &testimony.log) {
+        found.push(format!("by revisions: {kind:?}: {}", shorten_detail(&detail)));
     }
-    let keys = match linear::check(&journal.ops) {
+    let keys = match linear::check_linearizability(&journal.ops) {
         Ok(keys) => keys,
         Err((key, verdict)) => {
-            found.push(format!("by values: key {key} is {verdict:?}: {}", short(&of_key(&journal.ops, &key))));
+            found.push(format!(
+                "by values: key {key} is {verdict:?}: {}",
+                shorten_detail(&format_ops_on_key(&journal.ops, &key))
+            ));
             0
         }
     };
-    found.extend(never_back(&journal.sights));
-    found.extend(told_truly(&testimony.heard, &testimony.log));
+    found.extend(find_revision_decrease(&journal.observed_revisions));
+    found.extend(find_watch_mismatch(&testimony.watch_digests, &testimony.log));
     (found, keys)
 }
 
-fn short(text: &str) -> String {
+fn shorten_detail(text: &str) -> String {
     text.chars().filter(|letter| *letter != '-').take(6_000).collect()
 }
 
-fn of_key(ops: &[Op], key: &String) -> String {
+fn format_ops_on_key(ops: &[Op], key: &String) -> String {
     let mut ops: Vec<&Op> = ops.iter().filter(|op| op.action.keys().contains(&key)).collect();
     ops.sort_by_key(|op| op.call);
     format!("{ops:#?}")
 }
 
 /// Checks that the revisions reported by one process never decrease, whatever the kind of read.
-pub(crate) fn never_back(sights: &[Sight]) -> Option<String> {
-    let mut lives: BTreeMap<u64, Vec<Sight>> = BTreeMap::new();
+pub(crate) fn find_revision_decrease(sights: &[ObservedRevision]) -> Option<String> {
+    let mut lives: BTreeMap<u64, Vec<ObservedRevision>> = BTreeMap::new();
     for sight in sights {
-        lives.entry(sight.life).or_default().push(*sight);
+        lives.entry(sight.generation).or_default().push(*sight);
     }
     lives.into_iter().find_map(|(life, mut by_call)| {
         let mut by_return = by_call.clone();
@@ -64,25 +67,25 @@ pub(crate) fn never_back(sights: &[Sight]) -> Option<String> {
 }
 
 /// Checks that each watch response matches the recorded log for its range of revisions.
-pub(crate) fn told_truly(heard: &[Heard], log: &Log) -> Option<String> {
+pub(crate) fn find_watch_mismatch(heard: &[WatchDigest], log: &Log) -> Option<String> {
     let last = log.last_key_value().map_or(1, |(revision, _)| *revision);
     heard.iter().find_map(|stretch| {
-        let Heard { slot, after, upto, digest: told } = stretch;
+        let WatchDigest { slot, after, upto, digest: told } = stretch;
         // Skip responses beyond the end of the recorded log: there is nothing to compare them with.
         if *upto > last || upto <= after {
             return None;
         }
-        let right = digest(log.range(after + 1..=*upto)) == *told;
+        let right = hash_log(log.range(after + 1..=*upto)) == *told;
         (!right).then(|| format!("the watch of slot {slot} told other events in {} ..= {upto}", after + 1))
     })
 }
 
 /// Checks that all members converge on the state that replaying `log` produces. Returns the state hash.
-pub(crate) fn one_state(fleet: &mut Fleet, log: &Log) -> Result<String, String> {
+pub(crate) fn check_final_state(fleet: &mut Fleet, log: &Log) -> Result<String, String> {
     let deadline = Instant::now() + HEAL_WITHIN;
     let hashes = loop {
-        let hashes: Vec<_> = (0..fleet.count()).filter_map(|slot| fleet.json(slot, "/v1/hash")).collect();
-        let level = hashes.len() == fleet.count()
+        let hashes: Vec<_> = (0..fleet.member_count()).filter_map(|slot| fleet.get_json(slot, "/v1/hash")).collect();
+        let level = hashes.len() == fleet.member_count()
             && hashes.iter().all(|hash| hash["applied_index"] == hashes[0]["applied_index"]);
         if level {
             break hashes;
@@ -97,8 +100,8 @@ pub(crate) fn one_state(fleet: &mut Fleet, log: &Log) -> Result<String, String> 
     }
     let mut state = State::empty();
     state.replay(log);
-    for slot in 0..fleet.count() {
-        let listed = listing(fleet, slot)?;
+    for slot in 0..fleet.member_count() {
+        let listed = read_member_state(fleet, slot)?;
         if listed != state {
             let wrong = state.keys.iter().find(|(key, version)| listed.keys.get(*key) != Some(version));
             let name = fleet.name(slot);
@@ -115,12 +118,12 @@ pub(crate) fn one_state(fleet: &mut Fleet, log: &Log) -> Result<String, String> 
 }
 
 /// Lists all of one member's keys with stale reads.
-fn listing(fleet: &Fleet, slot: usize) -> Result<State, String> {
+fn read_member_state(fleet: &Fleet, slot: usize) -> Result<State, String> {
     let mut state = State::default();
     let mut cursor = String::new();
     loop {
         let target = format!("/v1/kv?prefix=&limit=1000&consistency=stale{cursor}");
-        let page = eventually("a member lists what it has", HEAL_WITHIN, || fleet.json(slot, &target));
+        let page = eventually("a member lists what it has", HEAL_WITHIN, || fleet.get_json(slot, &target));
         state.revision = page["revision"].as_i64().ok_or("no revision")?;
         for item in page["items"].as_array().ok_or("no items")? {
             let text = |name: &str| item[name].as_str().map(str::to_owned).ok_or_else(|| format!("no {name}: {item}"));
@@ -138,32 +141,38 @@ fn listing(fleet: &Fleet, slot: usize) -> Result<State, String> {
 mod tests {
     use super::*;
 
-    fn sight(life: u64, call: u64, returned: u64, revision: i64) -> Sight {
-        Sight { life, call, returned, revision }
+    fn observed_revision(life: u64, call: u64, returned: u64, revision: i64) -> ObservedRevision {
+        ObservedRevision { generation: life, call, returned, revision }
     }
 
     #[test]
-    fn a_process_that_goes_back_is_found() {
-        let fine = [sight(1, 0, 10, 5), sight(1, 5, 20, 4), sight(1, 21, 30, 5), sight(2, 40, 50, 3)];
-        assert_eq!(never_back(&fine), None);
-        let bad = [sight(1, 0, 10, 5), sight(1, 11, 20, 4)];
-        assert!(never_back(&bad).is_some());
+    fn decreasing_revision_in_one_process_is_detected() {
+        let fine = [
+            observed_revision(1, 0, 10, 5),
+            observed_revision(1, 5, 20, 4),
+            observed_revision(1, 21, 30, 5),
+            observed_revision(2, 40, 50, 3),
+        ];
+        assert_eq!(find_revision_decrease(&fine), None);
+        let bad = [observed_revision(1, 0, 10, 5), observed_revision(1, 11, 20, 4)];
+        assert!(find_revision_decrease(&bad).is_some());
     }
 
     #[test]
-    fn a_watch_that_tells_otherwise_is_found() {
+    fn watch_that_differs_from_the_log_is_detected() {
         let change = |value: &str| BTreeMap::from([("k".to_owned(), Some(value.to_owned()))]);
         let log: Log = (2..10).map(|revision| (revision, change(&format!("v{revision}")))).collect();
-        let tell = |after: i64, upto: i64, told: &Log| Heard { slot: 0, after, upto, digest: digest(told.iter()) };
+        let tell =
+            |after: i64, upto: i64, told: &Log| WatchDigest { slot: 0, after, upto, digest: hash_log(told.iter()) };
         let part = |from: i64, to: i64| log.range(from..=to).map(|(at, change)| (*at, change.clone())).collect::<Log>();
         assert_eq!(
-            told_truly(&[tell(1, 4, &part(2, 4)), tell(4, 9, &part(5, 9)), tell(9, 30, &Log::new())], &log),
+            find_watch_mismatch(&[tell(1, 4, &part(2, 4)), tell(4, 9, &part(5, 9)), tell(9, 30, &Log::new())], &log),
             None
         );
-        assert!(told_truly(&[tell(1, 4, &part(2, 3))], &log).is_some(), "lost");
-        assert!(told_truly(&[tell(4, 6, &part(4, 6))], &log).is_some(), "told twice");
+        assert!(find_watch_mismatch(&[tell(1, 4, &part(2, 3))], &log).is_some(), "lost");
+        assert!(find_watch_mismatch(&[tell(4, 6, &part(4, 6))], &log).is_some(), "told twice");
         let mut other = part(2, 4);
         other.insert(3, change("x"));
-        assert!(told_truly(&[tell(1, 4, &other)], &log).is_some(), "another value");
+        assert!(find_watch_mismatch(&[tell(1, 4, &other)], &log).is_some(), "another value");
     }
 }

@@ -13,15 +13,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 const WAIT: &str = "1s";
-const PATIENCE: Duration = Duration::from_secs(4);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// How many revisions stay readable behind the recorder's position.
-const KEPT: i64 = 500;
+const KEPT_REVISIONS: i64 = 500;
 const COMPACT_EVERY: Duration = Duration::from_secs(2);
-const LOOK_EVERY: Duration = Duration::from_millis(60);
+const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(60);
 
 /// One watch response from one member, covering revisions `after + 1 ..= upto`.
 #[derive(Debug)]
-pub(crate) struct Heard {
+pub(crate) struct WatchDigest {
     pub(crate) slot: usize,
     pub(crate) after: i64,
     pub(crate) upto: i64,
@@ -29,9 +29,9 @@ pub(crate) struct Heard {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Testimony {
+pub(crate) struct Observations {
     pub(crate) log: Log,
-    pub(crate) heard: Vec<Heard>,
+    pub(crate) watch_digests: Vec<WatchDigest>,
     pub(crate) leaders: Leaders,
     pub(crate) compactions: u64,
     /// Violations that the observers found during the run.
@@ -53,11 +53,11 @@ struct Shared {
 }
 
 impl Shared {
-    fn is_over(&self) -> bool {
+    fn should_stop(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)
     }
 
-    fn accuse(&self, what: String) {
+    fn record_violation(&self, what: String) {
         let mut violations = self.violations.lock().unwrap();
         if violations.len() < 20 {
             violations.push(what);
@@ -66,15 +66,15 @@ impl Shared {
 }
 
 #[derive(Debug)]
-pub(crate) struct Witness {
+pub(crate) struct Observers {
     shared: Arc<Shared>,
     recorder: std::thread::JoinHandle<Log>,
-    listeners: Vec<std::thread::JoinHandle<Vec<Heard>>>,
-    onlooker: std::thread::JoinHandle<()>,
+    listeners: Vec<std::thread::JoinHandle<Vec<WatchDigest>>>,
+    leader_tracker: std::thread::JoinHandle<()>,
     compactor: std::thread::JoinHandle<u64>,
 }
 
-impl Witness {
+impl Observers {
     pub(crate) fn start(view: &Arc<View>) -> Self {
         let shared = Arc::new(Shared {
             view: Arc::clone(view),
@@ -85,40 +85,40 @@ impl Witness {
         });
         let listeners = (0..view.len()).map(|slot| {
             let shared = Arc::clone(&shared);
-            std::thread::spawn(move || listen(&shared, slot))
+            std::thread::spawn(move || record_member_watch(&shared, slot))
         });
         let listeners = listeners.collect();
         let (one, two, three) = (Arc::clone(&shared), Arc::clone(&shared), Arc::clone(&shared));
-        let recorder = std::thread::spawn(move || record(&one));
-        let onlooker = std::thread::spawn(move || look_on(&two));
-        let compactor = std::thread::spawn(move || compact(&three));
-        Self { shared, recorder, listeners, onlooker, compactor }
+        let recorder = std::thread::spawn(move || record_changes(&one));
+        let onlooker = std::thread::spawn(move || track_leaders(&two));
+        let compactor = std::thread::spawn(move || compact_periodically(&three));
+        Self { shared, recorder, listeners, leader_tracker: onlooker, compactor }
     }
 
     /// How many leaders there have been.
-    pub(crate) fn leaders(&self) -> usize {
+    pub(crate) fn leader_count(&self) -> usize {
         self.shared.leaders.lock().unwrap().len()
     }
 
-    pub(crate) fn position(&self) -> i64 {
+    pub(crate) fn last_recorded_revision(&self) -> i64 {
         self.shared.position.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn end(self) -> Testimony {
+    pub(crate) fn stop(self) -> Observations {
         self.shared.stopping.store(true, Ordering::Relaxed);
         let log = self.recorder.join().expect("the recorder ended");
         let heard = self.listeners.into_iter().flat_map(|listener| listener.join().expect("a listener ended"));
         let heard = heard.collect();
-        self.onlooker.join().expect("the onlooker ended");
+        self.leader_tracker.join().expect("the onlooker ended");
         let compactions = self.compactor.join().expect("the compactor ended");
         let leaders = std::mem::take(&mut *self.shared.leaders.lock().unwrap());
         let violations = std::mem::take(&mut *self.shared.violations.lock().unwrap());
-        Testimony { log, heard, leaders, compactions, violations }
+        Observations { log, watch_digests: heard, leaders, compactions, violations }
     }
 }
 
 /// Polls for events after a revision. `Ok` holds the revision up to which they are complete, and the events.
-fn next(client: &mut Client, after: i64) -> Option<Result<(i64, Log), Response>> {
+fn poll_events(client: &mut Client, after: i64) -> Option<Result<(i64, Log), Response>> {
     let target = format!("/v1/watch?prefix=&after={after}&wait={WAIT}&limit=1000");
     let answer = client.get(&target).ok()?;
     if answer.status != 200 {
@@ -135,18 +135,18 @@ fn next(client: &mut Client, after: i64) -> Option<Result<(i64, Log), Response>>
     Some(Ok((body["revision"].as_i64().expect("a revision"), log)))
 }
 
-fn record(shared: &Shared) -> Log {
+fn record_changes(shared: &Shared) -> Log {
     let mut whole = Log::new();
     let (mut slot, mut after) = (0, 1);
     let mut client = None;
-    while !shared.is_over() {
+    while !shared.should_stop() {
         let address = shared.view.address(slot);
-        let connection: &mut Client = client.get_or_insert_with(|| Client::new(address, PATIENCE));
-        match next(connection, after) {
+        let connection: &mut Client = client.get_or_insert_with(|| Client::new(address, REQUEST_TIMEOUT));
+        match poll_events(connection, after) {
             Some(Ok((upto, log))) => {
                 let ordered = upto >= after && log.keys().all(|revision| *revision > after && *revision <= upto);
                 if !ordered {
-                    shared.accuse(format!("a watch after {after} answered {:?} up to {upto}", log.keys()));
+                    shared.record_violation(format!("a watch after {after} answered {:?} up to {upto}", log.keys()));
                 }
                 after = after.max(upto);
                 whole.extend(log);
@@ -157,7 +157,7 @@ fn record(shared: &Shared) -> Log {
                     && answer.status == 410
                 {
                     // Compaction never passes the recorder's position, so this is a violation.
-                    shared.accuse(format!("a watch after {after} was refused: {}", text(answer)));
+                    shared.record_violation(format!("a watch after {after} was refused: {}", body_text(answer)));
                     return whole;
                 }
                 (slot, client) = ((slot + 1) % shared.view.len(), None);
@@ -168,36 +168,39 @@ fn record(shared: &Shared) -> Log {
     whole
 }
 
-fn text(answer: &Response) -> String {
+fn body_text(answer: &Response) -> String {
     String::from_utf8_lossy(&answer.body).into_owned()
 }
 
-fn listen(shared: &Shared, slot: usize) -> Vec<Heard> {
+fn record_member_watch(shared: &Shared, slot: usize) -> Vec<WatchDigest> {
     let mut heard = Vec::new();
     let mut after = 1;
     let mut address = shared.view.address(slot);
-    let mut client = Client::new(address, PATIENCE);
-    while !shared.is_over() {
+    let mut client = Client::new(address, REQUEST_TIMEOUT);
+    while !shared.should_stop() {
         if address != shared.view.address(slot) {
             address = shared.view.address(slot);
-            client = Client::new(address, PATIENCE);
+            client = Client::new(address, REQUEST_TIMEOUT);
         }
-        match next(&mut client, after) {
+        match poll_events(&mut client, after) {
             Some(Ok((upto, log))) => {
                 if upto < after {
-                    shared.accuse(format!("slot {slot}: a watch after {after} went back to {upto}"));
+                    shared.record_violation(format!("slot {slot}: a watch after {after} went back to {upto}"));
                 }
-                heard.push(Heard { slot, after, upto, digest: digest(log.iter()) });
+                heard.push(WatchDigest { slot, after, upto, digest: hash_log(log.iter()) });
                 after = after.max(upto);
             }
             Some(Err(answer)) if answer.status == 410 => {
                 let compacted = answer.json()["compacted_revision"].as_i64();
                 let Some(compacted) = compacted else {
-                    shared.accuse(format!("slot {slot}: no compacted_revision in {}", text(&answer)));
+                    shared.record_violation(format!("slot {slot}: no compacted_revision in {}", body_text(&answer)));
                     return heard;
                 };
                 if compacted <= after {
-                    shared.accuse(format!("slot {slot}: after {after} refused for {compacted}: {}", text(&answer)));
+                    shared.record_violation(format!(
+                        "slot {slot}: after {after} refused for {compacted}: {}",
+                        body_text(&answer)
+                    ));
                 }
                 after = compacted;
             }
@@ -207,7 +210,7 @@ fn listen(shared: &Shared, slot: usize) -> Vec<Heard> {
     heard
 }
 
-pub(crate) fn digest<'a>(log: impl Iterator<Item = (&'a i64, &'a BTreeMap<String, Option<String>>)>) -> u64 {
+pub(crate) fn hash_log<'a>(log: impl Iterator<Item = (&'a i64, &'a BTreeMap<String, Option<String>>)>) -> u64 {
     let mut hasher = DefaultHasher::new();
     for entry in log {
         entry.hash(&mut hasher);
@@ -215,21 +218,21 @@ pub(crate) fn digest<'a>(log: impl Iterator<Item = (&'a i64, &'a BTreeMap<String
     hasher.finish()
 }
 
-fn look_on(shared: &Shared) {
+fn track_leaders(shared: &Shared) {
     let mut terms: BTreeMap<u64, u64> = BTreeMap::new();
-    while !shared.is_over() {
+    while !shared.should_stop() {
         for slot in 0..shared.view.len() {
-            let life = shared.view.life(slot);
+            let life = shared.view.process_generation(slot);
             let mut client = Client::new(shared.view.address(slot), Duration::from_millis(150));
             let Some(status) = client.get("/v1/status").ok().filter(|answer| answer.status == 200) else { continue };
             let status: Value = status.json();
             let term = status["term"].as_u64().unwrap_or(0);
-            if life != shared.view.life(slot) {
+            if life != shared.view.process_generation(slot) {
                 continue;
             }
             let newest = terms.entry(life).or_insert(term);
             if term < *newest {
-                shared.accuse(format!("{} went back from term {newest} to {term}", status["name"]));
+                shared.record_violation(format!("{} went back from term {newest} to {term}", status["name"]));
             }
             *newest = term.max(*newest);
             if status["is_leader"] == true {
@@ -237,20 +240,20 @@ fn look_on(shared: &Shared) {
                 shared.leaders.lock().unwrap().entry(term).or_default().insert(name);
             }
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(STATUS_POLL_INTERVAL);
     }
 }
 
-fn compact(shared: &Shared) -> u64 {
+fn compact_periodically(shared: &Shared) -> u64 {
     let (mut done, mut turn, mut last) = (0, 0, 0);
-    while !shared.is_over() {
+    while !shared.should_stop() {
         std::thread::sleep(COMPACT_EVERY);
-        let upto = shared.position.load(Ordering::Relaxed) - KEPT;
+        let upto = shared.position.load(Ordering::Relaxed) - KEPT_REVISIONS;
         if upto <= last {
             continue;
         }
         turn += 1;
-        let mut client = Client::new(shared.view.address(turn % shared.view.len()), PATIENCE);
+        let mut client = Client::new(shared.view.address(turn % shared.view.len()), REQUEST_TIMEOUT);
         let answer = client.request("POST", &format!("/v1/compact?revision={upto}"), &[], b"");
         if answer.is_ok_and(|answer| answer.status == 200) {
             (done, last) = (done + 1, upto);

@@ -1,12 +1,12 @@
 //! Injects many faults into one member under load. After each, the member's history is checked against every response
 //! that the clients received.
 
-use super::check::{Violation, check};
+use super::check::{Violation, check_history};
 use super::http::Client;
 use super::linear;
 use super::op::{Answer, Key, Log, Op, State};
-use super::server::{Server, Setup};
-use super::workload::{Pool, Workload};
+use super::server::{LaunchConfig, Server};
+use super::workload::{KeyPool, Workload};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,8 +15,8 @@ const CLIENTS: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct Campaign {
-    pub(crate) setup: Setup,
-    pool: Arc<Pool>,
+    pub(crate) setup: LaunchConfig,
+    pool: Arc<KeyPool>,
     /// The verified state of the store after the last fault.
     state: State,
     log: Log,
@@ -26,30 +26,34 @@ pub(crate) struct Campaign {
 }
 
 impl Campaign {
-    pub(crate) fn new(setup: Setup, seed: u64) -> Self {
+    pub(crate) fn new(setup: LaunchConfig, seed: u64) -> Self {
         let (state, log) = (State::empty(), Log::new());
-        Self { setup, pool: Pool::new(), state, log, ops: Vec::new(), seed, faults: 0 }
+        Self { setup, pool: KeyPool::new(), state, log, ops: Vec::new(), seed, faults: 0 }
     }
 
-    /// Runs load on `server` until `fault` has ended it, and returns the clients' operations. `fault` receives the
+    /// Runs load on `server` until `run_load_during_fault` has ended it, and returns the clients' operations. `run_load_during_fault` receives the
     /// server and a function that counts the operations answered so far.
-    pub(crate) fn fault(&mut self, server: Server, fault: impl FnOnce(Server, &dyn Fn() -> u64)) -> Vec<Op> {
+    pub(crate) fn run_load_during_fault(
+        &mut self,
+        server: Server,
+        fault: impl FnOnce(Server, &dyn Fn() -> u64),
+    ) -> Vec<Op> {
         self.faults += 1;
         let seed = self.seed.wrapping_add(self.faults);
         let load = Workload::start(&self.pool, self.setup.address, CLIENTS, seed);
-        fault(server, &|| load.answered());
+        fault(server, &|| load.answered_count());
         load.stop()
     }
 
     /// Checks the operations of one fault window against the restarted member.
-    pub(crate) fn verify(&mut self, mut ops: Vec<Op>) {
+    pub(crate) fn verify_fault_window(&mut self, mut ops: Vec<Op>) {
         let restarted = self.pool.now();
         for op in ops.iter_mut().filter(|op| op.answer == Answer::Unknown) {
             op.returned = restarted;
         }
         let mut client = self.setup.client();
-        let log = read_log(&mut client, self.state.revision, &keys_of(&ops));
-        if let Err(Violation { kind, detail }) = check(&self.state, &ops, &log) {
+        let log = read_log(&mut client, self.state.revision, &collect_keys(&ops));
+        if let Err(Violation { kind, detail }) = check_history(&self.state, &ops, &log) {
             panic!("VIOLATION after fault {} (seed {}): {kind:?}: {detail}", self.faults, self.seed);
         }
         self.state.replay(&log);
@@ -59,11 +63,11 @@ impl Campaign {
 
     /// Runs the final checks: the whole history again, the listing, a graceful restart, and every key's
     /// linearizability. Prints a summary of the run.
-    pub(crate) fn conclude(&mut self, server: Server, name: &str) {
+    pub(crate) fn run_final_checks(&mut self, server: Server, name: &str) {
         let seed = self.seed;
         let mut client = self.setup.client();
         assert!(
-            read_log(&mut client, 1, &keys_of(&self.ops)) == self.log,
+            read_log(&mut client, 1, &collect_keys(&self.ops)) == self.log,
             "VIOLATION (seed {seed}): history changed after it was read"
         );
         let listed = read_state(&mut client);
@@ -75,7 +79,7 @@ impl Campaign {
         assert!(read_state(&mut client) == self.state, "VIOLATION (seed {seed}): a graceful restart changed the store");
         assert_eq!(read_hash(&mut client), hash, "VIOLATION (seed {seed}): a graceful restart changed the hash");
         server.stop();
-        let keys = match linear::check(&self.ops) {
+        let keys = match linear::check_linearizability(&self.ops) {
             Ok(keys) => keys,
             Err((key, verdict)) => panic!("VIOLATION (seed {seed}): key {key} is {verdict:?}"),
         };
@@ -104,7 +108,7 @@ pub(crate) fn read_log(client: &mut Client, after: i64, keys: &BTreeSet<Key>) ->
     keys.extend(listed.map(|(key, _)| key));
     let mut log = Log::new();
     for key in keys {
-        for (revision, value) in read_history(client, &key, after) {
+        for (revision, value) in read_key_history(client, &key, after) {
             let twice = log.entry(revision).or_default().insert(key.clone(), value);
             assert!(twice.is_none(), "VIOLATION: {key} twice in revision {revision}");
         }
@@ -113,7 +117,7 @@ pub(crate) fn read_log(client: &mut Client, after: i64, keys: &BTreeSet<Key>) ->
 }
 
 /// Versions of one key after a revision, newest first.
-fn read_history(client: &mut Client, key: &Key, after: i64) -> Vec<(i64, Option<String>)> {
+fn read_key_history(client: &mut Client, key: &Key, after: i64) -> Vec<(i64, Option<String>)> {
     let mut versions = Vec::new();
     let mut before = String::new();
     loop {
@@ -139,7 +143,7 @@ fn read_history(client: &mut Client, key: &Key, after: i64) -> Vec<(i64, Option<
 }
 
 /// Every key that these operations named.
-fn keys_of(ops: &[Op]) -> BTreeSet<Key> {
+fn collect_keys(ops: &[Op]) -> BTreeSet<Key> {
     ops.iter().flat_map(|op| op.action.keys()).cloned().collect()
 }
 

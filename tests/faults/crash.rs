@@ -2,23 +2,23 @@
 //! outcome happen at most once, rejected writes never happen, and no answered read turns out to be wrong.
 
 use super::campaign::Campaign;
-use super::server::Setup;
+use super::server::LaunchConfig;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use std::time::Duration;
 
 #[test]
-fn kills_lose_and_invent_nothing() {
-    let seed = super::seed("crash");
+fn kills_cause_no_lost_or_phantom_writes() {
+    let seed = super::choose_seed("crash");
     let mut rng = StdRng::seed_from_u64(seed);
     let scratch = tempfile::tempdir().unwrap();
     // Snapshot often, so that kills also hit snapshot writes and log purges.
-    let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=128KiB"]);
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--snapshot-bytes=128KiB"]);
     let mut campaign = Campaign::new(setup, seed);
     let mut server = campaign.setup.start();
-    for _ in 0..super::size("TENURE_FAULT_KILLS", 15, 100) {
+    for _ in 0..super::size_for_run("TENURE_FAULT_KILLS", 15, 100) {
         let delay = Duration::from_millis(rng.random_range(1..=400));
-        let ops = campaign.fault(server, |server, _| {
+        let ops = campaign.run_load_during_fault(server, |server, _| {
             std::thread::sleep(delay);
             server.kill();
         });
@@ -29,7 +29,7 @@ fn kills_lose_and_invent_nothing() {
             starting.kill();
         }
         server = campaign.setup.start();
-        campaign.verify(ops);
+        campaign.verify_fault_window(ops);
     }
-    campaign.conclude(server, "crash");
+    campaign.run_final_checks(server, "crash");
 }

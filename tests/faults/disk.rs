@@ -1,25 +1,25 @@
 //! Full and failing disks. On a full disk the member refuses growth and recovers by itself. On a failing disk it exits.
 
 use super::mount::Mount;
-use super::server::{Server, Setup, expect_all, put_some};
+use super::server::{LaunchConfig, Server, assert_writes_present, put_numbered_keys};
 use super::strace::Injection;
-use super::{eventually, skipped};
+use super::{eventually, report_skipped};
 use std::time::Duration;
 
 const MIB: u64 = 1 << 20;
 
 #[test]
-fn a_full_disk_refuses_growth_alone_and_heals_by_itself() {
+fn full_disk_rejects_only_growth_and_recovers_by_itself() {
     let mount = match Mount::new(1 << 30) {
         Ok(mount) => mount,
-        Err(why) => return skipped("full disk", &why),
+        Err(why) => return report_skipped("full disk", &why),
     };
     let flags = ["--disk-reserve-bytes=64MiB", "--snapshot-bytes=1GiB"];
-    let setup = Setup::new(&mount.path().join("data"), mount.scratch(), &flags);
+    let setup = LaunchConfig::new(&mount.path().join("data"), mount.scratch_dir(), &flags);
     let mut server = setup.start();
     let mut client = setup.client();
-    let kept = put_some(&mut client, "kept", 50, 100);
-    let doomed = put_some(&mut client, "doomed", 50, 100);
+    let kept = put_numbered_keys(&mut client, "kept", 50, 100);
+    let doomed = put_numbered_keys(&mut client, "doomed", 50, 100);
 
     let ballast = mount.fill(32 * MIB).expect("the disk can be filled");
     let mut attempts = 0;
@@ -33,7 +33,7 @@ fn a_full_disk_refuses_growth_alone_and_heals_by_itself() {
     assert_eq!(refused.json()["applied"], "no");
     let absent = client.get(&format!("/v1/kv/refused/{attempts}")).expect("an answer");
     assert_eq!(absent.status, 404, "VIOLATION: applied, though it was refused");
-    expect_all(&mut client, &kept);
+    assert_writes_present(&mut client, &kept);
     for (key, _, _) in &doomed {
         let answer = client.request("DELETE", &format!("/v1/kv/{key}"), &[], b"").expect("an answer");
         assert_eq!(answer.status, 200, "deletes must go on: {}", String::from_utf8_lossy(&answer.body));
@@ -50,26 +50,26 @@ fn a_full_disk_refuses_growth_alone_and_heals_by_itself() {
     assert!(server.is_running());
     server.stop();
     let server = setup.start();
-    expect_all(&mut setup.client(), &kept);
+    assert_writes_present(&mut setup.client(), &kept);
     assert_eq!(setup.client().get("/v1/kv/doomed/7").expect("an answer").status, 404);
     server.stop();
 }
 
 /// Makes a member's system calls fail until it exits. It must log the reason, and restart with every write that it had
 /// acknowledged.
-fn fails_stop(test: &str, fault: &str, says: &[&str]) {
+fn assert_exits_on_syscall_failure(test: &str, fault: &str, says: &[&str]) {
     let scratch = tempfile::tempdir().unwrap();
-    let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &[]);
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &[]);
     let mut server = setup.start();
-    let mut acknowledged = put_some(&mut setup.client(), "before", 50, 100);
+    let mut acknowledged = put_numbered_keys(&mut setup.client(), "before", 50, 100);
     let injection = match Injection::attach(server.pid(), fault, scratch.path()) {
         Ok(injection) => injection,
-        Err(why) => return skipped(test, &why),
+        Err(why) => return report_skipped(test, &why),
     };
-    setup.forget_output();
-    acknowledged.extend(write_until_it_ends(&setup, &mut server));
-    let status = server.wait(Duration::from_secs(20));
-    assert!(injection.injected() > 0, "nothing was made to fail: the run is void");
+    setup.clear_output();
+    acknowledged.extend(write_until_failure(&setup, &mut server));
+    let status = server.wait_for_exit(Duration::from_secs(20));
+    assert!(injection.injected_count() > 0, "nothing was made to fail: the run is void");
     drop(injection);
     let output = setup.output();
     assert!(!status.success(), "VIOLATION: ended as if nothing had happened");
@@ -77,13 +77,13 @@ fn fails_stop(test: &str, fault: &str, says: &[&str]) {
     let line = output.lines().find(|line| says.iter().all(|word| line.contains(word)));
     assert!(line.is_some(), "no line says {says:?}:\n{output}");
     let server = setup.start();
-    expect_all(&mut setup.client(), &acknowledged);
-    put_some(&mut setup.client(), "after", 5, 10);
+    assert_writes_present(&mut setup.client(), &acknowledged);
+    put_numbered_keys(&mut setup.client(), "after", 5, 10);
     server.stop();
 }
 
 /// Writes until the member fails, which must happen soon. Returns the acknowledged writes.
-fn write_until_it_ends(setup: &Setup, server: &mut Server) -> Vec<(String, String, i64)> {
+fn write_until_failure(setup: &LaunchConfig, server: &mut Server) -> Vec<(String, String, i64)> {
     let mut client = setup.client();
     let mut acknowledged = Vec::new();
     for number in 0..500 {
@@ -102,15 +102,23 @@ fn write_until_it_ends(setup: &Setup, server: &mut Server) -> Vec<(String, Strin
 
 #[test]
 fn a_failed_sync_ends_the_process() {
-    fails_stop("failed sync", "fsync,fdatasync:error=EIO:when=5+", &["Input/output error"]);
+    assert_exits_on_syscall_failure("failed sync", "fsync,fdatasync:error=EIO:when=5+", &["Input/output error"]);
 }
 
 #[test]
 fn a_sync_that_fails_once_is_not_retried() {
-    fails_stop("sync that fails once", "fsync,fdatasync:error=EIO:when=3", &["Input/output error"]);
+    assert_exits_on_syscall_failure(
+        "sync that fails once",
+        "fsync,fdatasync:error=EIO:when=3",
+        &["Input/output error"],
+    );
 }
 
 #[test]
-fn a_log_that_meets_a_full_disk_after_all_ends_the_process() {
-    fails_stop("full disk under the log", "pwrite64,pwritev,pwritev2:error=ENOSPC:when=3+", &["No space left"]);
+fn enospc_on_a_log_write_ends_the_process() {
+    assert_exits_on_syscall_failure(
+        "full disk under the log",
+        "pwrite64,pwritev,pwritev2:error=ENOSPC:when=3+",
+        &["No space left"],
+    );
 }

@@ -3,8 +3,8 @@
 //!
 //! `TENURE_FUZZ_S` sets the duration of each of the two tests.
 
-use super::server::Setup;
-use super::{seed, size};
+use super::server::LaunchConfig;
+use super::{choose_seed, size_for_run};
 use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{Rng, RngCore, SeedableRng, seq::IndexedRandom};
@@ -26,7 +26,7 @@ use tenure::storage::simdisk::SimDisk;
 use tenure::storage::snapshot::{SnapshotMeta, SnapshotStore, verify_file};
 use tenure::storage::wal::{self, Wal, WalEntry, WalOptions};
 
-const CORPUS: usize = 12;
+const CORPUS_SIZE: usize = 12;
 /// How much a run may grow the process's address space. Inputs are at most about 100 KiB.
 const GROWTH_BYTES_MAX: u64 = 64 << 20;
 
@@ -35,64 +35,66 @@ const BLOCK_HEADER_BYTES: usize = 21;
 
 struct Target {
     name: &'static str,
-    valid: fn(&mut StdRng) -> Vec<u8>,
+    generate_valid: fn(&mut StdRng) -> Vec<u8>,
     /// Decodes the input. Panics if a guarantee is broken.
     feed: fn(&[u8]),
 }
 
 const TARGETS: &[Target] = &[
-    Target { name: "batch", valid: a_batch, feed: feed_batch },
-    Target { name: "record block", valid: a_block, feed: feed_block },
-    Target { name: "log", valid: a_log, feed: wal::fuzz_recover },
-    Target { name: "snapshot file", valid: a_snapshot, feed: feed_snapshot },
-    Target { name: "machine image", valid: an_image, feed: feed_image },
+    Target { name: "batch", generate_valid: generate_encoded_batch, feed: feed_batch },
+    Target { name: "record block", generate_valid: generate_block, feed: feed_block },
+    Target { name: "log", generate_valid: generate_log, feed: wal::fuzz_recover },
+    Target { name: "snapshot file", generate_valid: generate_snapshot, feed: feed_snapshot },
+    Target { name: "machine image", generate_valid: generate_image, feed: feed_image },
 ];
 
-fn bytes(rng: &mut StdRng, most: usize) -> Vec<u8> {
+fn random_bytes(rng: &mut StdRng, most: usize) -> Vec<u8> {
     let mut bytes = vec![0; rng.random_range(0..=most)];
     rng.fill_bytes(&mut bytes);
     bytes
 }
 
-fn op(rng: &mut StdRng, depth: u32) -> Op {
-    let key = Bytes::from(bytes(rng, 20));
+fn random_op(rng: &mut StdRng, depth: u32) -> Op {
+    let key = Bytes::from(random_bytes(rng, 20));
     match rng.random_range(0..if depth > 2 { 3 } else { 4 }) {
         0 => Op::Put(PutOp {
             key,
-            value: bytes(rng, 200).into(),
+            value: random_bytes(rng, 200).into(),
             content_type: rng.random::<bool>().then(|| "text/plain".to_owned()),
             lease: LeaseChoice::Implicit { id: rng.random(), ttl_ms: rng.random() },
             prev_kv: rng.random(),
             ignore_value: rng.random(),
         }),
         1 => Op::Delete { range: KeyRange::prefix(key), prev_kv: rng.random() },
-        2 => Op::MergePatch { key, patch: bytes(rng, 50).into(), prev_kv: rng.random(), lease: LeaseChoice::Keep },
-        _ => Op::Txn(Box::new(Txn { success: vec![op(rng, depth + 1)], ..txn(rng) })),
+        2 => {
+            Op::MergePatch { key, patch: random_bytes(rng, 50).into(), prev_kv: rng.random(), lease: LeaseChoice::Keep }
+        }
+        _ => Op::Txn(Box::new(Txn { success: vec![random_op(rng, depth + 1)], ..random_txn(rng) })),
     }
 }
 
-fn txn(rng: &mut StdRng) -> Txn {
+fn random_txn(rng: &mut StdRng) -> Txn {
     let compare = Compare {
-        range: KeyRange::key(bytes(rng, 9)),
+        range: KeyRange::key(random_bytes(rng, 9)),
         op: CompareOp::Less,
-        target: CompareTarget::Value(bytes(rng, 9).into()),
+        target: CompareTarget::Value(random_bytes(rng, 9).into()),
     };
     Txn { compares: vec![compare], success: Vec::new(), failure: Vec::new() }
 }
 
-fn batch(rng: &mut StdRng) -> Batch {
+fn random_batch(rng: &mut StdRng) -> Batch {
     let proposals = (0..rng.random_range(0..5))
         .map(|_| Proposal {
             caller: Caller::User { name: "ann".to_owned(), auth_revision: rng.random() },
             idempotency: Some(Idempotency { key: "again".to_owned(), fingerprint: rng.random() }),
-            command: Asked::Txn(Txn { success: vec![op(rng, 0)], ..txn(rng) }),
+            command: Asked::Txn(Txn { success: vec![random_op(rng, 0)], ..random_txn(rng) }),
         })
         .collect();
     Batch { proposed_at_ms: rng.random(), wall_ms: rng.random(), proposals }
 }
 
-fn a_batch(rng: &mut StdRng) -> Vec<u8> {
-    codec::encode(&batch(rng)).expect("plain data can be encoded")
+fn generate_encoded_batch(rng: &mut StdRng) -> Vec<u8> {
+    codec::encode(&random_batch(rng)).expect("plain data can be encoded")
 }
 
 fn feed_batch(bytes: &[u8]) {
@@ -102,7 +104,7 @@ fn feed_batch(bytes: &[u8]) {
     }
 }
 
-fn a_block(rng: &mut StdRng) -> Vec<u8> {
+fn generate_block(rng: &mut StdRng) -> Vec<u8> {
     let records: Vec<Arc<Record>> = (0..rng.random_range(1..30))
         .map(|number| {
             Arc::new(Record {
@@ -113,8 +115,8 @@ fn a_block(rng: &mut StdRng) -> Vec<u8> {
                 version: number + 1,
                 lease: if rng.random() { rng.random::<i64>().saturating_abs() } else { 0 },
                 content_type: rng.random::<bool>().then(|| "text/plain".into()),
-                key: bytes(rng, 30).into(),
-                value: bytes(rng, 300).into(),
+                key: random_bytes(rng, 30).into(),
+                value: random_bytes(rng, 300).into(),
                 stamp: match rng.random::<bool>() {
                     true => {
                         Stamp { at_ms: rng.random::<u64>().max(1), author: rng.random::<bool>().then(|| "ann".into()) }
@@ -148,24 +150,24 @@ fn read_block(bytes: &[u8]) {
     let Ok(block) = Block::open(Bytes::copy_from_slice(bytes)) else { return };
     drop(block.for_each(drop));
     drop(block.records_from((3, 1)));
-    for place in [(i64::MIN, 0), (2, 0), (3, 1), (i64::MAX, u32::MAX), block.first()] {
+    for place in [(i64::MIN, 0), (2, 0), (3, 1), (i64::MAX, u32::MAX), block.first_place()] {
         drop(block.find(place));
     }
 }
 
-fn a_log(rng: &mut StdRng) -> Vec<u8> {
+fn generate_log(rng: &mut StdRng) -> Vec<u8> {
     let disk = SimDisk::new();
     let options =
         WalOptions { segment_bytes: 16 << 10, ..WalOptions::new("/wal", Arc::new(|fault| panic!("{fault}"))) };
     let (log, _) = Wal::open(Arc::new(disk.clone()), options).expect("an empty log opens");
-    let done = || -> wal::Done { Box::new(|done| done.expect("the disk is sound")) };
+    let done = || -> wal::CompletionCallback { Box::new(|done| done.expect("the disk is sound")) };
     let count = rng.random_range(1..40);
     for index in 1..=count {
-        log.append(vec![WalEntry { index, bytes: bytes(rng, 900).into() }], done());
+        log.append(vec![WalEntry { index, bytes: random_bytes(rng, 900).into() }], done());
         match rng.random_range(0..12) {
-            0 => log.save_vote(bytes(rng, 20).into(), done()),
-            1 => log.save_committed(bytes(rng, 20).into()),
-            2 if index > 3 => log.purge(index - 2, bytes(rng, 20).into(), done()),
+            0 => log.save_vote(random_bytes(rng, 20).into(), done()),
+            1 => log.save_committed(random_bytes(rng, 20).into()),
+            2 if index > 3 => log.purge(index - 2, random_bytes(rng, 20).into(), done()),
             _ => {}
         }
     }
@@ -174,7 +176,7 @@ fn a_log(rng: &mut StdRng) -> Vec<u8> {
     segments.flatten().collect()
 }
 
-fn meta() -> SnapshotMeta {
+fn sample_snapshot_meta() -> SnapshotMeta {
     SnapshotMeta {
         cluster_id: 1,
         last: LogPosition { term: 1, node: 1, index: 9 },
@@ -185,12 +187,12 @@ fn meta() -> SnapshotMeta {
     }
 }
 
-fn a_snapshot(rng: &mut StdRng) -> Vec<u8> {
+fn generate_snapshot(rng: &mut StdRng) -> Vec<u8> {
     let disk = SimDisk::new();
     let store = SnapshotStore::open(Arc::new(disk.clone()), "/snapshot").expect("an empty directory opens");
-    let mut writer = store.begin(meta()).expect("the disk is sound");
+    let mut writer = store.begin_snapshot(sample_snapshot_meta()).expect("the disk is sound");
     for _ in 0..rng.random_range(0..5) {
-        let mut block = bytes(rng, 2_000);
+        let mut block = random_bytes(rng, 2_000);
         block.push(0);
         writer.write_block(&block).expect("the disk is sound");
     }
@@ -202,7 +204,7 @@ fn a_snapshot(rng: &mut StdRng) -> Vec<u8> {
 fn feed_snapshot(bytes: &[u8]) {
     let disk = SimDisk::new();
     let path = Path::new("/snapshot/fuzz.snap");
-    disk.plant(path, bytes);
+    disk.create_synced_file(path, bytes);
     drop(verify_file(&disk, path));
 }
 
@@ -212,7 +214,7 @@ fn block_store() -> Arc<BlockStore> {
 }
 
 /// Returns a valid image as length-prefixed blocks.
-fn an_image(rng: &mut StdRng) -> Vec<u8> {
+fn generate_image(rng: &mut StdRng) -> Vec<u8> {
     let mut machine = Machines::new(block_store(), &Options::default());
     let proposal = |command| Proposal { caller: Caller::System, idempotency: None, command };
     let limits =
@@ -224,14 +226,14 @@ fn an_image(rng: &mut StdRng) -> Vec<u8> {
     for index in 2..7 {
         // Most of the random proposals are rejected, which is fine. The extra put adds some data.
         let put = Op::Put(PutOp {
-            key: bytes(rng, 10).into(),
-            value: bytes(rng, 100).into(),
+            key: random_bytes(rng, 10).into(),
+            value: random_bytes(rng, 100).into(),
             content_type: None,
             lease: LeaseChoice::Detach,
             prev_kv: false,
             ignore_value: false,
         });
-        let mut batch = batch(rng);
+        let mut batch = random_batch(rng);
         batch.proposals.push(Proposal {
             caller: Caller::Anonymous,
             idempotency: None,
@@ -246,11 +248,11 @@ fn an_image(rng: &mut StdRng) -> Vec<u8> {
         Ok(())
     };
     machine.image().write_to(&|| Ok(()), &mut emit).expect("a sound machine");
-    assert!(Machines::restore(block_store(), &Options::default(), blocks(&out).into_iter().map(Ok)).is_ok());
+    assert!(Machines::restore(block_store(), &Options::default(), split_blocks(&out).into_iter().map(Ok)).is_ok());
     out
 }
 
-fn blocks(mut bytes: &[u8]) -> Vec<Bytes> {
+fn split_blocks(mut bytes: &[u8]) -> Vec<Bytes> {
     let mut blocks = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk::<4>() {
         let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX).min(rest.len());
@@ -262,7 +264,7 @@ fn blocks(mut bytes: &[u8]) -> Vec<Bytes> {
 }
 
 fn feed_image(bytes: &[u8]) {
-    drop(Machines::restore(block_store(), &Options::default(), blocks(bytes).into_iter().map(Ok)));
+    drop(Machines::restore(block_store(), &Options::default(), split_blocks(bytes).into_iter().map(Ok)));
 }
 
 /// Applies one to three mutations of the kinds that tend to break decoders.
@@ -307,19 +309,19 @@ fn address_space_peak() -> u64 {
 const INPUTS_MIN: usize = 100;
 const REQUESTS_MIN: usize = 400;
 
-fn for_seconds(share: u64) -> Duration {
-    Duration::from_millis(size("TENURE_FUZZ_S", 3, 12) * 1000 / share)
+fn time_budget(share: u64) -> Duration {
+    Duration::from_millis(size_for_run("TENURE_FUZZ_S", 3, 12) * 1000 / share)
 }
 
-fn fuzz(target: &Target, rng: &mut StdRng) {
-    let corpus: Vec<Vec<u8>> = (0..CORPUS).map(|_| (target.valid)(rng)).collect();
+fn fuzz_target(target: &Target, rng: &mut StdRng) {
+    let corpus: Vec<Vec<u8>> = (0..CORPUS_SIZE).map(|_| (target.generate_valid)(rng)).collect();
     corpus.iter().for_each(|valid| (target.feed)(valid));
     let before = address_space_peak();
-    let deadline = Instant::now() + for_seconds(TARGETS.len() as u64);
+    let deadline = Instant::now() + time_budget(TARGETS.len() as u64);
     let mut runs = 0;
     while runs < INPUTS_MIN || Instant::now() < deadline {
         let mut input = match rng.random_range(0..10) {
-            0 => bytes(rng, 4_000),
+            0 => random_bytes(rng, 4_000),
             _ => corpus.choose(rng).expect("not empty").clone(),
         };
         let other = corpus.choose(rng).expect("not empty");
@@ -338,12 +340,12 @@ fn fuzz(target: &Target, rng: &mut StdRng) {
 #[test]
 #[ignore = "run by decoders_survive_arbitrary_input"]
 fn decoders_in_this_process() {
-    let mut rng = StdRng::seed_from_u64(seed("fuzz"));
-    TARGETS.iter().for_each(|target| fuzz(target, &mut rng));
+    let mut rng = StdRng::seed_from_u64(choose_seed("fuzz"));
+    TARGETS.iter().for_each(|target| fuzz_target(target, &mut rng));
 }
 
 #[test]
-fn decoders_take_anything() {
+fn decoders_survive_arbitrary_input() {
     let status = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "--ignored", "--nocapture", "--test-threads=1", "fuzz::decoders_in_this_process"])
         .status()
@@ -382,7 +384,7 @@ const REQUESTS: &[(&str, &str, &str)] = &[
 const ANSWERED_WITHIN: Duration = Duration::from_millis(50);
 
 /// Sends one raw request. Returns the response's status, if the response is HTTP.
-fn send_raw(setup: &Setup, request: &[u8]) -> Option<u16> {
+fn send_raw(setup: &LaunchConfig, request: &[u8]) -> Option<u16> {
     let mut stream = TcpStream::connect(setup.address).expect("the member accepts connections");
     stream.set_read_timeout(Some(ANSWERED_WITHIN)).unwrap();
     // The server may answer and close before everything is sent.
@@ -405,7 +407,7 @@ fn send_raw(setup: &Setup, request: &[u8]) -> Option<u16> {
 }
 
 /// Builds a request with a mutated target or body. Mutated targets are usually percent-encoded, as a client would do.
-fn malformed(rng: &mut StdRng, cursor: &str) -> Vec<u8> {
+fn build_mutated_request(rng: &mut StdRng, cursor: &str) -> Vec<u8> {
     let (method, target, body) = REQUESTS.choose(rng).expect("not empty");
     let (_, other, other_body) = REQUESTS.choose(rng).expect("not empty");
     let (mut target, mut body) = (target.replace("CURSOR", cursor).into_bytes(), body.as_bytes().to_vec());
@@ -438,10 +440,10 @@ fn malformed(rng: &mut StdRng, cursor: &str) -> Vec<u8> {
 }
 
 #[test]
-fn requests_of_any_shape_are_answered() {
-    let mut rng = StdRng::seed_from_u64(seed("fuzz requests"));
+fn malformed_requests_cause_no_internal_errors() {
+    let mut rng = StdRng::seed_from_u64(choose_seed("fuzz requests"));
     let scratch = tempfile::tempdir().unwrap();
-    let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &[]);
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &[]);
     let mut server = setup.start();
     let mut client = setup.client();
     for key in ["a/a", "a/b", "n", "json"] {
@@ -449,10 +451,10 @@ fn requests_of_any_shape_are_answered() {
     }
     let page = client.get("/v1/kv?prefix=&limit=1").expect("an answer").json();
     let cursor = page["next"].as_str().expect("a cursor").to_owned();
-    let deadline = Instant::now() + for_seconds(1);
+    let deadline = Instant::now() + time_budget(1);
     let (mut sent, mut fine) = (0, 0);
     while sent < REQUESTS_MIN || Instant::now() < deadline {
-        let request = malformed(&mut rng, &cursor);
+        let request = build_mutated_request(&mut rng, &cursor);
         let status = send_raw(&setup, &request);
         let shown = || String::from_utf8_lossy(&request).into_owned();
         assert!(status.is_none_or(|status| status < 500 || matches!(status, 503 | 504)), "{status:?} to {}", shown());

@@ -44,8 +44,8 @@ mod workload;
 #[path = "../support/zeros.rs"]
 mod zeros;
 
-use settings::{seed, size};
-use skip::skipped;
+use settings::{choose_seed, size_for_run};
+use skip::report_skipped;
 use std::time::{Duration, Instant};
 
 /// Polls until `done` returns a value. Panics after `within`.

@@ -1,7 +1,7 @@
 //! Tests for the checkers. Histories of a correct simulated store must pass. The same histories with one injected
 //! anomaly must fail, and for the right reason.
 
-use super::check::{Kind, check};
+use super::check::{Kind, check_history};
 use super::linear::{self, Verdict};
 use super::op::{Action, Answer, Key, Log, Op, State, Version};
 use rand::rngs::StdRng;
@@ -27,25 +27,28 @@ struct Simulation {
 }
 
 impl Simulation {
-    fn value(&mut self) -> String {
+    fn next_unique_value(&mut self) -> String {
         self.next_value += 1;
         format!("v{}", self.next_value)
     }
 
-    fn action(&mut self) -> Action {
+    fn pick_action(&mut self) -> Action {
         let number = self.rng.random_range(0..4);
         let key = format!("key/{number}");
         let expected = match self.rng.random_ratio(3, 4) {
             true => self.state.keys.get(&key).cloned(),
             false => None,
         };
-        let value = self.value();
+        let value = self.next_unique_value();
         match self.rng.random_range(0..14) {
             0..3 => Action::Put { key, value },
             3..5 => Action::Cas { key, expected, value },
             5 => Action::Delete { key },
             6 => {
-                let puts = BTreeMap::from([(key.clone(), value), (format!("key/{}", (number + 1) % 4), self.value())]);
+                let puts = BTreeMap::from([
+                    (key.clone(), value),
+                    (format!("key/{}", (number + 1) % 4), self.next_unique_value()),
+                ]);
                 Action::Txn { key, expected, puts }
             }
             7 | 8 => {
@@ -103,11 +106,11 @@ impl Simulation {
 }
 
 /// Simulates `count` overlapping operations. Each takes effect between its call and its return.
-fn simulate(seed: u64, count: u64) -> History {
+fn simulate_history(seed: u64, count: u64) -> History {
     let rng = StdRng::seed_from_u64(seed);
     let mut sim = Simulation { rng, base: State::empty(), state: State::empty(), log: Log::new(), next_value: 0 };
     for _ in 0..5 {
-        let action = sim.action();
+        let action = sim.pick_action();
         sim.perform(&action);
     }
     let base = std::mem::take(&mut sim.log);
@@ -116,7 +119,7 @@ fn simulate(seed: u64, count: u64) -> History {
     sim.base = base.clone();
     let mut ops = Vec::new();
     for at in 1..=count {
-        let action = sim.action();
+        let action = sim.pick_action();
         let moment = at * 100;
         let (call, returned) =
             (moment - sim.rng.random_range(0..400).min(moment), moment + sim.rng.random_range(1..400));
@@ -137,17 +140,17 @@ fn simulate(seed: u64, count: u64) -> History {
 }
 
 #[test]
-fn right_histories_pass() {
+fn correct_histories_pass() {
     for seed in 0..SEEDS * 3 {
-        let history = simulate(seed, 120);
-        let verdict = check(&history.base, &history.ops, &history.log);
+        let history = simulate_history(seed, 120);
+        let verdict = check_history(&history.base, &history.ops, &history.log);
         assert!(verdict.is_ok(), "seed {seed}: {verdict:?}");
-        assert!(linear::check(&with_base(&history)).is_ok(), "seed {seed}");
+        assert!(linear::check_linearizability(&ops_with_base_writes(&history)).is_ok(), "seed {seed}");
     }
 }
 
 /// Turns the base state into earlier writes, because the linearizability search starts from an empty store.
-fn with_base(history: &History) -> Vec<Op> {
+fn ops_with_base_writes(history: &History) -> Vec<Op> {
     let writes = history.base.keys.iter().map(|(key, (revision, value))| Op {
         call: 0,
         returned: 0,
@@ -159,28 +162,28 @@ fn with_base(history: &History) -> Vec<Op> {
     writes.chain(later).collect()
 }
 
-type Lie = fn(&mut History, &mut StdRng) -> Option<()>;
+type Anomaly = fn(&mut History, &mut StdRng) -> Option<()>;
 
 /// Changes one random operation that `pick` can change.
-fn change(history: &mut History, rng: &mut StdRng, pick: impl Fn(&mut Op) -> bool) -> Option<()> {
+fn mutate_random_op(history: &mut History, rng: &mut StdRng, pick: impl Fn(&mut Op) -> bool) -> Option<()> {
     let candidates: Vec<usize> = (0..history.ops.len()).filter(|at| pick(&mut history.ops[*at].clone())).collect();
     let at = candidates.into_iter().choose(rng)?;
     pick(&mut history.ops[at]).then_some(())
 }
 
-fn acknowledged(history: &History, rng: &mut StdRng, wanted: fn(&Op) -> bool) -> Option<Op> {
+fn pick_matching_op(history: &History, rng: &mut StdRng, wanted: fn(&Op) -> bool) -> Option<Op> {
     history.ops.iter().filter(|op| wanted(op)).choose(rng).cloned()
 }
 
-fn last(history: &History) -> i64 {
+fn last_revision(history: &History) -> i64 {
     history.log.last_key_value().map_or(history.base.revision, |(revision, _)| *revision)
 }
 
-fn append(history: &mut History, changes: BTreeMap<Key, Option<String>>) {
-    history.log.insert(last(history) + 1, changes);
+fn append_revision(history: &mut History, changes: BTreeMap<Key, Option<String>>) {
+    history.log.insert(last_revision(history) + 1, changes);
 }
 
-fn puts_of(op: &Op) -> BTreeMap<Key, Option<String>> {
+fn to_changes(op: &Op) -> BTreeMap<Key, Option<String>> {
     op.action.puts().into_iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect()
 }
 
@@ -188,10 +191,10 @@ fn is_written(op: &Op) -> bool {
     matches!(op.answer, Answer::Written { .. })
 }
 
-const LIES: &[(&str, &[Kind], Lie)] = &[
+const ANOMALIES: &[(&str, &[Kind], Anomaly)] = &[
     ("stale read", &[Kind::WrongRead], |history, rng| {
         let log = history.log.clone();
-        change(history, rng, |op| {
+        mutate_random_op(history, rng, |op| {
             let (Action::Read { key }, Answer::Value { version: Some(version), .. }) = (&op.action, &mut op.answer)
             else {
                 return false;
@@ -204,7 +207,7 @@ const LIES: &[(&str, &[Kind], Lie)] = &[
         let (base, log) = (history.base.clone(), history.log.clone());
         let mut ops = history.ops.clone();
         ops.sort_by_key(|op| op.returned);
-        change(history, rng, |op| {
+        mutate_random_op(history, rng, |op| {
             let (Action::Read { key }, Answer::Value { revision, version }) = (&op.action, &mut op.answer) else {
                 return false;
             };
@@ -218,56 +221,57 @@ const LIES: &[(&str, &[Kind], Lie)] = &[
         })
     }),
     ("tail lost at a crash", &[Kind::LostWrite, Kind::FutureRevision], |history, rng| {
-        let lost = acknowledged(history, rng, is_written)?.answer.revision()?;
+        let lost = pick_matching_op(history, rng, is_written)?.answer.revision()?;
         history.log.split_off(&lost);
         Some(())
     }),
     ("write lost, its revision used again", &[Kind::LostWrite], |history, rng| {
-        let op = acknowledged(history, rng, |op| is_written(op) && op.action.puts().len() == 1)?;
+        let op = pick_matching_op(history, rng, |op| is_written(op) && op.action.puts().len() == 1)?;
         let other = BTreeMap::from([("elsewhere".to_owned(), Some("x".to_owned()))]);
         history.log.insert(op.answer.revision()?, other).map(drop)
     }),
     ("phantom", &[Kind::Phantom], |history, _| {
-        append(history, BTreeMap::from([("key/0".to_owned(), Some("nobody's".to_owned()))]));
+        append_revision(history, BTreeMap::from([("key/0".to_owned(), Some("nobody's".to_owned()))]));
         Some(())
     }),
     ("phantom delete", &[Kind::Phantom], |history, _| {
-        append(history, BTreeMap::from([("key/9".to_owned(), None)]));
+        append_revision(history, BTreeMap::from([("key/9".to_owned(), None)]));
         Some(())
     }),
     ("acknowledged write applied twice", &[Kind::Duplicate], |history, rng| {
-        let op = acknowledged(history, rng, is_written)?;
-        append(history, puts_of(&op));
+        let op = pick_matching_op(history, rng, is_written)?;
+        append_revision(history, to_changes(&op));
         Some(())
     }),
     ("unknown write applied twice", &[Kind::Duplicate], |history, rng| {
-        let op =
-            acknowledged(history, rng, |op| matches!((&op.action, &op.answer), (Action::Put { .. }, Answer::Unknown)))?;
-        append(history, puts_of(&op));
-        append(history, puts_of(&op));
+        let op = pick_matching_op(history, rng, |op| {
+            matches!((&op.action, &op.answer), (Action::Put { .. }, Answer::Unknown))
+        })?;
+        append_revision(history, to_changes(&op));
+        append_revision(history, to_changes(&op));
         Some(())
     }),
     ("refused write applied", &[Kind::AppliedNo], |history, rng| {
-        let op = acknowledged(history, rng, |op| op.answer == Answer::No && !op.action.puts().is_empty())?;
-        append(history, puts_of(&op));
+        let op = pick_matching_op(history, rng, |op| op.answer == Answer::No && !op.action.puts().is_empty())?;
+        append_revision(history, to_changes(&op));
         Some(())
     }),
     ("refused condition applied", &[Kind::AppliedNo], |history, rng| {
-        let op = acknowledged(history, rng, |op| matches!(op.answer, Answer::Refused { .. }))?;
-        append(history, puts_of(&op));
+        let op = pick_matching_op(history, rng, |op| matches!(op.answer, Answer::Refused { .. }))?;
+        append_revision(history, to_changes(&op));
         Some(())
     }),
     ("counter added twice", &[Kind::Duplicate], |history, rng| {
-        let op = acknowledged(history, rng, |op| matches!(op.answer, Answer::Sum { .. }))?;
+        let op = pick_matching_op(history, rng, |op| matches!(op.answer, Answer::Sum { .. }))?;
         let Action::Add { key, by } = op.action else { return None };
         let mut state = history.base.clone();
         state.replay(&history.log);
         let sum = state.keys.get(&key)?.1.parse::<i64>().ok()? + by;
-        append(history, BTreeMap::from([(key, Some(sum.to_string()))]));
+        append_revision(history, BTreeMap::from([(key, Some(sum.to_string()))]));
         Some(())
     }),
     ("wrong sum", &[Kind::WrongSum], |history, rng| {
-        change(history, rng, |op| match &mut op.answer {
+        mutate_random_op(history, rng, |op| match &mut op.answer {
             Answer::Sum { value, .. } => {
                 *value += 1;
                 true
@@ -276,36 +280,36 @@ const LIES: &[(&str, &[Kind], Lie)] = &[
         })
     }),
     ("half a transaction", &[Kind::WrongChanges], |history, rng| {
-        let op = acknowledged(history, rng, |op| is_written(op) && op.action.puts().len() == 2)?;
+        let op = pick_matching_op(history, rng, |op| is_written(op) && op.action.puts().len() == 2)?;
         history.log.get_mut(&op.answer.revision()?)?.pop_last();
         Some(())
     }),
     ("transaction split over two revisions", &[Kind::Duplicate, Kind::WrongChanges], |history, rng| {
-        let op = acknowledged(history, rng, |op| is_written(op) && op.action.puts().len() == 2)?;
+        let op = pick_matching_op(history, rng, |op| is_written(op) && op.action.puts().len() == 2)?;
         let (key, value) = history.log.get_mut(&op.answer.revision()?)?.pop_last()?;
-        append(history, BTreeMap::from([(key, value)]));
+        append_revision(history, BTreeMap::from([(key, value)]));
         Some(())
     }),
     ("revision skipped", &[Kind::Gap], |history, rng| {
-        let at = history.log.keys().copied().filter(|at| *at != last(history)).choose(rng)?;
+        let at = history.log.keys().copied().filter(|at| *at != last_revision(history)).choose(rng)?;
         history.log.remove(&at).map(drop)
     }),
     ("later write at an earlier revision", &[Kind::RealTime], |history, rng| {
-        let late = acknowledged(history, rng, is_written)?;
+        let late = pick_matching_op(history, rng, is_written)?;
         let at = history.ops.iter().position(|op| *op == late)?;
         let floor = history.ops.iter().filter(|op| op.returned != u64::MAX).map(|op| op.returned).max()?;
         (history.ops[at].call, history.ops[at].returned) = (floor + 1, floor + 2);
-        (late.answer.revision()? < last(history)).then_some(())
+        (late.answer.revision()? < last_revision(history)).then_some(())
     }),
     ("two winners of one version", &[Kind::WrongCondition], |history, rng| {
-        let winner = acknowledged(history, rng, |op| {
+        let winner = pick_matching_op(history, rng, |op| {
             is_written(op) && matches!(op.action, Action::Cas { expected: Some(_), .. })
         })?;
         let Action::Cas { key, expected, .. } = winner.action else { return None };
         let moment = winner.call.max(history.ops.iter().map(|op| op.call).max()?) + 1;
         let action = Action::Cas { key: key.clone(), expected, value: "twin".to_owned() };
-        append(history, BTreeMap::from([(key, Some("twin".to_owned()))]));
-        let answer = Answer::Written { revision: last(history) };
+        append_revision(history, BTreeMap::from([(key, Some("twin".to_owned()))]));
+        let answer = Answer::Written { revision: last_revision(history) };
         history.ops.push(Op { call: moment, returned: moment + 1, action, answer });
         Some(())
     }),
@@ -319,7 +323,7 @@ const LIES: &[(&str, &[Kind], Lie)] = &[
         Some(())
     }),
     ("delete of nothing that was there", &[Kind::WrongDelete, Kind::RealTime], |history, rng| {
-        change(history, rng, |op| match &mut op.answer {
+        mutate_random_op(history, rng, |op| match &mut op.answer {
             Answer::Deleted { revision, count } if *count == 1 => {
                 (*revision, *count) = (*revision - 1, 0);
                 true
@@ -328,7 +332,7 @@ const LIES: &[(&str, &[Kind], Lie)] = &[
         })
     }),
     ("stale read of what never was", &[Kind::WrongRead], |history, rng| {
-        change(history, rng, |op| match (&op.action, &mut op.answer) {
+        mutate_random_op(history, rng, |op| match (&op.action, &mut op.answer) {
             (Action::StaleRead { .. }, Answer::Value { version, .. }) => {
                 *version = Some((2, "never".to_owned()));
                 true
@@ -338,7 +342,7 @@ const LIES: &[(&str, &[Kind], Lie)] = &[
     }),
     ("several keys read at two revisions", &[Kind::WrongRead], |history, rng| {
         let log = history.log.clone();
-        change(history, rng, |op| {
+        mutate_random_op(history, rng, |op| {
             let Answer::Values { versions, .. } = &mut op.answer else { return false };
             let older = |key: &Key, at: i64| {
                 log.range(..at).rev().find_map(|(at, changes)| Some((*at, changes.get(key)?.clone()?)))
@@ -352,8 +356,8 @@ const LIES: &[(&str, &[Kind], Lie)] = &[
         })
     }),
     ("answer from the future", &[Kind::FutureRevision, Kind::RealTime], |history, rng| {
-        let future = last(history) + 1;
-        change(history, rng, |op| match &mut op.answer {
+        let future = last_revision(history) + 1;
+        mutate_random_op(history, rng, |op| match &mut op.answer {
             Answer::Value { revision, .. } => {
                 *revision = future;
                 true
@@ -364,17 +368,17 @@ const LIES: &[(&str, &[Kind], Lie)] = &[
 ];
 
 #[test]
-fn every_lie_is_found_for_what_it_is() {
-    for (name, kinds, lie) in LIES {
+fn every_anomaly_is_detected_as_the_right_kind() {
+    for (name, kinds, lie) in ANOMALIES {
         let mut told = 0;
         for seed in 0..SEEDS {
-            let mut history = simulate(seed, 120);
+            let mut history = simulate_history(seed, 120);
             let mut rng = StdRng::seed_from_u64(seed);
             if lie(&mut history, &mut rng).is_none() {
                 continue;
             }
             told += 1;
-            match check(&history.base, &history.ops, &history.log) {
+            match check_history(&history.base, &history.ops, &history.log) {
                 Ok(()) => panic!("{name}: believed with seed {seed}"),
                 Err(violation) => {
                     assert!(kinds.contains(&violation.kind), "{name}, seed {seed}: taken for {violation:?}");
@@ -383,25 +387,25 @@ fn every_lie_is_found_for_what_it_is() {
         }
         assert!(told > SEEDS / 2, "{name}: told only {told} times");
     }
-    assert!(LIES.len() >= 10);
+    assert!(ANOMALIES.len() >= 10);
 }
 
-fn op(call: u64, returned: u64, action: Action, answer: Answer) -> Op {
+fn new_op(call: u64, returned: u64, action: Action, answer: Answer) -> Op {
     Op { call, returned, action, answer }
 }
 
-fn put(value: &str) -> Action {
+fn put_action(value: &str) -> Action {
     Action::Put { key: "k".to_owned(), value: value.to_owned() }
 }
 
-fn cas(expected: Option<&str>, value: &str) -> Action {
+fn cas_action(expected: Option<&str>, value: &str) -> Action {
     let expected = expected.map(|value| (0, value.to_owned()));
     Action::Cas { key: "k".to_owned(), expected, value: value.to_owned() }
 }
 
-fn read(call: u64, returned: u64, value: Option<&str>) -> Op {
+fn read_op(call: u64, returned: u64, value: Option<&str>) -> Op {
     let version = value.map(|value| (0, value.to_owned()));
-    op(call, returned, Action::Read { key: "k".to_owned() }, Answer::Value { revision: 0, version })
+    new_op(call, returned, Action::Read { key: "k".to_owned() }, Answer::Value { revision: 0, version })
 }
 
 /// The linearizability search ignores revisions.
@@ -409,78 +413,105 @@ const DONE: Answer = Answer::Written { revision: 0 };
 const REFUSED: Answer = Answer::Refused { revision: 0 };
 
 #[test]
-fn the_search_refuses_what_no_order_explains() {
+fn search_rejects_non_linearizable_histories() {
     let delete = || Action::Delete { key: "k".to_owned() };
     let deleted = |count| Answer::Deleted { revision: 0, count };
     let add = |by| Action::Add { key: "k".to_owned(), by };
     let sum = |value| Answer::Sum { revision: 0, value };
     let broken: Vec<(&str, Vec<Op>)> = vec![
-        ("stale read", vec![op(0, 1, put("a"), DONE), op(2, 3, put("b"), DONE), read(4, 5, Some("a"))]),
-        ("lost write", vec![op(0, 1, put("a"), DONE), read(2, 3, None)]),
+        (
+            "stale read",
+            vec![new_op(0, 1, put_action("a"), DONE), new_op(2, 3, put_action("b"), DONE), read_op(4, 5, Some("a"))],
+        ),
+        ("lost write", vec![new_op(0, 1, put_action("a"), DONE), read_op(2, 3, None)]),
         (
             "reads go back",
-            vec![op(0, 1, put("a"), DONE), op(2, 100, put("b"), DONE), read(3, 4, Some("b")), read(5, 6, Some("a"))],
+            vec![
+                new_op(0, 1, put_action("a"), DONE),
+                new_op(2, 100, put_action("b"), DONE),
+                read_op(3, 4, Some("b")),
+                read_op(5, 6, Some("a")),
+            ],
         ),
-        ("value from nowhere", vec![read(0, 1, Some("a"))]),
-        ("read before its write", vec![read(0, 1, Some("a")), op(2, 3, put("a"), DONE)]),
-        ("refused write seen", vec![op(0, 1, put("a"), Answer::No), read(2, 3, Some("a"))]),
+        ("value from nowhere", vec![read_op(0, 1, Some("a"))]),
+        ("read before its write", vec![read_op(0, 1, Some("a")), new_op(2, 3, put_action("a"), DONE)]),
+        ("refused write seen", vec![new_op(0, 1, put_action("a"), Answer::No), read_op(2, 3, Some("a"))]),
         (
             "unknown write seen, gone, and back",
             vec![
-                op(0, u64::MAX, put("a"), Answer::Unknown),
-                read(1, 2, Some("a")),
-                op(3, 4, put("b"), DONE),
-                read(5, 6, Some("a")),
+                new_op(0, u64::MAX, put_action("a"), Answer::Unknown),
+                read_op(1, 2, Some("a")),
+                new_op(3, 4, put_action("b"), DONE),
+                read_op(5, 6, Some("a")),
             ],
         ),
         (
             "unknown write that came after its end",
-            vec![op(0, 10, put("a"), Answer::Unknown), read(11, 12, None), read(13, 14, Some("a"))],
+            vec![new_op(0, 10, put_action("a"), Answer::Unknown), read_op(11, 12, None), read_op(13, 14, Some("a"))],
         ),
-        ("two creators", vec![op(0, 9, cas(None, "a"), DONE), op(0, 9, cas(None, "b"), DONE)]),
+        ("two creators", vec![new_op(0, 9, cas_action(None, "a"), DONE), new_op(0, 9, cas_action(None, "b"), DONE)]),
         (
             "two winners",
-            vec![op(0, 1, put("a"), DONE), op(2, 9, cas(Some("a"), "b"), DONE), op(2, 9, cas(Some("a"), "c"), DONE)],
+            vec![
+                new_op(0, 1, put_action("a"), DONE),
+                new_op(2, 9, cas_action(Some("a"), "b"), DONE),
+                new_op(2, 9, cas_action(Some("a"), "c"), DONE),
+            ],
         ),
-        ("refused though it held", vec![op(0, 1, put("a"), DONE), op(2, 3, cas(Some("a"), "b"), REFUSED)]),
+        (
+            "refused though it held",
+            vec![new_op(0, 1, put_action("a"), DONE), new_op(2, 3, cas_action(Some("a"), "b"), REFUSED)],
+        ),
         (
             "deleted twice",
-            vec![op(0, 1, put("a"), DONE), op(2, 9, delete(), deleted(1)), op(2, 9, delete(), deleted(1))],
+            vec![
+                new_op(0, 1, put_action("a"), DONE),
+                new_op(2, 9, delete(), deleted(1)),
+                new_op(2, 9, delete(), deleted(1)),
+            ],
         ),
-        ("deleted, yet read", vec![op(0, 1, put("a"), DONE), op(2, 3, delete(), deleted(1)), read(4, 5, Some("a"))]),
-        ("lost increment", vec![op(0, 1, add(1), sum(1)), op(2, 3, add(1), sum(1))]),
-        ("double increment", vec![op(0, 1, add(1), sum(1)), op(2, 3, add(1), sum(3))]),
+        (
+            "deleted, yet read",
+            vec![new_op(0, 1, put_action("a"), DONE), new_op(2, 3, delete(), deleted(1)), read_op(4, 5, Some("a"))],
+        ),
+        ("lost increment", vec![new_op(0, 1, add(1), sum(1)), new_op(2, 3, add(1), sum(1))]),
+        ("double increment", vec![new_op(0, 1, add(1), sum(1)), new_op(2, 3, add(1), sum(3))]),
     ];
     assert!(broken.len() >= 10);
     for (name, ops) in broken {
-        assert_eq!(linear::check(&ops), Err(("k".to_owned(), Verdict::Broken)), "{name}");
+        assert_eq!(linear::check_linearizability(&ops), Err(("k".to_owned(), Verdict::Broken)), "{name}");
     }
 }
 
 #[test]
-fn the_search_allows_what_overlapping_and_unknown_operations_may_do() {
+fn search_accepts_overlapping_and_unknown_operations() {
     let fine: Vec<Vec<Op>> = vec![
-        vec![op(0, 9, put("a"), DONE), read(1, 2, None), read(3, 4, Some("a"))],
-        vec![op(0, 9, put("a"), DONE), op(0, 9, put("b"), DONE), read(1, 2, Some("b")), read(10, 11, Some("a"))],
-        vec![op(0, u64::MAX, put("a"), Answer::Unknown), read(1, 2, None), read(100, 101, Some("a"))],
-        vec![op(0, u64::MAX, put("a"), Answer::Unknown), read(100, 101, None)],
-        vec![op(0, u64::MAX, cas(None, "a"), Answer::Unknown), op(5, 6, cas(None, "b"), REFUSED)],
+        vec![new_op(0, 9, put_action("a"), DONE), read_op(1, 2, None), read_op(3, 4, Some("a"))],
+        vec![
+            new_op(0, 9, put_action("a"), DONE),
+            new_op(0, 9, put_action("b"), DONE),
+            read_op(1, 2, Some("b")),
+            read_op(10, 11, Some("a")),
+        ],
+        vec![new_op(0, u64::MAX, put_action("a"), Answer::Unknown), read_op(1, 2, None), read_op(100, 101, Some("a"))],
+        vec![new_op(0, u64::MAX, put_action("a"), Answer::Unknown), read_op(100, 101, None)],
+        vec![new_op(0, u64::MAX, cas_action(None, "a"), Answer::Unknown), new_op(5, 6, cas_action(None, "b"), REFUSED)],
     ];
     for ops in fine {
-        assert_eq!(linear::check(&ops), Ok(1), "{ops:?}");
+        assert_eq!(linear::check_linearizability(&ops), Ok(1), "{ops:?}");
     }
 }
 
 /// The search finds a single stale read in a long, busy history, and does so fast enough to be useful.
 #[test]
-fn the_search_finds_one_lie_among_many_operations() {
+fn search_finds_one_stale_read_in_a_long_history() {
     let mut found = 0;
     for seed in 0..30 {
-        let mut history = simulate(seed, 300);
-        if LIES[0].2(&mut history, &mut StdRng::seed_from_u64(seed)).is_none() {
+        let mut history = simulate_history(seed, 300);
+        if ANOMALIES[0].2(&mut history, &mut StdRng::seed_from_u64(seed)).is_none() {
             continue;
         }
-        match linear::check(&with_base(&history)) {
+        match linear::check_linearizability(&ops_with_base_writes(&history)) {
             Err((_, Verdict::Broken)) => found += 1,
             // An older version can still be valid when operations overlap.
             Ok(_) => {}

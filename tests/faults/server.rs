@@ -14,7 +14,7 @@ const START_WITHIN: Duration = Duration::from_secs(30);
 
 /// A member's launch settings. The address stays the same across restarts.
 #[derive(Debug, Clone)]
-pub(crate) struct Setup {
+pub(crate) struct LaunchConfig {
     pub(crate) data_dir: PathBuf,
     pub(crate) address: SocketAddr,
     /// Additional flags, as `--name=value`.
@@ -22,7 +22,7 @@ pub(crate) struct Setup {
     output: PathBuf,
 }
 
-impl Setup {
+impl LaunchConfig {
     /// A member whose data is in `data_dir` and whose output goes to a file in `scratch`.
     pub(crate) fn new(data_dir: &Path, scratch: &Path, flags: &[&str]) -> Self {
         let mut all = vec!["--auto-compact=off".to_owned(), "--log-format=text".to_owned()];
@@ -40,7 +40,7 @@ impl Setup {
     }
 
     /// Returns a client whose timeout is long enough for a blocking read.
-    pub(crate) fn waiting_client(&self) -> Client {
+    pub(crate) fn long_timeout_client(&self) -> Client {
         Client::new(self.address, Duration::from_secs(90))
     }
 
@@ -50,11 +50,11 @@ impl Setup {
     }
 
     /// Truncates the output file. A running member appends, so it continues at the new start.
-    pub(crate) fn forget_output(&self) {
+    pub(crate) fn clear_output(&self) {
         File::create(&self.output).expect("the output file");
     }
 
-    fn tail(&self) -> String {
+    fn output_tail(&self) -> String {
         let output = self.output();
         let lines: Vec<&str> = output.lines().collect();
         lines[lines.len().saturating_sub(40)..].join("\n")
@@ -63,7 +63,7 @@ impl Setup {
     /// Starts the process without waiting for it.
     pub(crate) fn launch(&self) -> Server {
         let output = File::options().create(true).append(true).open(&self.output).expect("the output file");
-        let child = Command::new(binary())
+        let child = Command::new(binary_path())
             .arg("serve")
             .arg(format!("--data-dir={}", self.data_dir.display()))
             .arg(format!("--listen-client={}", self.address))
@@ -82,20 +82,20 @@ impl Setup {
         let deadline = Instant::now() + START_WITHIN;
         while !server.is_ready() {
             if let Some(status) = server.child.try_wait().expect("the child can be waited for") {
-                panic!("VIOLATION: the member ended at start with {status}:\n{}", self.tail());
+                panic!("VIOLATION: the member ended at start with {status}:\n{}", self.output_tail());
             }
-            assert!(Instant::now() < deadline, "not ready within {START_WITHIN:?}:\n{}", self.tail());
+            assert!(Instant::now() < deadline, "not ready within {START_WITHIN:?}:\n{}", self.output_tail());
             std::thread::sleep(Duration::from_millis(5));
         }
         server
     }
 
     /// Starts the process, asserts that it refuses to start, and returns its output.
-    pub(crate) fn start_refused(&self) -> String {
-        self.forget_output();
+    pub(crate) fn start_expecting_failure(&self) -> String {
+        self.clear_output();
         let mut server = self.launch();
         let status = super::eventually("the start is refused", START_WITHIN, || {
-            assert!(!server.is_ready(), "VIOLATION: it serves what it had to refuse:\n{}", self.tail());
+            assert!(!server.is_ready(), "VIOLATION: it serves what it had to refuse:\n{}", self.output_tail());
             server.child.try_wait().expect("the child can be waited for")
         });
         let output = self.output();
@@ -105,7 +105,7 @@ impl Setup {
     }
 }
 
-fn binary() -> PathBuf {
+fn binary_path() -> PathBuf {
     std::env::var_os("TENURE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_tenure").into(), PathBuf::from)
 }
 
@@ -113,7 +113,7 @@ fn binary() -> PathBuf {
 #[derive(Debug)]
 pub(crate) struct Server {
     child: Child,
-    setup: Setup,
+    setup: LaunchConfig,
 }
 
 impl Server {
@@ -137,7 +137,7 @@ impl Server {
 
     /// Sends SIGKILL and waits for the process to exit. Panics if it had exited already.
     pub(crate) fn kill(mut self) {
-        assert!(self.is_running(), "the member had ended by itself:\n{}", self.setup.tail());
+        assert!(self.is_running(), "the member had ended by itself:\n{}", self.setup.output_tail());
         self.signal(Signal::KILL);
         self.child.wait().expect("the child can be waited for");
     }
@@ -157,7 +157,7 @@ impl Server {
     }
 
     /// Sends SIGTERM without waiting.
-    pub(crate) fn ask_to_stop(&self) {
+    pub(crate) fn send_sigterm(&self) {
         self.signal(Signal::TERM);
     }
 
@@ -165,23 +165,23 @@ impl Server {
     pub(crate) fn terminate(mut self, within: Duration) -> (ExitStatus, Duration) {
         let begun = Instant::now();
         self.signal(Signal::TERM);
-        (self.wait(within), begun.elapsed())
+        (self.wait_for_exit(within), begun.elapsed())
     }
 
     pub(crate) fn stop(self) {
         let setup = self.setup.clone();
         let (status, _) = self.terminate(Duration::from_secs(20));
-        assert!(status.success(), "a graceful stop ended with {status}:\n{}", setup.tail());
+        assert!(status.success(), "a graceful stop ended with {status}:\n{}", setup.output_tail());
     }
 
     /// Waits for the process to end by itself.
-    pub(crate) fn wait(&mut self, within: Duration) -> ExitStatus {
+    pub(crate) fn wait_for_exit(&mut self, within: Duration) -> ExitStatus {
         let deadline = Instant::now() + within;
         loop {
             if let Some(status) = self.child.try_wait().expect("the child can be waited for") {
                 return status;
             }
-            assert!(Instant::now() < deadline, "still running after {within:?}:\n{}", self.setup.tail());
+            assert!(Instant::now() < deadline, "still running after {within:?}:\n{}", self.setup.output_tail());
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -197,7 +197,12 @@ impl Drop for Server {
 }
 
 /// Puts numbered keys one by one and returns what was acknowledged: key, value and revision.
-pub(crate) fn put_some(client: &mut Client, name: &str, count: usize, bytes: usize) -> Vec<(String, String, i64)> {
+pub(crate) fn put_numbered_keys(
+    client: &mut Client,
+    name: &str,
+    count: usize,
+    bytes: usize,
+) -> Vec<(String, String, i64)> {
     let put = |number: usize| {
         let (key, value) = (format!("{name}/{number}"), format!("{number}{}", "-".repeat(bytes)));
         let answer = client.request("PUT", &format!("/v1/kv/{key}"), &[], value.as_bytes()).expect("an answer");
@@ -209,7 +214,7 @@ pub(crate) fn put_some(client: &mut Client, name: &str, count: usize, bytes: usi
 }
 
 /// Asserts that every acknowledged write is present, with its value and revision.
-pub(crate) fn expect_all(client: &mut Client, acknowledged: &[(String, String, i64)]) {
+pub(crate) fn assert_writes_present(client: &mut Client, acknowledged: &[(String, String, i64)]) {
     for (key, value, revision) in acknowledged {
         let answer = client.get(&format!("/v1/kv/{key}")).expect("an answer");
         assert_eq!(answer.status, 200, "VIOLATION: {key} of revision {revision} is lost");

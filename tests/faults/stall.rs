@@ -2,22 +2,22 @@
 //! configured to, and can still be stopped.
 
 use super::http::Client;
-use super::server::{Setup, expect_all, put_some};
+use super::server::{LaunchConfig, assert_writes_present, put_numbered_keys};
 use super::strace::Injection;
-use super::{eventually, skipped};
+use super::{eventually, report_skipped};
 use std::time::{Duration, Instant};
 
 /// Twice the default maximum election timeout.
 const STALLED_AFTER: Duration = Duration::from_millis(1200);
 
 /// Delays the log's next flush by `seconds`.
-fn hang(pid: u32, seconds: u64, scratch: &std::path::Path) -> Result<Injection, String> {
+fn stall_next_flush(pid: u32, seconds: u64, scratch: &std::path::Path) -> Result<Injection, String> {
     let micros = seconds * 1_000_000;
     Injection::attach(pid, &format!("fsync,fdatasync:delay_enter={micros}:when=1"), scratch)
 }
 
 /// Starts a write that gets stuck in the log. The thread returns the response, if there is one.
-fn pending(setup: &Setup) -> std::thread::JoinHandle<Option<(u16, serde_json::Value)>> {
+fn start_blocked_write(setup: &LaunchConfig) -> std::thread::JoinHandle<Option<(u16, serde_json::Value)>> {
     let mut client = setup.client();
     std::thread::spawn(move || {
         let answer = client.request("PUT", "/v1/kv/pending?timeout=2s", &[], b"x").ok()?;
@@ -25,38 +25,38 @@ fn pending(setup: &Setup) -> std::thread::JoinHandle<Option<(u16, serde_json::Va
     })
 }
 
-fn await_stall(client: &mut Client) {
+fn wait_for_stall(client: &mut Client) {
     eventually("the stall is noticed", STALLED_AFTER * 10, || {
         let ready = client.get("/readyz").ok()?;
         (ready.status == 503 && String::from_utf8_lossy(&ready.body).contains("[-]disk failed")).then_some(())
     });
 }
 
-fn alarms(client: &mut Client) -> Vec<String> {
+fn read_alarms(client: &mut Client) -> Vec<String> {
     let status = client.get("/v1/status").expect("an answer").json();
     let alarms = status["alarms"].as_array().expect("a list").iter();
     alarms.map(|alarm| alarm.as_str().expect("a name").to_owned()).collect()
 }
 
-fn metric(client: &mut Client, name: &str) -> f64 {
+fn read_metric(client: &mut Client, name: &str) -> f64 {
     let page = String::from_utf8(client.get("/metrics").expect("an answer").body).expect("text");
     let line = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).map(str::parse);
     line.unwrap_or_else(|| panic!("no metric {name}")).expect("a number")
 }
 
 #[test]
-fn a_stalled_disk_refuses_at_once_and_heals() {
+fn stalled_disk_rejects_requests_at_once_and_recovers() {
     let scratch = tempfile::tempdir().unwrap();
-    let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &["--disk-stall-abort=0"]);
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--disk-stall-abort=0"]);
     let server = setup.start();
     let mut client = setup.client();
-    let acknowledged = put_some(&mut client, "before", 20, 100);
-    let injection = match hang(server.pid(), 8, scratch.path()) {
+    let acknowledged = put_numbered_keys(&mut client, "before", 20, 100);
+    let injection = match stall_next_flush(server.pid(), 8, scratch.path()) {
         Ok(injection) => injection,
-        Err(why) => return skipped("stalled disk", &why),
+        Err(why) => return report_skipped("stalled disk", &why),
     };
-    let pending = pending(&setup);
-    await_stall(&mut client);
+    let pending = start_blocked_write(&setup);
+    wait_for_stall(&mut client);
 
     let asked = Instant::now();
     let write = client.request("PUT", "/v1/kv/refused", &[], b"x").expect("an answer");
@@ -66,9 +66,9 @@ fn a_stalled_disk_refuses_at_once_and_heals() {
     assert_eq!((read.status, &read.json()["code"]), (503, &"disk-stalled".into()));
     assert!(asked.elapsed() < STALLED_AFTER, "refused, but not at once: {:?}", asked.elapsed());
     assert_eq!(client.get("/v1/kv/before/0?consistency=stale").expect("an answer").status, 200);
-    assert_eq!(alarms(&mut client), ["slow-disk"]);
+    assert_eq!(read_alarms(&mut client), ["slow-disk"]);
     eventually("the metric tells", Duration::from_secs(5), || {
-        (metric(&mut client, "tenure_wal_stall_seconds") > 1.0).then_some(())
+        (read_metric(&mut client, "tenure_wal_stall_seconds") > 1.0).then_some(())
     });
     let (status, answer) = pending.join().expect("the writer ended").expect("an answer");
     assert_eq!((status, &answer["applied"]), (504, &"unknown".into()), "it was proposed before the stall: {answer}");
@@ -78,12 +78,12 @@ fn a_stalled_disk_refuses_at_once_and_heals() {
         (answer.status < 300).then_some(())
     });
     drop(injection);
-    assert_eq!(alarms(&mut client), [""; 0]);
+    assert_eq!(read_alarms(&mut client), [""; 0]);
     eventually("the end is noted", Duration::from_secs(5), || setup.output().contains("answers again").then_some(()));
-    assert!((metric(&mut client, "tenure_wal_stalls_total") - 1.0).abs() < f64::EPSILON);
+    assert!((read_metric(&mut client, "tenure_wal_stalls_total") - 1.0).abs() < f64::EPSILON);
     let output = setup.output();
     assert_eq!(output.matches("the log's disk is stalled").count(), 1, "said once:\n{output}");
-    expect_all(&mut client, &acknowledged);
+    assert_writes_present(&mut client, &acknowledged);
     assert_eq!(client.get("/v1/kv/refused").expect("an answer").status, 404, "VIOLATION: applied, though refused");
     assert_eq!(
         client.get("/v1/kv/pending").expect("an answer").status,
@@ -96,17 +96,17 @@ fn a_stalled_disk_refuses_at_once_and_heals() {
 #[test]
 fn a_blocked_write_shows_in_the_flush_metric() {
     let scratch = tempfile::tempdir().unwrap();
-    let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &[]);
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &[]);
     let server = setup.start();
     let mut client = setup.client();
-    let before = metric(&mut client, "tenure_wal_fsync_duration_seconds_sum");
+    let before = read_metric(&mut client, "tenure_wal_fsync_duration_seconds_sum");
     let injection = match Injection::attach(server.pid(), "pwrite64:delay_enter=900000:when=1", scratch.path()) {
         Ok(injection) => injection,
-        Err(why) => return skipped("blocked write", &why),
+        Err(why) => return report_skipped("blocked write", &why),
     };
-    put_some(&mut client, "slow", 1, 100);
+    put_numbered_keys(&mut client, "slow", 1, 100);
     drop(injection);
-    let seconds = metric(&mut client, "tenure_wal_fsync_duration_seconds_sum") - before;
+    let seconds = read_metric(&mut client, "tenure_wal_fsync_duration_seconds_sum") - before;
     assert!(seconds >= 0.9, "flushes took {seconds} s");
     server.stop();
 }
@@ -114,12 +114,12 @@ fn a_blocked_write_shows_in_the_flush_metric() {
 #[test]
 fn a_disk_that_stays_stalled_ends_the_process() {
     let scratch = tempfile::tempdir().unwrap();
-    let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &["--disk-stall-abort=3s"]);
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &["--disk-stall-abort=3s"]);
     let mut server = setup.start();
-    let acknowledged = put_some(&mut setup.client(), "before", 20, 100);
-    let injection = match hang(server.pid(), 60, scratch.path()) {
+    let acknowledged = put_numbered_keys(&mut setup.client(), "before", 20, 100);
+    let injection = match stall_next_flush(server.pid(), 60, scratch.path()) {
         Ok(injection) => injection,
-        Err(why) => return skipped("disk that stays stalled", &why),
+        Err(why) => return report_skipped("disk that stays stalled", &why),
     };
     let begun = Instant::now();
     let mut client = setup.client();
@@ -128,14 +128,14 @@ fn a_disk_that_stays_stalled_ends_the_process() {
     assert!(begun.elapsed() >= Duration::from_secs(3), "it gave up before its time");
     // The process cannot finish exiting until its thread that waits for the disk is released.
     drop(injection);
-    let status = server.wait(Duration::from_secs(20));
+    let status = server.wait_for_exit(Duration::from_secs(20));
     assert_eq!(status.code(), Some(74), "{}", setup.output());
     let output = setup.output();
     assert!(!output.contains("panicked"), "it ended by a panic:\n{output}");
     let answer = writer.join().expect("the writer ended");
     assert!(answer.is_err(), "VIOLATION: answered {answer:?} without a durable log");
     let server = setup.start();
-    expect_all(&mut setup.client(), &acknowledged);
+    assert_writes_present(&mut setup.client(), &acknowledged);
     server.stop();
 }
 
@@ -143,22 +143,22 @@ fn a_disk_that_stays_stalled_ends_the_process() {
 fn a_stalled_member_can_be_stopped() {
     let scratch = tempfile::tempdir().unwrap();
     let flags = ["--disk-stall-abort=0", "--shutdown-timeout=2s"];
-    let setup = Setup::new(&scratch.path().join("data"), scratch.path(), &flags);
+    let setup = LaunchConfig::new(&scratch.path().join("data"), scratch.path(), &flags);
     let mut server = setup.start();
-    let acknowledged = put_some(&mut setup.client(), "before", 20, 100);
-    let injection = match hang(server.pid(), 60, scratch.path()) {
+    let acknowledged = put_numbered_keys(&mut setup.client(), "before", 20, 100);
+    let injection = match stall_next_flush(server.pid(), 60, scratch.path()) {
         Ok(injection) => injection,
-        Err(why) => return skipped("stop of a stalled member", &why),
+        Err(why) => return report_skipped("stop of a stalled member", &why),
     };
-    let _pending = pending(&setup);
-    await_stall(&mut setup.client());
-    server.ask_to_stop();
+    let _pending = start_blocked_write(&setup);
+    wait_for_stall(&mut setup.client());
+    server.send_sigterm();
     eventually("it stops without the disk", Duration::from_secs(6), || {
         setup.output().contains("stopped with work left").then_some(())
     });
     drop(injection);
-    server.wait(Duration::from_secs(20));
+    server.wait_for_exit(Duration::from_secs(20));
     let server = setup.start();
-    expect_all(&mut setup.client(), &acknowledged);
+    assert_writes_present(&mut setup.client(), &acknowledged);
     server.stop();
 }

@@ -31,11 +31,11 @@ impl Injection {
             .spawn()
             .map_err(|error| format!("strace: {error}"))?;
         let mut injection = Self { child, log };
-        injection.await_attached(pid)?;
+        injection.wait_until_attached(pid)?;
         Ok(injection)
     }
 
-    fn await_attached(&mut self, pid: u32) -> Result<(), String> {
+    fn wait_until_attached(&mut self, pid: u32) -> Result<(), String> {
         super::eventually("strace is attached to every thread, or gives up", Duration::from_secs(10), || {
             if self.child.try_wait().is_ok_and(|status| status.is_some()) {
                 use std::io::Read;
@@ -54,7 +54,7 @@ impl Injection {
     }
 
     /// How many calls were made to fail.
-    pub(crate) fn injected(&self) -> usize {
+    pub(crate) fn injected_count(&self) -> usize {
         std::fs::read_to_string(&self.log).unwrap_or_default().matches("(INJECTED)").count()
     }
 }

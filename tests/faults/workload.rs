@@ -1,6 +1,6 @@
 //! Clients that write, compare-and-swap, delete, count and read through REST until stopped, and record the responses.
 
-use super::act::{Manner, perform};
+use super::act::{RequestOptions, perform_action};
 use super::http::Client;
 use super::op::{Action, Answer, Key, Op, Version};
 use rand::rngs::StdRng;
@@ -18,37 +18,37 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The keys in use, and the source of unique values. It is kept across server restarts.
 #[derive(Debug)]
-pub(crate) struct Pool {
+pub(crate) struct KeyPool {
     slots: Mutex<Vec<(Key, u32)>>,
     next: AtomicU64,
     origin: Instant,
 }
 
-impl Pool {
+impl KeyPool {
     pub(crate) fn new() -> Arc<Self> {
         let pool = Self { slots: Mutex::default(), next: AtomicU64::new(1), origin: Instant::now() };
         for slot in 0..KEYS {
-            let name = pool.name(slot);
+            let name = pool.new_key_name(slot);
             pool.slots.lock().unwrap().push((name, 0));
         }
         Arc::new(pool)
     }
 
-    fn unique(&self) -> u64 {
+    fn next_unique_number(&self) -> u64 {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Slot 0 and 1 hold counters.
-    fn name(&self, slot: usize) -> Key {
+    fn new_key_name(&self, slot: usize) -> Key {
         let kind = if slot < 2 { "counter" } else { "key" };
-        format!("{kind}/{slot}/{}", self.unique())
+        format!("{kind}/{slot}/{}", self.next_unique_number())
     }
 
-    fn take(&self, slot: usize) -> Key {
+    fn take_key(&self, slot: usize) -> Key {
         let mut slots = self.slots.lock().unwrap();
         slots[slot].1 += 1;
         if slots[slot].1 > KEY_OPS_MAX {
-            slots[slot] = (self.name(slot), 1);
+            slots[slot] = (self.new_key_name(slot), 1);
         }
         slots[slot].0.clone()
     }
@@ -66,7 +66,7 @@ pub(crate) struct Workload {
 }
 
 impl Workload {
-    pub(crate) fn start(pool: &Arc<Pool>, address: SocketAddr, clients: usize, seed: u64) -> Self {
+    pub(crate) fn start(pool: &Arc<KeyPool>, address: SocketAddr, clients: usize, seed: u64) -> Self {
         let stopping = Arc::new(AtomicBool::new(false));
         let answered = Arc::new(AtomicU64::new(0));
         let threads = (0..clients as u64)
@@ -85,7 +85,7 @@ impl Workload {
     }
 
     /// Operations answered so far.
-    pub(crate) fn answered(&self) -> u64 {
+    pub(crate) fn answered_count(&self) -> u64 {
         self.answered.load(Ordering::Relaxed)
     }
 
@@ -96,7 +96,7 @@ impl Workload {
 }
 
 struct Worker {
-    pool: Arc<Pool>,
+    pool: Arc<KeyPool>,
     client: Client,
     rng: StdRng,
     /// The newest version of each key that this client has seen. Its conditional writes expect that version.
@@ -107,11 +107,11 @@ impl Worker {
     fn run(&mut self, stopping: &AtomicBool, answered: &AtomicU64) -> Vec<Op> {
         let mut ops = Vec::new();
         while !stopping.load(Ordering::Relaxed) {
-            let action = self.choose();
+            let action = self.pick_action();
             let call = self.pool.now();
-            let answer = perform(&mut self.client, &action, &Manner::default());
+            let answer = perform_action(&mut self.client, &action, &RequestOptions::default());
             let ended = self.pool.now();
-            self.learn(&action, &answer);
+            self.update_known_versions(&action, &answer);
             let idle = matches!(answer, Answer::No | Answer::Unknown);
             if !idle {
                 answered.fetch_add(1, Ordering::Relaxed);
@@ -128,41 +128,41 @@ impl Worker {
         ops
     }
 
-    fn choose(&mut self) -> Action {
+    fn pick_action(&mut self) -> Action {
         let slot = self.rng.random_range(0..KEYS);
-        let key = self.pool.take(slot);
+        let key = self.pool.take_key(slot);
         if slot < 2 {
             return match self.rng.random_range(0..4) {
                 0 => Action::Read { key },
-                _ => Action::Add { key, by: i64::try_from(self.pool.unique()).unwrap() },
+                _ => Action::Add { key, by: i64::try_from(self.pool.next_unique_number()).unwrap() },
             };
         }
-        let value = self.value();
+        let value = self.unique_value();
         match self.rng.random_range(0..20) {
             0..6 => Action::Put { key, value },
-            6..10 => Action::Cas { expected: self.expected(&key), key, value },
+            6..10 => Action::Cas { expected: self.last_known_version(&key), key, value },
             10..12 => Action::Delete { key },
             12..15 => {
-                let other = self.pool.take(2 + (slot + 1) % (KEYS - 2));
-                let mut puts = BTreeMap::from([(other, self.value())]);
+                let other = self.pool.take_key(2 + (slot + 1) % (KEYS - 2));
+                let mut puts = BTreeMap::from([(other, self.unique_value())]);
                 puts.insert(key.clone(), value);
-                Action::Txn { expected: self.expected(&key), key, puts }
+                Action::Txn { expected: self.last_known_version(&key), key, puts }
             }
             _ => Action::Read { key },
         }
     }
 
     /// Returns a unique value, occasionally long enough to cross a page boundary in the log.
-    fn value(&mut self) -> String {
+    fn unique_value(&mut self) -> String {
         let padding = if self.rng.random_ratio(1, 20) { self.rng.random_range(1..6_000) } else { 0 };
-        format!("v{}{}", self.pool.unique(), "-".repeat(padding))
+        format!("v{}{}", self.pool.next_unique_number(), "-".repeat(padding))
     }
 
-    fn expected(&self, key: &Key) -> Option<Version> {
+    fn last_known_version(&self, key: &Key) -> Option<Version> {
         self.known.get(key).cloned().flatten()
     }
 
-    fn learn(&mut self, action: &Action, answer: &Answer) {
+    fn update_known_versions(&mut self, action: &Action, answer: &Answer) {
         match (action, answer) {
             (Action::Read { key }, Answer::Value { version, .. }) => {
                 self.known.insert(key.clone(), version.clone());

@@ -1,22 +1,22 @@
 //! Continuous backups, and restoring from them.
 
 use crate::support::members::{Client, Cluster, Outcome};
-use crate::support::run::tenure;
+use crate::support::run::run_tenure;
 use crate::support::settings::short_or_long;
-use crate::support::{Data, Node, eventually};
+use crate::support::{Node, TempDataDir, eventually};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 use tempfile::TempDir;
 
-const LONG: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-type Keys = BTreeMap<String, String>;
+type KeyValues = BTreeMap<String, String>;
 
 /// Returns all keys with their values, either now or as of the time `at`.
-fn keys(node: &Node, at: Option<&str>) -> Keys {
+fn export_keys(node: &Node, at: Option<&str>) -> KeyValues {
     let at = at.map_or_else(Vec::new, |at| vec!["--at", at]);
-    let entries = tenure(&node.url(), &[&["export"], &at[..]].concat()).exits(0).out;
+    let entries = run_tenure(&node.url(), &[&["export"], &at[..]].concat()).assert_exit_code(0).stdout;
     let entries = entries.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let text = |entry: &Value, name| entry[name].as_str().map(str::to_owned);
     entries.filter_map(|entry| Some((text(&entry, "key")?, text(&entry, "value")?))).collect()
@@ -25,39 +25,39 @@ fn keys(node: &Node, at: Option<&str>) -> Keys {
 /// Returns a log time that is later than all writes so far, and earlier than all that follow.
 ///
 /// Backups and history use log time. It only approaches the wall clock, so the test's own clock cannot stand in for it.
-pub(crate) async fn mark_moment(client: &Client) -> String {
-    eventually("history has times, which a new cluster turns on by itself", LONG, async || {
-        let status: Value = client.answer("GET", "/v1/status", "").await.json().await.unwrap();
+pub(crate) async fn mark_log_time(client: &Client) -> String {
+    eventually("history has times, which a new cluster turns on by itself", TIMEOUT, async || {
+        let status: Value = client.request("GET", "/v1/status", "").await.json().await.unwrap();
         status["feature_level"].as_u64() >= Some(3)
     })
     .await;
     let next_millisecond = || tokio::time::sleep(Duration::from_millis(3));
     assert_eq!(client.put("moment", "").await, Outcome::Done);
     next_millisecond().await;
-    assert!(client.answer("DELETE", "/v1/kv/moment", "").await.status().is_success());
+    assert!(client.request("DELETE", "/v1/kv/moment", "").await.status().is_success());
     next_millisecond().await;
-    let history: Value = client.answer("GET", "/v1/history/moment?limit=1", "").await.json().await.unwrap();
+    let history: Value = client.request("GET", "/v1/history/moment?limit=1", "").await.json().await.unwrap();
     history["items"][0]["at"].as_str().expect("the time of the deletion").to_owned()
 }
 
 /// Restores a backup into a fresh directory, starts a member on it, and returns its keys.
-async fn restored(from: &str, more: &[&str]) -> Keys {
-    let data = Data::fresh();
+async fn restore_and_export_keys(from: &str, more: &[&str]) -> KeyValues {
+    let data = TempDataDir::new();
     let dir = data.path().display().to_string();
-    tenure("", &[&["restore", "--from", from, "--data-dir", &dir], more].concat()).exits(0);
+    run_tenure("", &[&["restore", "--from", from, "--data-dir", &dir], more].concat()).assert_exit_code(0);
     let node = Node::start_with(&data, &[]).await;
-    keys(&node, None)
+    export_keys(&node, None)
 }
 
 /// Waits until an image has been verified and the backup holds everything written before `since`.
-async fn is_up_to_date(from: &str, since: &str) {
-    has(from, "until", since).await;
+async fn wait_until_backed_up(from: &str, since: &str) {
+    wait_for_verified_image(from, "until", since).await;
 }
 
 /// Waits for a verified image whose `end` field (`from` or `until`) is at or after `since`.
-async fn has(from: &str, end: &str, since: &str) {
-    eventually("the backup is up to date", LONG, async || {
-        let lines = tenure("", &["backup", "status", "--from", from, "-o", "ndjson"]).out;
+async fn wait_for_verified_image(from: &str, end: &str, since: &str) {
+    eventually("the backup is up to date", TIMEOUT, async || {
+        let lines = run_tenure("", &["backup", "status", "--from", from, "-o", "ndjson"]).stdout;
         let mut lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         lines.any(|line| line["proved"] == true && line[end].as_str().is_some_and(|at| at >= since))
     })
@@ -65,56 +65,57 @@ async fn has(from: &str, end: &str, since: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn any_moment_comes_back_as_history_tells_it() {
+async fn point_in_time_restore_matches_the_history() {
     let backups = TempDir::new().unwrap();
     let from = backups.path().join("made").display().to_string();
-    let mut node = Node::start_with(&Data::fresh(), &["--backup-to", &format!("file://{from}")]).await;
-    let client = Client::of(&node.url());
+    let mut node = Node::start_with(&TempDataDir::new(), &["--backup-to", &format!("file://{from}")]).await;
+    let client = Client::new(&node.url());
     // No moment before the first image can be restored.
-    is_up_to_date(&from, &mark_moment(&client).await).await;
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
     let mut moments = Vec::new();
     for round in 0..12 {
         for key in 0..5 {
             client.put(&format!("app/{}", (round + key) % 9), &format!("{round}.{key}")).await;
         }
-        let gone = client.answer("DELETE", &format!("/v1/kv/app/{}", round % 9), "").await;
+        let gone = client.request("DELETE", &format!("/v1/kv/app/{}", round % 9), "").await;
         assert!(gone.status().is_success());
-        moments.push(mark_moment(&client).await);
+        moments.push(mark_log_time(&client).await);
         tokio::time::sleep(Duration::from_millis(60)).await;
     }
     let mut told = Vec::new();
     for at in &moments {
-        told.push(keys(&node, Some(at)));
+        told.push(export_keys(&node, Some(at)));
     }
     client.put("last", "one").await;
-    let last = mark_moment(&client).await;
-    is_up_to_date(&from, &last).await;
+    let last = mark_log_time(&client).await;
+    wait_until_backed_up(&from, &last).await;
     node.kill();
     for (at, told) in moments.iter().zip(&told).step_by(4) {
-        assert_eq!(&restored(&from, &["--at", at]).await, told, "as of {at}");
+        assert_eq!(&restore_and_export_keys(&from, &["--at", at]).await, told, "as of {at}");
     }
-    let newest = restored(&from, &[]).await;
+    let newest = restore_and_export_keys(&from, &[]).await;
     assert_eq!(newest.get("last").map(String::as_str), Some("one"));
     let unused = backups.path().join("unused").display().to_string();
-    let early = tenure("", &["restore", "--from", &from, "--at", "2020-01-01", "--data-dir", &unused]).exits(1);
-    assert!(early.error.contains("the backups begin at"), "{}", early.error);
+    let early =
+        run_tenure("", &["restore", "--from", &from, "--at", "2020-01-01", "--data-dir", &unused]).assert_exit_code(1);
+    assert!(early.stderr.contains("the backups begin at"), "{}", early.stderr);
     let mistyped = backups.path().join("mode");
-    let nowhere = tenure("", &["backup", "status", "--from", &mistyped.display().to_string()]).exits(1);
-    assert!(nowhere.error.contains("no such directory") && !mistyped.exists(), "{}", nowhere.error);
+    let nowhere = run_tenure("", &["backup", "status", "--from", &mistyped.display().to_string()]).assert_exit_code(1);
+    assert!(nowhere.stderr.contains("no such directory") && !mistyped.exists(), "{}", nowhere.stderr);
 }
 
 /// The leader dies while clients write, and a few seconds later all disks are lost. At most one second of acknowledged
 /// writes may be missing.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn losing_all_disks_costs_a_second_of_writes() {
+async fn losing_all_disks_loses_at_most_one_second_of_writes() {
     let backups = TempDir::new().unwrap();
     let from = backups.path().display().to_string();
     let mut cluster = Cluster::start(3, &["--backup-to", &from]).await;
-    let leader = cluster.leader().await;
+    let leader = cluster.wait_for_leader().await;
     let client = cluster.client((leader + 1) % 3);
     client.put("first", "1").await;
-    is_up_to_date(&from, &mark_moment(&client).await).await;
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
     let (mut answered, begun) = (Vec::new(), SystemTime::now());
     let mut is_led = true;
     while begun.elapsed().unwrap() < Duration::from_secs(8) {
@@ -129,77 +130,82 @@ async fn losing_all_disks_costs_a_second_of_writes() {
     }
     let lost = SystemTime::now();
     (0..3).filter(|member| *member != leader).for_each(|member| cluster.kill(member));
-    (0..3).for_each(|member| cluster.wipe(member));
-    let found = restored(&from, &[]).await;
+    (0..3).for_each(|member| cluster.delete_data_dir(member));
+    let found = restore_and_export_keys(&from, &[]).await;
     let is_due = |at: &SystemTime| lost.duration_since(*at).unwrap() > Duration::from_secs(1);
     let missing = answered.iter().filter(|(key, at)| is_due(at) && !found.contains_key(key)).count();
     assert_eq!(missing, 0, "of {} answered, {} are in the backup", answered.len(), found.len());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_running_cluster_or_a_namespace_goes_back_in_time() {
+async fn running_cluster_namespace_or_prefix_is_restored_to_a_past_time() {
     let backups = TempDir::new().unwrap();
     let (from, key) = (backups.path().join("b").display().to_string(), backups.path().join("passphrase"));
     std::fs::write(&key, "correct horse battery staple\n").unwrap();
     let key = key.display().to_string();
-    let node = Node::start_with(&Data::fresh(), &["--backup-to", &from, "--backup-key-file", &key]).await;
-    let client = Client::of(&node.url());
-    let run = |arguments: &[&str]| tenure(&node.url(), arguments).exits(0);
-    is_up_to_date(&from, &mark_moment(&client).await).await;
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", &from, "--backup-key-file", &key]).await;
+    let client = Client::new(&node.url());
+    let run = |arguments: &[&str]| run_tenure(&node.url(), arguments).assert_exit_code(0);
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
     run(&["namespace", "create", "team"]);
     run(&["--ns", "team", "put", "color", "blue"]);
     run(&["put", "color", "red"]);
     run(&["put", "other", "1"]);
-    let then = mark_moment(&client).await;
+    let then = mark_log_time(&client).await;
     run(&["--ns", "team", "put", "color", "green"]);
     run(&["put", "color", "yellow"]);
     run(&["put", "other", "2"]);
-    is_up_to_date(&from, &then).await;
+    wait_until_backed_up(&from, &then).await;
     let unused = backups.path().join("unused").display().to_string();
-    let sealed = tenure("", &["restore", "--from", &from, "--data-dir", &unused]).exits(1);
-    assert!(sealed.error.contains("--backup-key-file"), "{}", sealed.error);
+    let sealed = run_tenure("", &["restore", "--from", &from, "--data-dir", &unused]).assert_exit_code(1);
+    assert!(sealed.stderr.contains("--backup-key-file"), "{}", sealed.stderr);
     let back = ["restore", "--from", &from, "--backup-key-file", &key, "--at", &then, "--confirm"];
     run(&[&["--ns", "team"], &back[..], &["team"]].concat());
-    assert_eq!(run(&["--ns", "team", "get", "color"]).out.trim(), "blue");
+    assert_eq!(run(&["--ns", "team", "get", "color"]).stdout.trim(), "blue");
     assert_eq!(client.get("color").await.as_deref(), Some("yellow"), "only the namespace went back");
     run(&["put", "colors/new", "pink"]);
     run(&[&back[..], &["tenure", "--prefix", "color"]].concat());
     let held = |other: &str| {
-        Keys::from([("color", "red"), ("other", other)].map(|(key, value)| (key.to_owned(), value.to_owned())))
+        KeyValues::from([("color", "red"), ("other", other)].map(|(key, value)| (key.to_owned(), value.to_owned())))
     };
-    assert_eq!(keys(&node, None), held("2"));
+    assert_eq!(export_keys(&node, None), held("2"));
     run(&["put", "color", "yellow"]);
-    let replaced = mark_moment(&client).await;
+    let replaced = mark_log_time(&client).await;
     run(&[&back[..], &["tenure"]].concat());
-    assert_eq!(keys(&node, None), held("1"));
+    assert_eq!(export_keys(&node, None), held("1"));
     // Later writes are backed up too, once there is an image of the restored state.
-    has(&from, "from", &replaced).await;
+    wait_for_verified_image(&from, "from", &replaced).await;
     run(&["put", "color", "white"]);
     run(&["put", "color", "black"]);
-    is_up_to_date(&from, &mark_moment(&client).await).await;
-    let data = Data::fresh();
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    let data = TempDataDir::new();
     let dir = data.path().display().to_string();
-    tenure("", &["restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir]).exits(0);
+    run_tenure("", &["restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir]).assert_exit_code(0);
     let again = Node::start_with(&data, &[]).await;
-    assert_eq!(Client::of(&again.url()).get("color").await.as_deref(), Some("black"));
-    let data = Data::fresh();
+    assert_eq!(Client::new(&again.url()).get("color").await.as_deref(), Some("black"));
+    let data = TempDataDir::new();
     let dir = data.path().display().to_string();
-    tenure("", &["--ns", "team", "restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir]).exits(0);
+    run_tenure("", &["--ns", "team", "restore", "--from", &from, "--backup-key-file", &key, "--data-dir", &dir])
+        .assert_exit_code(0);
     let alone = Node::start_with(&data, &[]).await;
-    assert_eq!(keys(&alone, None), Keys::from([("color".to_owned(), "blue".to_owned())]), "a store of its own");
+    assert_eq!(
+        export_keys(&alone, None),
+        KeyValues::from([("color".to_owned(), "blue".to_owned())]),
+        "a store of its own"
+    );
 }
 
 /// Backups resume after a kill, whichever step it interrupted.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_is_killed_at_any_moment_leaves_whole_backups() {
+async fn backups_stay_complete_across_repeated_kills() {
     let backups = TempDir::new().unwrap();
     let from = backups.path().display().to_string();
     let settings = ["--backup-to", &from, "--snapshot-bytes", "8KiB", "--backup-every", "60s"];
-    let data = Data::fresh();
-    let mut written = Keys::new();
+    let data = TempDataDir::new();
+    let mut written = KeyValues::new();
     for round in (0..12_u64).step_by(short_or_long(3, 1)) {
         let mut node = Node::start_with(&data, &settings).await;
-        let client = Client::of(&node.url());
+        let client = Client::new(&node.url());
         let ends = SystemTime::now() + Duration::from_millis(30 + 67 * round);
         while SystemTime::now() < ends {
             let (key, value) = (format!("k{}", written.len()), "v".repeat(500));
@@ -209,21 +215,21 @@ async fn a_member_that_is_killed_at_any_moment_leaves_whole_backups() {
         node.kill();
     }
     let node = Node::start_with(&data, &settings).await;
-    let client = Client::of(&node.url());
+    let client = Client::new(&node.url());
     client.put("last", "1").await;
-    let last = mark_moment(&client).await;
-    is_up_to_date(&from, &last).await;
-    let found = restored(&from, &[]).await;
+    let last = mark_log_time(&client).await;
+    wait_until_backed_up(&from, &last).await;
+    let found = restore_and_export_keys(&from, &[]).await;
     let missing = written.iter().filter(|(key, value)| found.get(*key) != Some(value)).count();
     assert_eq!(missing, 0, "of {}", written.len());
 }
 
 /// The fixture was written by the first release that had continuous backups.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_written_in_the_first_form_is_read() {
+async fn backups_in_the_first_released_format_can_be_restored() {
     let from = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/backups-1");
     let expected = [("app/color", "red"), ("app/size", "7")].map(|(key, value)| (key.to_owned(), value.to_owned()));
-    assert_eq!(restored(from, &[]).await, Keys::from(expected.clone()));
-    let early = restored(from, &["--at", "2026-12-23T20:25:03.012Z"]).await;
-    assert_eq!(early, Keys::from([("app/color".to_owned(), "blue".to_owned())]));
+    assert_eq!(restore_and_export_keys(from, &[]).await, KeyValues::from(expected.clone()));
+    let early = restore_and_export_keys(from, &["--at", "2026-12-23T20:25:03.012Z"]).await;
+    assert_eq!(early, KeyValues::from([("app/color".to_owned(), "blue".to_owned())]));
 }

@@ -1,9 +1,9 @@
 //! Backups to a real local S3 server that is slow, returns errors, drops connections and loses its bucket.
 
-use crate::backups::mark_moment;
+use crate::backups::mark_log_time;
 use crate::support::members::Client;
-use crate::support::run::Ran;
-use crate::support::{Data, Node, eventually};
+use crate::support::run::CommandOutput;
+use crate::support::{Node, TempDataDir, eventually};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
@@ -18,28 +18,28 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 
-const LONG: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const BUCKET: &str = "backups";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mood {
-    Well = 0,
+enum FaultMode {
+    Healthy = 0,
     Slow = 1,
     /// Every other request is answered 503.
-    Failing = 2,
+    Unavailable = 2,
     /// Every other request has its connection dropped.
-    Breaking = 3,
+    DropsConnections = 3,
     /// The bucket does not exist.
-    Gone = 4,
+    BucketMissing = 4,
 }
 
-struct Store {
+struct FaultyS3Server {
     _root: TempDir,
     address: String,
-    mood: Arc<AtomicU8>,
+    fault_mode: Arc<AtomicU8>,
 }
 
-async fn serve(
+async fn serve_with_fault(
     service: S3Service,
     mood: &AtomicU8,
     request: Request<hyper::body::Incoming>,
@@ -47,15 +47,15 @@ async fn serve(
 ) -> Result<Response<Body>, HttpError> {
     let is_odd = count % 2 == 1;
     match mood.load(Ordering::SeqCst) {
-        mood if mood == Mood::Slow as u8 => tokio::time::sleep(Duration::from_millis(300)).await,
-        mood if mood == Mood::Failing as u8 && is_odd => {
+        mood if mood == FaultMode::Slow as u8 => tokio::time::sleep(Duration::from_millis(300)).await,
+        mood if mood == FaultMode::Unavailable as u8 && is_odd => {
             let unavailable = Response::builder().status(StatusCode::SERVICE_UNAVAILABLE);
             return Ok(unavailable.body(Body::empty()).unwrap());
         }
-        mood if mood == Mood::Gone as u8 => {
+        mood if mood == FaultMode::BucketMissing as u8 => {
             return Ok(Response::builder().status(StatusCode::NOT_FOUND).body(Body::empty()).unwrap());
         }
-        mood if mood == Mood::Breaking as u8 && is_odd => {
+        mood if mood == FaultMode::DropsConnections as u8 && is_odd => {
             return Err(HttpError::new(Box::new(std::io::Error::other("the connection breaks"))));
         }
         _ => {}
@@ -63,7 +63,7 @@ async fn serve(
     hyper::service::Service::call(&service, request).await
 }
 
-impl Store {
+impl FaultyS3Server {
     async fn start() -> Self {
         let root = TempDir::new().unwrap();
         std::fs::create_dir(root.path().join(BUCKET)).unwrap();
@@ -78,21 +78,21 @@ impl Store {
                 let (service, mood, asked) = (service.clone(), moods.clone(), asked.clone());
                 let answer = hyper::service::service_fn(move |request| {
                     let (service, mood, count) = (service.clone(), mood.clone(), asked.fetch_add(1, Ordering::SeqCst));
-                    async move { serve(service, &mood, request, count).await }
+                    async move { serve_with_fault(service, &mood, request, count).await }
                 });
                 tokio::spawn(async move {
                     drop(Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(socket), answer).await);
                 });
             }
         });
-        Self { _root: root, address, mood }
+        Self { _root: root, address, fault_mode: mood }
     }
 
-    fn is(&self, mood: Mood) {
-        self.mood.store(mood as u8, Ordering::SeqCst);
+    fn set_fault_mode(&self, mood: FaultMode) {
+        self.fault_mode.store(mood as u8, Ordering::SeqCst);
     }
 
-    fn variables(&self) -> [(&'static str, String); 7] {
+    fn env_vars(&self) -> [(&'static str, String); 7] {
         [
             ("AWS_ACCESS_KEY_ID", "id".to_owned()),
             ("AWS_SECRET_ACCESS_KEY", "secret".to_owned()),
@@ -104,18 +104,22 @@ impl Store {
         ]
     }
 
-    fn tenure(&self, arguments: &[&str]) -> Ran {
+    fn run_cli(&self, arguments: &[&str]) -> CommandOutput {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
-        let output = command.env_clear().envs(self.variables()).args(arguments).output().unwrap();
+        let output = command.env_clear().envs(self.env_vars()).args(arguments).output().unwrap();
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Ran { code: output.status.code().unwrap_or(-1), out: text(&output.stdout), error: text(&output.stderr) }
+        CommandOutput {
+            code: output.status.code().unwrap_or(-1),
+            stdout: text(&output.stdout),
+            stderr: text(&output.stderr),
+        }
     }
 
     /// Waits until everything written before this call can be restored.
-    async fn holds_all(&self, client: &Client, what: &str) {
-        let now = mark_moment(client).await;
-        eventually(what, LONG, async || {
-            let lines = self.tenure(&["backup", "status", "-o", "ndjson"]).out;
+    async fn wait_until_backed_up(&self, client: &Client, what: &str) {
+        let now = mark_log_time(client).await;
+        eventually(what, TIMEOUT, async || {
+            let lines = self.run_cli(&["backup", "status", "-o", "ndjson"]).stdout;
             let mut lines = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
             lines.any(|line| line["proved"] == true && line["until"].as_str().is_some_and(|until| until >= &*now))
         })
@@ -125,21 +129,21 @@ impl Store {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn backups_go_on_whatever_the_store_does_and_catch_up() {
-    let store = Store::start().await;
-    let variables = store.variables().map(|(name, value)| format!("{name}='{value}'")).join(" ");
-    let node = Node::start_in_shell(&Data::fresh(), &format!("{variables} exec")).await;
-    let client = Client::of(&node.url());
+async fn backups_survive_s3_faults_and_catch_up_after_an_outage() {
+    let store = FaultyS3Server::start().await;
+    let variables = store.env_vars().map(|(name, value)| format!("{name}='{value}'")).join(" ");
+    let node = Node::start_in_shell(&TempDataDir::new(), &format!("{variables} exec")).await;
+    let client = Client::new(&node.url());
     let mut written = 0;
     let mut write = async || {
         written += 1;
         client.put(&format!("k{written}"), "v").await;
     };
     write().await;
-    for mood in [Mood::Well, Mood::Slow, Mood::Failing, Mood::Breaking] {
-        store.is(mood);
+    for mood in [FaultMode::Healthy, FaultMode::Slow, FaultMode::Unavailable, FaultMode::DropsConnections] {
+        store.set_fault_mode(mood);
         write().await;
-        let holds = store.holds_all(&client, "the backup goes on");
+        let holds = store.wait_until_backed_up(&client, "the backup goes on");
         let (_, ()) = tokio::join!(holds, async {
             for _ in 0..20 {
                 write().await;
@@ -147,13 +151,13 @@ async fn backups_go_on_whatever_the_store_does_and_catch_up() {
             }
         });
     }
-    store.is(Mood::Gone);
+    store.set_fault_mode(FaultMode::BucketMissing);
     write().await;
     let has_alarm = async || {
-        let status: Value = client.answer("GET", "/v1/status", "").await.json().await.unwrap();
+        let status: Value = client.request("GET", "/v1/status", "").await.json().await.unwrap();
         status["alarms"].as_array().unwrap().iter().any(|alarm| alarm == "backup-behind")
     };
-    eventually("it is an alarm", LONG, has_alarm).await;
+    eventually("it is an alarm", TIMEOUT, has_alarm).await;
     let begun = std::time::Instant::now();
     write().await;
     assert!(begun.elapsed() < Duration::from_secs(2), "writes do not wait for the backup");
@@ -162,21 +166,21 @@ async fn backups_go_on_whatever_the_store_does_and_catch_up() {
     for _ in 0..40 {
         client.put("long", &long).await;
     }
-    let meanwhile = mark_moment(&client).await;
+    let meanwhile = mark_log_time(&client).await;
     for _ in 0..40 {
         client.put("long", &long).await;
     }
-    store.is(Mood::Well);
+    store.set_fault_mode(FaultMode::Healthy);
     write().await;
-    store.holds_all(&client, "the backup catches up").await;
-    eventually("the alarm is over", LONG, async || !has_alarm().await).await;
-    let data = Data::fresh();
+    store.wait_until_backed_up(&client, "the backup catches up").await;
+    eventually("the alarm is over", TIMEOUT, async || !has_alarm().await).await;
+    let data = TempDataDir::new();
     let dir = data.path().display().to_string();
-    let missing = store.tenure(&["restore", "--at", &meanwhile, "--data-dir", &dir]).exits(1);
-    assert!(missing.error.contains("a part of the log is missing"), "{}", missing.error);
-    store.tenure(&["restore", "--data-dir", &dir]).exits(0);
+    let missing = store.run_cli(&["restore", "--at", &meanwhile, "--data-dir", &dir]).assert_exit_code(1);
+    assert!(missing.stderr.contains("a part of the log is missing"), "{}", missing.stderr);
+    store.run_cli(&["restore", "--data-dir", &dir]).assert_exit_code(0);
     let restored = Node::start_with(&data, &[]).await;
-    let restored = Client::of(&restored.url());
+    let restored = Client::new(&restored.url());
     for key in 1..=written {
         assert_eq!(restored.get(&format!("k{key}")).await.as_deref(), Some("v"), "k{key} of {written}");
     }

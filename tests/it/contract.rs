@@ -11,11 +11,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 /// Standard HTTP headers, which the document does not list.
-const OF_HTTP: &[&str] = &["content-type", "content-length", "date", "connection", "transfer-encoding", "vary"];
+const STANDARD_HTTP_HEADERS: &[&str] =
+    &["content-type", "content-length", "date", "connection", "transfer-encoding", "vary"];
 const METHODS: &[&str] = &["get", "head", "put", "patch", "post", "delete", "options", "trace"];
 
 /// The document, parsed once for all tests.
-pub(crate) static CONTRACT: LazyLock<Contract> = LazyLock::new(|| Contract::read(include_str!("../../openapi.yaml")));
+pub(crate) static CONTRACT: LazyLock<Contract> = LazyLock::new(|| Contract::parse(include_str!("../../openapi.yaml")));
 
 #[derive(Debug)]
 pub(crate) struct Contract {
@@ -31,22 +32,22 @@ pub(crate) struct Operation {
     /// The HTTP method, in upper case.
     pub(crate) method: String,
     pub(crate) path: String,
-    pub(crate) curl: Vec<String>,
+    pub(crate) curl_examples: Vec<String>,
     /// The parameters of the path and of the operation, with their top-level `$ref`s resolved.
     pub(crate) parameters: Vec<Value>,
-    pub(crate) request: BTreeMap<String, Value>,
+    pub(crate) request_content: BTreeMap<String, Value>,
     pub(crate) responses: BTreeMap<u16, Value>,
 }
 
 /// An HTTP response from the server.
 #[derive(Debug, Clone)]
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     pub(crate) headers: Vec<(String, String)>,
     pub(crate) body: Vec<u8>,
 }
 
-impl Answer {
+impl HttpResponse {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
@@ -60,13 +61,13 @@ impl Answer {
         serde_json::from_slice(&self.body).unwrap_or(Value::Null)
     }
 
-    pub(crate) fn code(&self) -> Option<String> {
+    pub(crate) fn error_code(&self) -> Option<String> {
         Some(self.json().get("code")?.as_str()?.to_owned())
     }
 }
 
 impl Contract {
-    pub(crate) fn read(text: &str) -> Self {
+    pub(crate) fn parse(text: &str) -> Self {
         let document: Value = serde_saphyr::from_str(text).expect("openapi.yaml is YAML");
         let mut contract = Self { document, validators: Mutex::default(), operations: Vec::new() };
         let paths = contract.document["paths"].as_object().expect("paths").clone();
@@ -74,7 +75,7 @@ impl Contract {
             let shared = item.get("parameters");
             for method in METHODS {
                 if let Some(operation) = item.get(*method) {
-                    let operation = contract.operation(path, method, shared, operation);
+                    let operation = contract.parse_operation(path, method, shared, operation);
                     contract.operations.push(operation);
                 }
             }
@@ -82,7 +83,7 @@ impl Contract {
         contract
     }
 
-    fn operation(&self, path: &str, method: &str, shared: Option<&Value>, operation: &Value) -> Operation {
+    fn parse_operation(&self, path: &str, method: &str, shared: Option<&Value>, operation: &Value) -> Operation {
         let text =
             |name: &str| operation[name].as_str().unwrap_or_else(|| panic!("{method} {path} has no {name}")).to_owned();
         let lists = [shared, operation.get("parameters")].into_iter().flatten();
@@ -95,21 +96,21 @@ impl Contract {
             id: text("operationId"),
             method: method.to_uppercase(),
             path: path.to_owned(),
-            curl: text("x-curl").lines().map(str::to_owned).collect(),
+            curl_examples: text("x-curl").lines().map(str::to_owned).collect(),
             parameters: lists
                 .flat_map(|list| list.as_array().expect("a list"))
-                .map(|p| self.resolve(p).clone())
+                .map(|p| self.resolve_ref(p).clone())
                 .collect(),
-            request: operation.get("requestBody").map(content).unwrap_or_default(),
+            request_content: operation.get("requestBody").map(content).unwrap_or_default(),
             responses: responses
                 .iter()
-                .map(|(status, response)| (status.parse().expect("a status"), self.resolve(response).clone()))
+                .map(|(status, response)| (status.parse().expect("a status"), self.resolve_ref(response).clone()))
                 .collect(),
         }
     }
 
     /// Returns the target of a `$ref`, or else the value itself.
-    pub(crate) fn resolve<'a>(&'a self, value: &'a Value) -> &'a Value {
+    pub(crate) fn resolve_ref<'a>(&'a self, value: &'a Value) -> &'a Value {
         match value.get("$ref").and_then(Value::as_str) {
             Some(target) if value.as_object().is_some_and(|members| members.len() == 1) => {
                 let pointer = target.trim_start_matches('#');
@@ -120,10 +121,10 @@ impl Contract {
     }
 
     /// Compiles a schema whose references lead into our components. That is slow, so each is compiled once.
-    pub(crate) fn validator(&self, schema: &Value) -> Arc<Validator> {
+    pub(crate) fn compile_validator(&self, schema: &Value) -> Arc<Validator> {
         let compile = || {
             let mut schemas = Map::new();
-            self.collect_referenced(schema, &mut schemas);
+            self.collect_referenced_schemas(schema, &mut schemas);
             let rooted = json!({ "allOf": [schema], "components": { "schemas": schemas } });
             let options = jsonschema::options().with_draft(Draft::Draft202012).offline();
             Arc::new(options.build(&rooted).unwrap_or_else(|error| panic!("not a schema: {error}\n{schema}")))
@@ -132,15 +133,17 @@ impl Contract {
     }
 
     /// Adds the named schemas that `value` refers to, directly or through others.
-    fn collect_referenced(&self, value: &Value, found: &mut Map<String, Value>) {
+    fn collect_referenced_schemas(&self, value: &Value, found: &mut Map<String, Value>) {
         match value {
-            Value::Array(items) => items.iter().for_each(|item| self.collect_referenced(item, found)),
-            Value::Object(members) => members.values().for_each(|member| self.collect_referenced(member, found)),
+            Value::Array(items) => items.iter().for_each(|item| self.collect_referenced_schemas(item, found)),
+            Value::Object(members) => {
+                members.values().for_each(|member| self.collect_referenced_schemas(member, found))
+            }
             Value::String(text) => {
                 let name = text.strip_prefix("#/components/schemas/").and_then(|path| path.split('/').next());
                 if let Some(name) = name.filter(|name| !found.contains_key(*name)) {
                     found.insert(name.to_owned(), self.schema(name).clone());
-                    self.collect_referenced(self.schema(name), found);
+                    self.collect_referenced_schemas(self.schema(name), found);
                 }
             }
             _ => {}
@@ -151,41 +154,46 @@ impl Contract {
         &self.document["components"]["schemas"][name]
     }
 
-    pub(crate) fn responses(&self) -> &Map<String, Value> {
+    pub(crate) fn shared_responses(&self) -> &Map<String, Value> {
         self.document["components"]["responses"].as_object().expect("components.responses")
     }
 
-    pub(crate) fn by_id(&self, id: &str) -> &Operation {
+    pub(crate) fn operation_by_id(&self, id: &str) -> &Operation {
         self.operations.iter().find(|operation| operation.id == id).unwrap_or_else(|| panic!("no operation {id}"))
     }
 
     /// Returns every mismatch between the response and the document.
-    pub(crate) fn judge(&self, operation: &Operation, answer: &Answer) -> Vec<String> {
+    pub(crate) fn validate_response(&self, operation: &Operation, answer: &HttpResponse) -> Vec<String> {
         let Some(response) = operation.responses.get(&answer.status) else {
             return vec![format!("status {} is not documented", answer.status)];
         };
-        self.judge_response(response, answer, operation.method == "HEAD")
+        self.validate_against_definition(response, answer, operation.method == "HEAD")
     }
 
-    /// Like `judge`, but checks against a given response definition, such as one of `components.responses`.
-    pub(crate) fn judge_response(&self, response: &Value, answer: &Answer, head: bool) -> Vec<String> {
-        let mut wrong = self.judge_headers(response, answer);
-        wrong.extend(self.judge_body(response, answer, head));
+    /// Like `validate_response`, but checks against a given response definition, such as one of `components.responses`.
+    pub(crate) fn validate_against_definition(
+        &self,
+        response: &Value,
+        answer: &HttpResponse,
+        head: bool,
+    ) -> Vec<String> {
+        let mut wrong = self.validate_headers(response, answer);
+        wrong.extend(self.validate_body(response, answer, head));
         wrong
     }
 
-    fn judge_headers(&self, response: &Value, answer: &Answer) -> Vec<String> {
+    fn validate_headers(&self, response: &Value, answer: &HttpResponse) -> Vec<String> {
         let mut wrong = Vec::new();
         let none = Map::new();
         let documented = response.get("headers").and_then(Value::as_object).unwrap_or(&none);
         for (name, header) in documented {
-            let header = self.resolve(header);
+            let header = self.resolve_ref(header);
             match answer.header(name) {
                 None if header["required"] == true => wrong.push(format!("header {name} is missing")),
                 None => {}
                 Some(value) => {
                     let instance = value.parse::<i64>().map_or_else(|_| json!(value), |number| json!(number));
-                    let validator = self.validator(&header["schema"]);
+                    let validator = self.compile_validator(&header["schema"]);
                     // Header values are text, so one that looks like a number may be meant as a string.
                     if !validator.is_valid(&instance) && !validator.is_valid(&json!(value)) {
                         wrong.push(format!("header {name}: {value:?} does not fit"));
@@ -195,14 +203,14 @@ impl Contract {
         }
         for (name, _) in &answer.headers {
             let known = documented.keys().any(|known| known.eq_ignore_ascii_case(name));
-            if !known && !OF_HTTP.contains(&name.as_str()) {
+            if !known && !STANDARD_HTTP_HEADERS.contains(&name.as_str()) {
                 wrong.push(format!("header {name} is not documented"));
             }
         }
         wrong
     }
 
-    fn judge_body(&self, response: &Value, answer: &Answer, head: bool) -> Vec<String> {
+    fn validate_body(&self, response: &Value, answer: &HttpResponse, head: bool) -> Vec<String> {
         let Some(content) = response.get("content").and_then(Value::as_object) else {
             return if answer.body.is_empty() { Vec::new() } else { vec!["a body where none is documented".into()] };
         };
@@ -213,7 +221,7 @@ impl Contract {
         if head {
             return if answer.body.is_empty() { Vec::new() } else { vec!["a body in the answer to HEAD".into()] };
         }
-        let validator = self.validator(&described["schema"]);
+        let validator = self.compile_validator(&described["schema"]);
         let complain = |text: &[u8]| match serde_json::from_slice::<Value>(text) {
             Err(error) => vec![format!("not JSON: {error}: {}", String::from_utf8_lossy(text))],
             Ok(value) => {

@@ -4,21 +4,24 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::process::Command;
 
-const COMPOSE: &str = include_str!("../../deploy/compose.yaml");
+const COMPOSE_FILE: &str = include_str!("../../deploy/compose.yaml");
 /// The manifest generated from the Helm chart. CI checks that.
-const KUBERNETES: &str = include_str!("../../deploy/kubernetes/tenure.yaml");
+const KUBERNETES_MANIFEST: &str = include_str!("../../deploy/kubernetes/tenure.yaml");
 
-fn documents(text: &str) -> Vec<Value> {
+fn parse_yaml_documents(text: &str) -> Vec<Value> {
     let parse = |part: &str| serde_saphyr::from_str(part).unwrap_or_else(|error| panic!("{part}: {error}"));
     text.split("---\n").filter(|part| part.contains("kind: ") || part.contains("services:")).map(parse).collect()
 }
 
 /// Returns the manifest's object of this kind.
-fn kubernetes(kind: &str) -> Value {
-    documents(KUBERNETES).into_iter().find(|object| object["kind"] == kind).unwrap_or_else(|| panic!("no {kind}"))
+fn find_kubernetes_object(kind: &str) -> Value {
+    parse_yaml_documents(KUBERNETES_MANIFEST)
+        .into_iter()
+        .find(|object| object["kind"] == kind)
+        .unwrap_or_else(|| panic!("no {kind}"))
 }
 
-fn run(arguments: &[&str], environment: &[(String, String)]) -> (bool, String) {
+fn run_tenure(arguments: &[&str], environment: &[(String, String)]) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
     command.args(arguments).env_clear().envs(environment.iter().cloned());
     let output = command.output().unwrap();
@@ -27,8 +30,8 @@ fn run(arguments: &[&str], environment: &[(String, String)]) -> (bool, String) {
 }
 
 /// Returns the settings that these variables produce, and checks that the server knows every variable.
-fn settings(environment: &[(String, String)]) -> Value {
-    let (fine, said) = run(&["config", "show", "-o", "json"], environment);
+fn resolve_env_settings(environment: &[(String, String)]) -> Value {
+    let (fine, said) = run_tenure(&["config", "show", "-o", "json"], environment);
     assert!(fine, "{environment:?}: {said}");
     let shown: Value = serde_json::from_str(&said).unwrap();
     let from_env: BTreeSet<String> = shown["settings"]
@@ -44,8 +47,8 @@ fn settings(environment: &[(String, String)]) -> Value {
 }
 
 #[test]
-fn compose_starts_three_members_with_settings_that_exist() {
-    let compose = &documents(COMPOSE)[0];
+fn compose_file_defines_three_members_with_valid_settings() {
+    let compose = &parse_yaml_documents(COMPOSE_FILE)[0];
     let services = compose["services"].as_object().unwrap();
     let shared = compose["x-cluster"].as_object().unwrap();
     let cluster = shared["TENURE_INITIAL_CLUSTER"].as_str().unwrap();
@@ -58,7 +61,7 @@ fn compose_starts_three_members_with_settings_that_exist() {
         let own = own.iter().filter(|(key, _)| *key != "<<" && !shared.contains_key(*key));
         let text = |(key, value): (&String, &Value)| (key.clone(), value.as_str().unwrap().to_owned());
         let environment: Vec<(String, String)> = own.chain(shared).map(text).collect();
-        settings(&environment);
+        resolve_env_settings(&environment);
         let volume = service["volumes"][0].as_str().unwrap();
         assert!(volume.ends_with(":/var/lib/tenure") && service["ports"][0].as_str().unwrap().ends_with(":2379"));
     }
@@ -68,13 +71,13 @@ fn compose_starts_three_members_with_settings_that_exist() {
     let command: Vec<String> = services["certificates"]["command"].as_array().unwrap().iter().map(text).collect();
     let command: Vec<&str> = command.iter().map(String::as_str).collect();
     for _ in 0..2 {
-        let (fine, said) = run(&command, &[]);
+        let (fine, said) = run_tenure(&command, &[]);
         assert!(fine && dir.path().join("members.crt").exists(), "{said}");
     }
 }
 
 #[test]
-fn the_image_runs_the_binary_with_settings_that_exist() {
+fn dockerfile_uses_valid_settings_and_commands() {
     let dockerfile = include_str!("../../deploy/Dockerfile");
     let mut environment = Vec::new();
     for word in dockerfile.split_whitespace().filter(|word| word.starts_with("TENURE_")) {
@@ -82,7 +85,7 @@ fn the_image_runs_the_binary_with_settings_that_exist() {
         environment.push((name.to_owned(), value.to_owned()));
     }
     assert_eq!(environment.len(), 3);
-    settings(&environment);
+    resolve_env_settings(&environment);
     for line in
         ["USER 65532:65532", "EXPOSE 2379 2380", r#"CMD ["/usr/local/bin/tenure", "health"]"#, r#"CMD ["serve"]"#]
     {
@@ -91,8 +94,8 @@ fn the_image_runs_the_binary_with_settings_that_exist() {
 }
 
 #[test]
-fn the_pods_are_found_probed_and_configured_as_the_server_wants() {
-    let set = kubernetes("StatefulSet");
+fn kubernetes_manifest_has_valid_settings_probes_and_services() {
+    let set = find_kubernetes_object("StatefulSet");
     assert_eq!(set["spec"]["replicas"], 3);
     assert_eq!(set["spec"]["podManagementPolicy"], "Parallel", "in order, a quorum never starts");
     let pod = &set["spec"]["template"]["spec"];
@@ -106,7 +109,7 @@ fn the_pods_are_found_probed_and_configured_as_the_server_wants() {
             (variable["name"].as_str().unwrap().to_owned(), value)
         })
         .collect();
-    settings(&environment);
+    resolve_env_settings(&environment);
     let value = |wanted: &str| environment.iter().find(|(name, _)| name == wanted).unwrap().1.as_str();
     let members: Vec<&str> = value("TENURE_JOIN").split(',').collect();
     assert_eq!(members, [0, 1, 2].map(|n| format!("http://tenure-{n}.tenure-peer:2380")));
@@ -127,7 +130,7 @@ fn the_pods_are_found_probed_and_configured_as_the_server_wants() {
     assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
     assert_eq!(container["securityContext"]["readOnlyRootFilesystem"], true);
     let labels = &set["spec"]["template"]["metadata"]["labels"];
-    let objects = documents(KUBERNETES);
+    let objects = parse_yaml_documents(KUBERNETES_MANIFEST);
     let services: Vec<&Value> = objects.iter().filter(|object| object["kind"] == "Service").collect();
     let headless = services.iter().find(|service| service["metadata"]["name"] == set["spec"]["serviceName"]).unwrap();
     assert_eq!(
@@ -135,28 +138,28 @@ fn the_pods_are_found_probed_and_configured_as_the_server_wants() {
         (&"None".into(), &true.into())
     );
     assert!(services.iter().all(|service| &service["spec"]["selector"] == labels));
-    let budget = kubernetes("PodDisruptionBudget");
+    let budget = find_kubernetes_object("PodDisruptionBudget");
     assert_eq!((&budget["spec"]["maxUnavailable"], &budget["spec"]["selector"]["matchLabels"]), (&1.into(), labels));
-    let policy = kubernetes("NetworkPolicy");
+    let policy = find_kubernetes_object("NetworkPolicy");
     let peers = &policy["spec"]["ingress"][0];
     assert_eq!((&peers["from"][0]["podSelector"]["matchLabels"], &peers["ports"][0]["port"]), (labels, &2380.into()));
 }
 
 #[test]
-fn the_chart_is_of_this_version() {
+fn helm_chart_version_matches_the_crate_version() {
     let chart: Value = serde_saphyr::from_str(include_str!("../../deploy/helm/tenure/Chart.yaml")).unwrap();
     let version = env!("CARGO_PKG_VERSION");
     assert_eq!((&chart["version"], &chart["appVersion"]), (&version.into(), &version.into()));
 }
 
 #[test]
-fn the_unit_starts_the_server_with_flags_that_exist() {
+fn systemd_unit_uses_valid_server_flags() {
     let unit = include_str!("../../deploy/systemd/tenure.service");
     let value = |name: &str| unit.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap();
     let mut words = value("ExecStart").split_whitespace();
     assert_eq!((words.next(), words.next()), (Some("/usr/local/bin/tenure"), Some("serve")));
     let flags: Vec<&str> = words.collect();
-    let (fine, said) = run(&[&["config", "show"], flags.as_slice()].concat(), &[]);
+    let (fine, said) = run_tenure(&[&["config", "show"], flags.as_slice()].concat(), &[]);
     assert!(fine, "{said}");
     assert_eq!(value("Type"), "notify");
     assert_eq!((value("User"), value("StateDirectory")), ("tenure", "tenure"));

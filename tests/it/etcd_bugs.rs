@@ -9,37 +9,37 @@ use serde_json::Value;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-const LONG: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Reads one watch stream line by line.
-struct Lines {
+struct WatchStream {
     response: reqwest::Response,
     buffer: Vec<u8>,
-    ready: VecDeque<Value>,
+    parsed_lines: VecDeque<Value>,
 }
 
-impl Lines {
+impl WatchStream {
     async fn open(client: &Client, query: &str) -> Self {
-        let response = client.answer("GET", &format!("/v1/watch?{query}"), "").await;
+        let response = client.request("GET", &format!("/v1/watch?{query}"), "").await;
         assert_eq!(response.status(), 200, "{query}");
-        Self { response, buffer: Vec::new(), ready: VecDeque::new() }
+        Self { response, buffer: Vec::new(), parsed_lines: VecDeque::new() }
     }
 
     /// Returns the next line, or `None` if nothing arrives within `patience`.
-    async fn next(&mut self, patience: Duration) -> Option<Value> {
-        while self.ready.is_empty() {
+    async fn next_line_within(&mut self, patience: Duration) -> Option<Value> {
+        while self.parsed_lines.is_empty() {
             let chunk = tokio::time::timeout(patience, self.response.chunk()).await.ok()?;
             self.buffer.extend_from_slice(&chunk.unwrap().expect("the stream goes on"));
             while let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = self.buffer.drain(..=end).collect();
-                self.ready.push_back(serde_json::from_slice(&line).unwrap());
+                self.parsed_lines.push_back(serde_json::from_slice(&line).unwrap());
             }
         }
-        self.ready.pop_front()
+        self.parsed_lines.pop_front()
     }
 
-    async fn must(&mut self) -> Value {
-        self.next(LONG).await.expect("a line comes")
+    async fn expect_line(&mut self) -> Value {
+        self.next_line_within(TIMEOUT).await.expect("a line comes")
     }
 }
 
@@ -47,41 +47,41 @@ fn revision(line: &Value) -> i64 {
     line["revision"].as_i64().unwrap()
 }
 
-async fn put(client: &Client, key: &str, value: &str) -> i64 {
-    let answer: Value = client.answer("PUT", &format!("/v1/kv/{key}"), value).await.json().await.unwrap();
+async fn put_key(client: &Client, key: &str, value: &str) -> i64 {
+    let answer: Value = client.request("PUT", &format!("/v1/kv/{key}"), value).await.json().await.unwrap();
     answer["revision"].as_i64().unwrap_or_else(|| panic!("{answer}"))
 }
 
 /// In etcd, a watch went back in time on a member that was partitioned and then caught up from a snapshot.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn issue_15271_a_watch_on_a_member_that_takes_a_snapshot_goes_on_where_it_was() {
+async fn issue_15271_watch_continues_in_order_after_snapshot_install() {
     const WRITES: usize = 300;
-    let mut cluster = Cluster::linked(3, &["--auto-compact", "off", "--snapshot-bytes", "256KiB"]).await;
-    let leader = cluster.leader().await;
+    let mut cluster = Cluster::start_with_proxies(3, &["--auto-compact", "off", "--snapshot-bytes", "256KiB"]).await;
+    let leader = cluster.wait_for_leader().await;
     let behind = (leader + 1) % 3;
     let (writer, reader) = (cluster.client(leader), cluster.client(behind));
-    let first = put(&writer, "w/0", "x").await;
-    eventually("the member has it", LONG, async || reader.get("w/0").await.is_some()).await;
-    let mut old = Lines::open(&reader, &format!("prefix=w/&after={}", first - 1)).await;
-    assert_eq!(revision(&old.must().await), first);
+    let first = put_key(&writer, "w/0", "x").await;
+    eventually("the member has it", TIMEOUT, async || reader.get("w/0").await.is_some()).await;
+    let mut old = WatchStream::open(&reader, &format!("prefix=w/&after={}", first - 1)).await;
+    assert_eq!(revision(&old.expect_line().await), first);
     cluster.links().isolate(behind, 3);
     let value = "x".repeat(8_000);
     let mut written = Vec::new();
     for at in 0..WRITES {
-        written.push(put(&writer, &format!("w/{}", at % 7), &value).await);
+        written.push(put_key(&writer, &format!("w/{}", at % 7), &value).await);
     }
     let installs = |log: &str| log.matches("snapshot").count();
     let before = installs(&cluster.log(behind));
     cluster.links().heal();
-    cluster.ready(&[0, 1, 2]).await;
+    cluster.wait_until_ready(&[0, 1, 2]).await;
     // A watch opened on the member only now must deliver the same events.
-    let mut new = Lines::open(&reader, &format!("prefix=w/&after={first}")).await;
-    written.push(put(&writer, "w/last", "x").await);
+    let mut new = WatchStream::open(&reader, &format!("prefix=w/&after={first}")).await;
+    written.push(put_key(&writer, "w/last", "x").await);
     for stream in [&mut old, &mut new] {
         let (mut seen, mut told) = (0, first);
         while seen < written.len() {
-            let line = stream.must().await;
+            let line = stream.expect_line().await;
             if line["type"] == "bookmark" {
                 assert!(revision(&line) >= told, "a bookmark went back: {line} after {told}");
                 let next = written[seen];
@@ -99,32 +99,32 @@ async fn issue_15271_a_watch_on_a_member_that_takes_a_snapshot_goes_on_where_it_
 
 /// In etcd, a watch on a future revision received old events or progress notifications. One member lags here.
 #[tokio::test(flavor = "multi_thread")]
-async fn issues_15220_and_20221_a_watch_in_the_future_is_silent_until_then_on_every_member() {
-    let mut cluster = Cluster::linked(3, &[]).await;
-    let leader = cluster.leader().await;
+async fn issues_15220_and_20221_future_watch_is_silent_until_its_revision() {
+    let mut cluster = Cluster::start_with_proxies(3, &[]).await;
+    let leader = cluster.wait_for_leader().await;
     let behind = (leader + 1) % 3;
     let writer = cluster.client(leader);
-    let now = put(&writer, "f", "x").await;
+    let now = put_key(&writer, "f", "x").await;
     let start = now + 20;
     let mut streams = Vec::new();
     for member in 0..3 {
-        streams.push(Lines::open(&cluster.client(member), &format!("after={start}&bookmarks=1s")).await);
+        streams.push(WatchStream::open(&cluster.client(member), &format!("after={start}&bookmarks=1s")).await);
     }
     cluster.links().isolate(behind, 3);
     for _ in now..start {
-        put(&writer, "f", "x").await;
+        put_key(&writer, "f", "x").await;
     }
     for (member, stream) in streams.iter_mut().enumerate() {
-        let told = stream.next(Duration::from_millis(300)).await;
+        let told = stream.next_line_within(Duration::from_millis(300)).await;
         // A member that has reached the start revision may send a bookmark for it.
         let fine = told.as_ref().is_none_or(|line| line["type"] == "bookmark" && revision(line) == start);
         assert!(fine && (member != behind || told.is_none()), "member {member}: {told:?}");
     }
     cluster.links().heal();
-    eventually("it is written", LONG, async || cluster.client(behind).put("f", "y").await == Outcome::Done).await;
+    eventually("it is written", TIMEOUT, async || cluster.client(behind).put("f", "y").await == Outcome::Done).await;
     for stream in &mut streams {
         loop {
-            let line = stream.must().await;
+            let line = stream.expect_line().await;
             assert!(revision(&line) >= start, "{line} before {start}");
             if line["type"] == "put" {
                 assert_eq!(revision(&line), start + 1);

@@ -1,33 +1,33 @@
 //! Behaviour that etcd's clients and launchers rely on: thousands of streams on one connection, compressed messages,
 //! several listen addresses, and metric names.
 
-use crate::support::grpc::{Etcd, etcd};
+use crate::support::grpc::{EtcdClient, etcd};
 use crate::support::ports::free_port;
-use crate::support::{Data, Node};
+use crate::support::{Node, TempDataDir};
 use std::time::Duration;
 use tonic::Code;
 use tonic::codec::CompressionEncoding;
 
-const LONG: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn a_connection_has_thousands_of_watches_and_still_takes_a_put() {
+async fn put_succeeds_on_a_connection_with_thousands_of_watch_streams() {
     let node = Node::start().await;
-    let client = Etcd::at(node.address()).await;
+    let client = EtcdClient::connect(node.address()).await;
     let mut streams = Vec::new();
     for _ in 0..2_000 {
-        streams.push(client.watch().await);
+        streams.push(client.open_watch().await);
     }
-    let put = tokio::time::timeout(LONG, client.put("k", "v")).await;
+    let put = tokio::time::timeout(TIMEOUT, client.put("k", "v")).await;
     assert!(put.expect("the watches are in its way") > 0);
     drop(streams);
 }
 
 #[tokio::test]
-async fn a_compressed_message_counts_as_what_comes_out() {
+async fn size_limit_applies_to_the_decompressed_message() {
     let node = Node::start().await;
-    let client = Etcd::at(node.address()).await;
+    let client = EtcdClient::connect(node.address()).await;
     let put = async |bytes: usize| {
         let mut kv = client.kv().send_compressed(CompressionEncoding::Gzip);
         let request = etcd::PutRequest { key: "k".into(), value: vec![b'x'; bytes].into(), ..Default::default() };
@@ -39,12 +39,12 @@ async fn a_compressed_message_counts_as_what_comes_out() {
 }
 
 #[tokio::test]
-async fn a_member_listens_at_several_addresses_and_counts_calls() {
+async fn member_listens_on_several_addresses_and_exports_grpc_metrics() {
     let port = free_port();
     let addresses = format!("127.0.0.1:{port},127.0.0.2:{port}");
-    let node = Node::start_with(&Data::fresh(), &["-name=a", "-listen-client", &addresses]).await;
+    let node = Node::start_with(&TempDataDir::new(), &["-name=a", "-listen-client", &addresses]).await;
     for address in ["127.0.0.1", "127.0.0.2"] {
-        Etcd::at(&format!("{address}:{port}")).await.put("k", "v").await;
+        EtcdClient::connect(&format!("{address}:{port}")).await.put("k", "v").await;
     }
     let metrics = reqwest::get(format!("http://127.0.0.1:{port}/metrics")).await.unwrap().text().await.unwrap();
     let labels = r#"grpc_type="unary",grpc_service="etcdserverpb.KV",grpc_method="Put""#;

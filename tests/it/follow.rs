@@ -1,7 +1,7 @@
 //! `tenure watch` against a real member: what it prints and runs. Restarting the member or the command must not lose or
 //! repeat a change.
 
-use crate::support::{Data, Node, eventually};
+use crate::support::{Node, TempDataDir, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs;
@@ -13,15 +13,15 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, ChildStdout, Command};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running `tenure watch`, or another long-running command.
-struct Watch {
+struct WatchProcess {
     child: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
-impl Watch {
+impl WatchProcess {
     fn start(url: &str, args: &[&str]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
         command.env_clear().env("PATH", "/usr/bin:/bin").env("TENURE_ENDPOINTS", url);
@@ -31,29 +31,29 @@ impl Watch {
         Self { child, lines }
     }
 
-    async fn line(&mut self) -> String {
-        let line = tokio::time::timeout(PATIENCE, self.lines.next_line()).await.expect("a line comes");
+    async fn read_line(&mut self) -> String {
+        let line = tokio::time::timeout(TIMEOUT, self.lines.next_line()).await.expect("a line comes");
         line.unwrap().expect("the command goes on")
     }
 
-    async fn end(mut self) -> i32 {
-        let status = tokio::time::timeout(PATIENCE, self.child.wait()).await.expect("it ends");
+    async fn wait_for_exit(mut self) -> i32 {
+        let status = tokio::time::timeout(TIMEOUT, self.child.wait()).await.expect("it ends");
         status.unwrap().code().unwrap()
     }
 
-    async fn interrupt(self, signal: Signal) -> i32 {
+    async fn stop_with_signal(self, signal: Signal) -> i32 {
         kill_process(Pid::from_raw(i32::try_from(self.child.id().unwrap()).unwrap()).unwrap(), signal).unwrap();
-        self.end().await
+        self.wait_for_exit().await
     }
 }
 
-struct Store {
+struct RestClient {
     url: String,
     http: reqwest::Client,
 }
 
-impl Store {
-    fn at(url: String) -> Self {
+impl RestClient {
+    fn new(url: String) -> Self {
         Self { url, http: reqwest::Client::builder().no_proxy().build().unwrap() }
     }
 
@@ -72,8 +72,8 @@ impl Store {
     }
 
     /// Waits until exactly `count` watches are open.
-    async fn watched(&self, count: usize) {
-        eventually("the watch is open", PATIENCE, async || {
+    async fn wait_for_watch_count(&self, count: usize) {
+        eventually("the watch is open", TIMEOUT, async || {
             let text = self.http.get(format!("{}/metrics", self.url)).send().await.unwrap().text().await.unwrap();
             text.lines().any(|line| line == format!("tenure_watch_streams {count}"))
         })
@@ -83,7 +83,7 @@ impl Store {
 
 /// Starts a TCP proxy whose port stays the same across member restarts. Returns its URL and its changeable target
 /// address.
-async fn door(member: &Node) -> (String, Arc<Mutex<String>>) {
+async fn start_proxy(member: &Node) -> (String, Arc<Mutex<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let target = Arc::new(Mutex::new(member.address().to_owned()));
@@ -102,40 +102,40 @@ async fn door(member: &Node) -> (String, Arc<Mutex<String>>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn changes_are_printed_in_every_mode() {
+async fn watch_prints_changes_in_every_output_format() {
     let node = Node::start().await;
-    let store = Store::at(node.url());
+    let store = RestClient::new(node.url());
     let first = store.put("a/1", "one").await;
-    let mut human = Watch::start(&store.url, &["watch", "a/", "--prefix", "--initial"]);
-    let mut json = Watch::start(&store.url, &["watch", "a/1", "-o", "ndjson", "--prev"]);
-    let mut value = Watch::start(&store.url, &["watch", "--prefix", "a/", "-o", "value"]);
-    let mut listing = Watch::start(&store.url, &["ls", "a/", "--watch"]);
-    assert_eq!(human.line().await, format!("{first} put    a/1 one"));
-    assert_eq!(listing.line().await, "a/1");
-    store.watched(4).await;
+    let mut human = WatchProcess::start(&store.url, &["watch", "a/", "--prefix", "--initial"]);
+    let mut json = WatchProcess::start(&store.url, &["watch", "a/1", "-o", "ndjson", "--prev"]);
+    let mut value = WatchProcess::start(&store.url, &["watch", "--prefix", "a/", "-o", "value"]);
+    let mut listing = WatchProcess::start(&store.url, &["ls", "a/", "--watch"]);
+    assert_eq!(human.read_line().await, format!("{first} put    a/1 one"));
+    assert_eq!(listing.read_line().await, "a/1");
+    store.wait_for_watch_count(4).await;
     let second = store.put("a/1", "two\nlines").await;
     let third = store.delete("a/1").await;
-    assert_eq!(human.line().await, format!("{second} put    a/1 two\\nlines"));
-    assert_eq!(human.line().await, format!("{third} delete a/1"));
-    let event: Value = serde_json::from_str(&json.line().await).unwrap();
+    assert_eq!(human.read_line().await, format!("{second} put    a/1 two\\nlines"));
+    assert_eq!(human.read_line().await, format!("{third} delete a/1"));
+    let event: Value = serde_json::from_str(&json.read_line().await).unwrap();
     assert_eq!((event["revision"].as_i64(), event["previous"]["value"].as_str()), (Some(second), Some("one")));
-    assert_eq!((value.line().await, value.line().await), ("two".to_owned(), "lines".to_owned()));
-    assert_eq!(listing.line().await, format!("{second} put    a/1"));
-    assert_eq!(listing.line().await, format!("{third} delete a/1"));
-    assert_eq!(human.interrupt(Signal::INT).await, 130);
-    assert_eq!(json.interrupt(Signal::TERM).await, 143);
+    assert_eq!((value.read_line().await, value.read_line().await), ("two".to_owned(), "lines".to_owned()));
+    assert_eq!(listing.read_line().await, format!("{second} put    a/1"));
+    assert_eq!(listing.read_line().await, format!("{third} delete a/1"));
+    assert_eq!(human.stop_with_signal(Signal::INT).await, 130);
+    assert_eq!(json.stop_with_signal(Signal::TERM).await, 143);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restarted_member_is_taken_up_where_it_was_left() {
-    let data = Data::fresh();
+async fn watch_resumes_without_gaps_after_member_restart() {
+    let data = TempDataDir::new();
     let mut node = Node::start_with(&data, &[]).await;
-    let (url, target) = door(&node).await;
-    let mut watch = Watch::start(&url, &["watch", "--prefix", "k/"]);
+    let (url, target) = start_proxy(&node).await;
+    let mut watch = WatchProcess::start(&url, &["watch", "--prefix", "k/"]);
     let mut expected = Vec::new();
     for round in 0..3 {
-        let store = Store::at(node.url());
-        store.watched(1).await;
+        let store = RestClient::new(node.url());
+        store.wait_for_watch_count(1).await;
         for at in 0..20 {
             let key = format!("k/{round}-{at}");
             expected.push(format!("{} put    {key} v", store.put(&key, "v").await));
@@ -148,46 +148,46 @@ async fn a_restarted_member_is_taken_up_where_it_was_left() {
         }
         node = node.restart().await;
         // This change happens while the watch is disconnected.
-        let store = Store::at(node.url());
+        let store = RestClient::new(node.url());
         expected.push(format!("{} put    k/between v", store.put("k/between", "v").await));
         *target.lock().unwrap() = node.address().to_owned();
     }
     for line in expected {
-        assert_eq!(watch.line().await, line);
+        assert_eq!(watch.read_line().await, line);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_checkpoint_resumes_and_compaction_is_an_exit_code() {
+async fn watch_resumes_from_checkpoint_file_or_exits_9_if_compacted() {
     let node = Node::start().await;
-    let store = Store::at(node.url());
+    let store = RestClient::new(node.url());
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("position");
     let args = ["watch", "c", "--checkpoint", file.to_str().unwrap()];
-    let mut watch = Watch::start(&store.url, &args);
-    store.watched(1).await;
+    let mut watch = WatchProcess::start(&store.url, &args);
+    store.wait_for_watch_count(1).await;
     let seen = store.put("c", "1").await;
-    assert_eq!(watch.line().await, format!("{seen} put    c 1"));
-    assert_eq!(watch.interrupt(Signal::INT).await, 130);
+    assert_eq!(watch.read_line().await, format!("{seen} put    c 1"));
+    assert_eq!(watch.stop_with_signal(Signal::INT).await, 130);
     assert_eq!(fs::read_to_string(&file).unwrap(), format!("{seen}\n"));
     let missed = store.put("c", "2").await;
-    let mut watch = Watch::start(&store.url, &args);
-    assert_eq!(watch.line().await, format!("{missed} put    c 2"));
-    assert_eq!(watch.interrupt(Signal::TERM).await, 143);
+    let mut watch = WatchProcess::start(&store.url, &args);
+    assert_eq!(watch.read_line().await, format!("{missed} put    c 2"));
+    assert_eq!(watch.stop_with_signal(Signal::TERM).await, 143);
     let newest = store.put("c", "3").await;
     store.compact(newest).await;
-    assert_eq!(Watch::start(&store.url, &args).end().await, 9);
-    let mut watch = Watch::start(&store.url, &[&args[..], &["--initial"]].concat());
-    assert_eq!(watch.line().await, format!("{newest} put    c 3"));
+    assert_eq!(WatchProcess::start(&store.url, &args).wait_for_exit().await, 9);
+    let mut watch = WatchProcess::start(&store.url, &[&args[..], &["--initial"]].concat());
+    assert_eq!(watch.read_line().await, format!("{newest} put    c 3"));
     // The watch keeps writing its checkpoint file, so stop it before overwriting the file.
-    assert_eq!(watch.interrupt(Signal::TERM).await, 143);
+    assert_eq!(watch.stop_with_signal(Signal::TERM).await, 143);
     fs::write(&file, "what").unwrap();
-    assert_eq!(Watch::start(&store.url, &args).end().await, 2);
-    assert_eq!(Watch::start("127.0.0.1:1", &["watch", "c"]).end().await, 7);
+    assert_eq!(WatchProcess::start(&store.url, &args).wait_for_exit().await, 2);
+    assert_eq!(WatchProcess::start("127.0.0.1:1", &["watch", "c"]).wait_for_exit().await, 7);
 }
 
 /// Returns a shell script that appends each event to a file, along with that file and its directory.
-fn recorder() -> (tempfile::TempDir, PathBuf, String) {
+fn build_recorder_script() -> (tempfile::TempDir, PathBuf, String) {
     let folder = tempfile::tempdir().unwrap();
     let log = folder.path().join("log");
     let script = format!(
@@ -197,92 +197,95 @@ fn recorder() -> (tempfile::TempDir, PathBuf, String) {
     (folder, log, script)
 }
 
-async fn logged(log: &PathBuf, lines: usize) -> Vec<String> {
+async fn wait_for_log_lines(log: &PathBuf, lines: usize) -> Vec<String> {
     let read = || fs::read_to_string(log).unwrap_or_default().lines().map(str::to_owned).collect::<Vec<_>>();
-    eventually("the command has run", PATIENCE, async || read().len() >= lines).await;
+    eventually("the command has run", TIMEOUT, async || read().len() >= lines).await;
     read()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_is_run_for_each_change_in_order() {
     let node = Node::start().await;
-    let store = Store::at(node.url());
-    let (_folder, log, script) = recorder();
-    let watch = Watch::start(&store.url, &["watch", "e", "--", "sh", "-c", &script]);
-    store.watched(1).await;
+    let store = RestClient::new(node.url());
+    let (_folder, log, script) = build_recorder_script();
+    let watch = WatchProcess::start(&store.url, &["watch", "e", "--", "sh", "-c", &script]);
+    store.wait_for_watch_count(1).await;
     let first = store.put("e", "it's \"$HOME\"").await;
     let second = store.put("e", "").await;
     let third = store.delete("e").await;
-    let lines = logged(&log, 6).await;
+    let lines = wait_for_log_lines(&log, 6).await;
     assert_eq!(lines[0], format!("put e {first} it's \"$HOME\" prev="));
     assert_eq!(lines[2], format!("put e {second}  prev=it's \"$HOME\""));
     assert_eq!(lines[4], format!("delete e {third}  prev="));
     let event: Value = serde_json::from_str(&lines[3]).unwrap();
     assert_eq!((event["type"].as_str(), event["revision"].as_i64()), (Some("put"), Some(second)));
-    assert_eq!(watch.interrupt(Signal::INT).await, 130);
-    let missing = Watch::start(&store.url, &["watch", "e", "--initial", "--after", "1", "--", "/no/such/command"]);
-    assert_eq!(missing.end().await, 127);
-    let closed = Watch::start(&store.url, &["watch", "e", "--after", "1", "--", "/etc/passwd"]);
-    assert_eq!(closed.end().await, 126);
+    assert_eq!(watch.stop_with_signal(Signal::INT).await, 130);
+    let missing =
+        WatchProcess::start(&store.url, &["watch", "e", "--initial", "--after", "1", "--", "/no/such/command"]);
+    assert_eq!(missing.wait_for_exit().await, 127);
+    let closed = WatchProcess::start(&store.url, &["watch", "e", "--after", "1", "--", "/etc/passwd"]);
+    assert_eq!(closed.wait_for_exit().await, 126);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_changes_can_be_one_run() {
+async fn latest_mode_runs_the_command_once_for_a_burst_of_changes() {
     let node = Node::start().await;
-    let store = Store::at(node.url());
-    let (_folder, log, script) = recorder();
+    let store = RestClient::new(node.url());
+    let (_folder, log, script) = build_recorder_script();
     let mode = ["--mode", "latest", "--debounce", "300ms", "--", "sh", "-c", &script];
-    let watch = Watch::start(&store.url, &[&["watch", "--prefix", "m/"], &mode[..]].concat());
-    store.watched(1).await;
+    let watch = WatchProcess::start(&store.url, &[&["watch", "--prefix", "m/"], &mode[..]].concat());
+    store.wait_for_watch_count(1).await;
     let mut last = 0;
     for at in 0..20 {
         last = store.put("m/x", &at.to_string()).await;
     }
-    let lines = logged(&log, 2).await;
+    let lines = wait_for_log_lines(&log, 2).await;
     assert!(lines[0].starts_with(&format!("put m/x {last} 19 ")), "{lines:?}");
     let next = store.put("m/y", "z").await;
-    let lines = logged(&log, 4).await;
+    let lines = wait_for_log_lines(&log, 4).await;
     assert_eq!(lines.len(), 4, "one run for twenty changes: {lines:?}");
     assert!(lines[2].starts_with(&format!("put m/y {next} z ")), "{lines:?}");
-    assert_eq!(watch.interrupt(Signal::INT).await, 130);
+    assert_eq!(watch.stop_with_signal(Signal::INT).await, 130);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lasting_command_is_restarted_or_signalled() {
+async fn long_running_command_is_restarted_or_signalled_on_change() {
     let node = Node::start().await;
-    let store = Store::at(node.url());
-    let (_folder, log, _) = recorder();
+    let store = RestClient::new(node.url());
+    let (_folder, log, _) = build_recorder_script();
     let path = log.display();
     // The shell uses `wait` on a background child, so that a trap runs at once.
     let script = format!(
         "trap 'echo ended $TENURE_VALUE >>{path}; kill $!; exit' TERM; echo began $TENURE_VALUE >>{path}; sleep 60 & wait"
     );
-    let watch =
-        Watch::start(&store.url, &["watch", "r", "--mode", "restart", "--debounce", "10ms", "--", "sh", "-c", &script]);
-    store.watched(1).await;
+    let watch = WatchProcess::start(
+        &store.url,
+        &["watch", "r", "--mode", "restart", "--debounce", "10ms", "--", "sh", "-c", &script],
+    );
+    store.wait_for_watch_count(1).await;
     store.put("r", "1").await;
-    logged(&log, 1).await;
+    wait_for_log_lines(&log, 1).await;
     store.put("r", "2").await;
-    assert_eq!(logged(&log, 3).await, ["began 1", "ended 1", "began 2"]);
-    assert_eq!(watch.interrupt(Signal::TERM).await, 143);
-    assert_eq!(logged(&log, 4).await[3], "ended 2", "the command does not outlive the watch");
+    assert_eq!(wait_for_log_lines(&log, 3).await, ["began 1", "ended 1", "began 2"]);
+    assert_eq!(watch.stop_with_signal(Signal::TERM).await, 143);
+    assert_eq!(wait_for_log_lines(&log, 4).await[3], "ended 2", "the command does not outlive the watch");
     fs::remove_file(&log).unwrap();
     let script = format!(
         "trap 'echo told >>{path}' USR1; trap 'kill $!; exit 7' HUP; echo began >>{path}; while :; do sleep 60 & wait; done"
     );
     let run = ["--debounce", "10ms", "--grace", "100ms", "--", "sh", "-c", &script];
-    store.watched(0).await;
-    let watch = Watch::start(&store.url, &[&["watch", "r", "--mode", "signal=USR1"], &run[..]].concat());
-    logged(&log, 1).await;
-    store.watched(1).await;
+    store.wait_for_watch_count(0).await;
+    let watch = WatchProcess::start(&store.url, &[&["watch", "r", "--mode", "signal=USR1"], &run[..]].concat());
+    wait_for_log_lines(&log, 1).await;
+    store.wait_for_watch_count(1).await;
     store.put("r", "3").await;
-    assert_eq!(logged(&log, 2).await, ["began", "told"]);
+    assert_eq!(wait_for_log_lines(&log, 2).await, ["began", "told"]);
     // The command does not stop on SIGTERM, so it is killed after the grace period.
-    assert_eq!(watch.interrupt(Signal::TERM).await, 143);
-    store.watched(0).await;
-    let watch = Watch::start(&store.url, &[&["watch", "r", "--mode", "signal=HUP"], &run[..]].concat());
-    logged(&log, 3).await;
-    store.watched(1).await;
+    assert_eq!(watch.stop_with_signal(Signal::TERM).await, 143);
+    store.wait_for_watch_count(0).await;
+    let watch = WatchProcess::start(&store.url, &[&["watch", "r", "--mode", "signal=HUP"], &run[..]].concat());
+    wait_for_log_lines(&log, 3).await;
+    store.wait_for_watch_count(1).await;
     store.put("r", "4").await;
-    assert_eq!(watch.end().await, 7, "the command's end is ours");
+    assert_eq!(watch.wait_for_exit().await, 7, "the command's end is ours");
 }

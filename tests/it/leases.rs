@@ -1,14 +1,14 @@
 //! Leases on a real member never expire early by the client's clock, and only slightly late. This also holds across
 //! kill -9, a pause and a shutdown.
 
-use crate::support::settings::size;
+use crate::support::settings::size_for_run;
 use crate::support::{Node, eventually};
 use futures_util::StreamExt;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-const SOON: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A minimal HTTP client for one node.
 struct Client {
@@ -17,37 +17,37 @@ struct Client {
 }
 
 impl Client {
-    fn of(node: &Node) -> Self {
+    fn new(node: &Node) -> Self {
         Self { http: reqwest::Client::new(), url: node.url() }
     }
 
-    async fn call(&self, method: &str, target: &str) -> (u16, Value) {
+    async fn send_request(&self, method: &str, target: &str) -> (u16, Value) {
         let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
         let answer = self.http.request(method, format!("{}{target}", self.url)).send().await.expect("an answer");
         let status = answer.status().as_u16();
         (status, serde_json::from_slice(&answer.bytes().await.unwrap()).unwrap_or(Value::Null))
     }
 
-    async fn exists(&self, key: &str) -> bool {
-        self.call("HEAD", &format!("/v1/kv/{key}")).await.0 == 200
+    async fn key_exists(&self, key: &str) -> bool {
+        self.send_request("HEAD", &format!("/v1/kv/{key}")).await.0 == 200
     }
 
     async fn put(&self, target: &str) -> Value {
-        let (status, body) = self.call("PUT", target).await;
+        let (status, body) = self.send_request("PUT", target).await;
         assert!(matches!(status, 200 | 201), "{target}: {status} {body}");
         body
     }
 
-    async fn grant(&self, id: &str, ttl: &str) {
-        let (status, body) = self.call("POST", &format!("/v1/leases?id={id}&ttl={ttl}")).await;
+    async fn grant_lease(&self, id: &str, ttl: &str) {
+        let (status, body) = self.send_request("POST", &format!("/v1/leases?id={id}&ttl={ttl}")).await;
         assert_eq!(status, 201, "{body}");
     }
 
     /// Waits until the key is gone, and returns when the first response that showed this arrived.
-    async fn gone(&self, key: &str) -> Instant {
+    async fn wait_until_deleted(&self, key: &str) -> Instant {
         let mut at = Instant::now();
-        eventually("the key is gone", SOON, async || {
-            let exists = self.exists(key).await;
+        eventually("the key is gone", TIMEOUT, async || {
+            let exists = self.key_exists(key).await;
             at = Instant::now();
             !exists
         })
@@ -55,7 +55,7 @@ impl Client {
         at
     }
 
-    async fn metric(&self, name: &str) -> f64 {
+    async fn read_metric(&self, name: &str) -> f64 {
         let text = self.http.get(format!("{}/metrics", self.url)).send().await.unwrap().text().await.unwrap();
         let line = text.lines().find(|line| line.starts_with(name)).unwrap_or_else(|| panic!("no {name} in {text}"));
         line.rsplit(' ').next().unwrap().parse().unwrap()
@@ -64,14 +64,14 @@ impl Client {
 
 /// `TENURE_EXPIRIES` raises the number of keys, up to the 10,000 that fit on one page.
 #[tokio::test(flavor = "multi_thread")]
-async fn many_ttls_end_never_early_and_hardly_late() {
-    let keys: usize = size("TENURE_EXPIRIES", 200, 1000);
+async fn many_keys_expire_never_early_and_with_little_delay() {
+    let keys: usize = size_for_run("TENURE_EXPIRIES", 200, 1000);
     // Long enough for all puts to finish first. Otherwise expiries would queue behind them.
     const TTL: Duration = Duration::from_secs(5);
     let node = Node::start().await;
-    let client = Client::of(&node);
+    let client = Client::new(&node);
     let watch = client.http.get(format!("{}/v1/watch?prefix=brief/&types=delete", client.url));
-    let mut deletes = watch.timeout(TTL + 3 * SOON).send().await.unwrap();
+    let mut deletes = watch.timeout(TTL + 3 * TIMEOUT).send().await.unwrap();
     let puts = futures_util::stream::iter(0..keys).map(|at| {
         let client = &client;
         async move {
@@ -99,17 +99,17 @@ async fn many_ttls_end_never_early_and_hardly_late() {
     assert!(late[keys / 2] < Duration::from_secs(1), "half of the keys expired {:?} late or more", late[keys / 2]);
     let count = f64::from(u32::try_from(keys).unwrap());
     for name in ["tenure_lease_expiry_lateness_seconds_count", "tenure_leases_expired_total"] {
-        eventually(name, SOON, async || client.metric(name).await == count).await;
+        eventually(name, TIMEOUT, async || client.read_metric(name).await == count).await;
     }
-    let (_, history) = client.call("GET", "/v1/history/brief/00007").await;
+    let (_, history) = client.send_request("GET", "/v1/history/brief/00007").await;
     assert_eq!(history["items"][0]["reason"], json!("expired"), "{history}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_lives_as_long_as_it_is_kept_alive_and_takes_its_keys_with_it() {
+async fn lease_lives_while_renewed_and_deletes_its_keys_on_expiry() {
     let node = Node::start().await;
-    let client = Client::of(&node);
-    client.grant("a1", "1s").await;
+    let client = Client::new(&node);
+    client.grant_lease("a1", "1s").await;
     client.put("/v1/kv/one?lease=a1").await;
     client.put("/v1/kv/two?lease=a1").await;
     client.put("/v1/kv/two").await;
@@ -117,76 +117,76 @@ async fn a_lease_lives_as_long_as_it_is_kept_alive_and_takes_its_keys_with_it() 
     let mut sent = begun;
     while begun.elapsed() < Duration::from_secs(3) {
         sent = Instant::now();
-        let (status, body) = client.call("POST", "/v1/leases/a1/keepalive").await;
+        let (status, body) = client.send_request("POST", "/v1/leases/a1/keepalive").await;
         assert_eq!((status, &body["ttl_ms"]), (200, &json!(1000)));
-        assert!(client.exists("one").await);
+        assert!(client.key_exists("one").await);
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    let gone = client.gone("one").await;
+    let gone = client.wait_until_deleted("one").await;
     assert!(gone >= sent + Duration::from_secs(1), "gone {:?} after the last renewal was sent", gone - sent);
     // The put without a lease detached `two` from the lease.
-    assert!(client.exists("two").await);
-    let (status, body) = client.call("POST", "/v1/leases/a1/keepalive").await;
+    assert!(client.key_exists("two").await);
+    let (status, body) = client.send_request("POST", "/v1/leases/a1/keepalive").await;
     assert_eq!((status, body["code"].as_str()), (404, Some("lease-not-found")));
-    assert!(client.metric("tenure_lease_keepalives_total").await >= 5.0);
+    assert!(client.read_metric("tenure_lease_keepalives_total").await >= 5.0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_heartbeat_by_ttl_makes_no_revision() {
+async fn refreshing_a_key_ttl_creates_no_new_version() {
     let node = Node::start().await;
-    let client = Client::of(&node);
+    let client = Client::new(&node);
     let put = client.put("/v1/kv/presence/ann?ttl=1s").await;
     let begun = Instant::now();
     let mut sent = begun;
     while begun.elapsed() < Duration::from_millis(2500) {
         sent = Instant::now();
-        assert_eq!(client.call("PUT", "/v1/ttl/presence/ann?ttl=1s").await.0, 200);
+        assert_eq!(client.send_request("PUT", "/v1/ttl/presence/ann?ttl=1s").await.0, 200);
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    let (status, entry) = client.call("GET", "/v1/kv/presence/ann?format=json").await;
+    let (status, entry) = client.send_request("GET", "/v1/kv/presence/ann?format=json").await;
     assert_eq!((status, &entry["mod_revision"]), (200, &put["revision"]));
-    let gone = client.gone("presence/ann").await;
+    let gone = client.wait_until_deleted("presence/ann").await;
     assert!(gone >= sent + Duration::from_secs(1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_kill_and_restart_every_lease_has_its_whole_ttl() {
+async fn leases_get_their_full_ttl_after_kill_and_restart() {
     const TTL: Duration = Duration::from_secs(3);
     let mut node = Node::start().await;
-    let client = Client::of(&node);
-    client.grant("a1", "3s").await;
+    let client = Client::new(&node);
+    client.grant_lease("a1", "3s").await;
     client.put("/v1/kv/shared?lease=a1").await;
     client.put("/v1/kv/own?ttl=3s").await;
-    client.grant("a2", "1h").await;
+    client.grant_lease("a2", "1h").await;
     client.put("/v1/kv/long?lease=a2").await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     node.kill();
     let begun = Instant::now();
     let node = node.restart().await;
     let ready = Instant::now();
-    let client = Client::of(&node);
-    assert!(client.exists("shared").await && client.exists("own").await);
-    let (_, lease) = client.call("GET", "/v1/leases/a1").await;
+    let client = Client::new(&node);
+    assert!(client.key_exists("shared").await && client.key_exists("own").await);
+    let (_, lease) = client.send_request("GET", "/v1/leases/a1").await;
     assert!(lease["remaining_ms"].as_u64() > Some(1000), "{lease}");
     for key in ["shared", "own"] {
-        let gone = client.gone(key).await;
+        let gone = client.wait_until_deleted(key).await;
         assert!(gone >= begun + TTL, "{key} was gone {:?} after the restart", gone - begun);
         assert!(gone < ready + TTL + Duration::from_secs(3), "{key} was gone {:?} after it was ready", gone - ready);
     }
-    assert!(client.exists("long").await);
+    assert!(client.key_exists("long").await);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_stood_still_tells_the_truth_when_it_goes_on() {
+async fn renewal_response_matches_lease_state_after_a_member_pause() {
     let node = Node::start().await;
-    let client = Client::of(&node);
+    let client = Client::new(&node);
     for id in ["a1", "a2"] {
-        client.grant(id, "2s").await;
+        client.grant_lease(id, "2s").await;
         client.put(&format!("/v1/kv/{id}?lease={id}")).await;
     }
     client.put("/v1/kv/later?ttl=10s").await;
     node.pause();
-    let renewal = async { client.call("POST", "/v1/leases/a1/keepalive").await };
+    let renewal = async { client.send_request("POST", "/v1/leases/a1/keepalive").await };
     let resumed = async {
         tokio::time::sleep(Duration::from_secs(4)).await;
         node.resume();
@@ -195,21 +195,21 @@ async fn a_member_that_stood_still_tells_the_truth_when_it_goes_on() {
     let ((status, _), ()) = tokio::join!(renewal, resumed);
     match status {
         // The lease was renewed after the pause.
-        200 => assert!(client.exists("a1").await),
-        404 => assert!(!client.exists("a1").await),
+        200 => assert!(client.key_exists("a1").await),
+        404 => assert!(!client.key_exists("a1").await),
         other => panic!("status {other}"),
     }
-    client.gone("a2").await;
-    assert!(client.exists("later").await);
-    assert_eq!(client.call("POST", "/v1/leases/a2/keepalive").await.0, 404);
+    client.wait_until_deleted("a2").await;
+    assert!(client.key_exists("later").await);
+    assert_eq!(client.send_request("POST", "/v1/leases/a2/keepalive").await.0, 404);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn hold_renews_while_connected_and_revokes_when_not() {
+async fn hold_renews_while_connected_and_revokes_on_disconnect() {
     let node = Node::start().await;
-    let client = Client::of(&node);
+    let client = Client::new(&node);
     for id in ["a1", "a2"] {
-        client.grant(id, "1s").await;
+        client.grant_lease(id, "1s").await;
         client.put(&format!("/v1/kv/{id}?lease={id}")).await;
     }
     // Each hold uses its own client, so that dropping the response closes the connection.
@@ -226,29 +226,29 @@ async fn hold_renews_while_connected_and_revokes_when_not() {
         second.chunk().await.unwrap().expect("a line");
     }
     assert!(lines.lines().filter(|line| line.contains(r#""type":"renewed""#)).count() >= 4, "{lines}");
-    assert!(client.exists("a1").await && client.exists("a2").await);
+    assert!(client.key_exists("a1").await && client.key_exists("a2").await);
     let let_go = Instant::now();
     drop((first, second));
-    client.gone("a1").await;
-    let (_, history) = client.call("GET", "/v1/history/a1").await;
+    client.wait_until_deleted("a1").await;
+    let (_, history) = client.send_request("GET", "/v1/history/a1").await;
     assert_eq!(history["items"][0]["reason"], json!("lease_revoked"), "{history}");
     // The other lease is not revoked, and expires by itself.
-    client.gone("a2").await;
-    let (_, history) = client.call("GET", "/v1/history/a2").await;
+    client.wait_until_deleted("a2").await;
+    let (_, history) = client.send_request("GET", "/v1/history/a2").await;
     assert_eq!(history["items"][0]["reason"], json!("expired"), "{history}");
     assert!(let_go.elapsed() < Duration::from_secs(10));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_shutdown_ends_hold_and_leaves_the_lease() {
+async fn shutdown_ends_the_hold_stream_without_revoking_the_lease() {
     let mut node = Node::start().await;
-    let client = Client::of(&node);
-    client.grant("a1", "5s").await;
+    let client = Client::new(&node);
+    client.grant_lease("a1", "5s").await;
     client.put("/v1/kv/a1?lease=a1").await;
     let held = client.http.post(format!("{}/v1/leases/a1/hold", node.url())).send().await.unwrap();
     let (status, text) = tokio::join!(node.stop(), held.text());
     assert!(status.success());
     assert!(text.unwrap().ends_with("{\"type\":\"ended\",\"code\":\"shutting-down\"}\n"));
     let node = node.restart().await;
-    assert!(Client::of(&node).exists("a1").await);
+    assert!(Client::new(&node).key_exists("a1").await);
 }

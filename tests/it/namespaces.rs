@@ -3,16 +3,16 @@
 //! without a request in `auth::matrix` fails the test.
 
 use crate::auth::b64;
-use crate::auth::matrix::{self, GRPC_ONLY, find_cell, methods, rest};
+use crate::auth::matrix::{self, GRPC_ONLY, find_expected_access, list_grpc_methods, sample_rest_request};
 use crate::contract::{CONTRACT, Operation};
-use crate::support::grpc::{Etcd, etcd, listing, watching};
+use crate::support::grpc::{EtcdClient, etcd, prefix_range_request, prefix_watch_request};
 use crate::support::members::Cluster;
-use crate::support::{Data, Node, binary, eventually, server};
+use crate::support::{Node, TempDataDir, binary_path, eventually, start_server};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tonic::Code;
 
-struct Store {
+struct RestClient {
     http: reqwest::Client,
     url: String,
     /// The `Host` header to send instead of the address.
@@ -20,12 +20,12 @@ struct Store {
     token: Option<String>,
 }
 
-impl Store {
+impl RestClient {
     fn new(url: String) -> Self {
         Self { http: reqwest::Client::new(), url, host: None, token: None }
     }
 
-    async fn ask(&self, method: &str, target: &str, body: &str) -> reqwest::Response {
+    async fn send_request(&self, method: &str, target: &str, body: &str) -> reqwest::Response {
         let method = reqwest::Method::from_bytes(method.as_bytes()).unwrap();
         let patches = method == reqwest::Method::PATCH && target.starts_with("/v1/kv/");
         let mut request = self.http.request(method, format!("{}{target}", self.url));
@@ -42,132 +42,144 @@ impl Store {
     }
 
     /// Sends a request that must succeed, and returns the JSON response.
-    async fn done(&self, method: &str, target: &str, body: &str) -> Value {
-        let answer = self.ask(method, target, body).await;
+    async fn send_expecting_success(&self, method: &str, target: &str, body: &str) -> Value {
+        let answer = self.send_request(method, target, body).await;
         let (status, text) = (answer.status(), answer.text().await.unwrap());
         assert!(status.is_success(), "{method} {target}: {status} {text}");
         serde_json::from_str(&text).unwrap_or(Value::Null)
     }
 
     /// Fills a namespace with leases, keys and claims. The values name the namespace.
-    async fn fill(&self, namespace: &str) {
-        self.fill_with(namespace, &["/v1/locks/m", "/v1/semaphores/m?limit=2", "/v1/elections/m"]).await;
+    async fn populate_namespace(&self, namespace: &str) {
+        self.populate_with_claims(namespace, &["/v1/locks/m", "/v1/semaphores/m?limit=2", "/v1/elections/m"]).await;
     }
 
-    async fn fill_with(&self, namespace: &str, claims: &[&str]) {
-        let asked = |target: &str| within(target, namespace);
-        for lease in LEASES {
+    async fn populate_with_claims(&self, namespace: &str, claims: &[&str]) {
+        let asked = |target: &str| add_namespace_param(target, namespace);
+        for lease in LEASE_IDS {
             // The leader checkpoints longer leases now and then, which changes the namespace's hash.
             let grant = json!({"id": lease, "ttl": "60s"}).to_string();
-            self.done("POST", &asked("/v1/leases"), &grant).await;
+            self.send_expecting_success("POST", &asked("/v1/leases"), &grant).await;
         }
         let value = json!({"of": format!("the {namespace} one")}).to_string();
-        self.done("PUT", &asked("/v1/kv/m/key"), &value).await;
-        self.done("PUT", &asked("/v1/kv/m/leased?lease=0000000000000077"), &value).await;
+        self.send_expecting_success("PUT", &asked("/v1/kv/m/key"), &value).await;
+        self.send_expecting_success("PUT", &asked("/v1/kv/m/leased?lease=0000000000000077"), &value).await;
         for claim in claims {
-            self.done("POST", &format!("{}&lease=0000000000000001", asked(claim)), "").await;
+            self.send_expecting_success("POST", &format!("{}&lease=0000000000000001", asked(claim)), "").await;
         }
     }
 
     /// Returns a summary of a namespace's state, to detect changes.
-    async fn sum(&self, namespace: &str) -> Value {
-        let mut all = self.done("GET", &format!("/v1/namespaces/{namespace}"), "").await;
+    async fn summarize_namespace(&self, namespace: &str) -> Value {
+        let mut all = self.send_expecting_success("GET", &format!("/v1/namespaces/{namespace}"), "").await;
         if namespace != "default" {
-            all["hash"] = self.done("GET", &format!("/v1/hash?ns={namespace}"), "").await["hash"].clone();
+            all["hash"] =
+                self.send_expecting_success("GET", &format!("/v1/hash?ns={namespace}"), "").await["hash"].clone();
         }
         all
     }
 }
 
-fn within(target: &str, namespace: &str) -> String {
+fn add_namespace_param(target: &str, namespace: &str) -> String {
     format!("{target}{}ns={namespace}", if target.contains('?') { '&' } else { '?' })
 }
 
-fn in_namespaces() -> impl Iterator<Item = &'static Operation> {
+fn list_namespaced_operations() -> impl Iterator<Item = &'static Operation> {
     CONTRACT.operations.iter().filter(|operation| operation.parameters.iter().any(|known| known["name"] == "ns"))
 }
 
-const LEASES: [&str; 2] = ["0000000000000077", "0000000000000001"];
+const LEASE_IDS: [&str; 2] = ["0000000000000077", "0000000000000001"];
 
 /// How long to wait for a response that may never come.
-const QUIET: Duration = Duration::from_millis(500);
+const SILENCE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A member with the namespaces `left` and `right`. `left` can be addressed by query, by port and by host name.
-struct Neighbours {
+struct IsolationFixture {
     _node: Node,
-    store: Store,
-    by_port: Store,
-    by_host: Store,
+    client: RestClient,
+    port_client: RestClient,
+    host_client: RestClient,
 }
 
-impl Neighbours {
+impl IsolationFixture {
     async fn start() -> Self {
         let free = std::net::SocketAddr::from(([127, 0, 0, 1], crate::support::ports::free_port()));
         let port = format!("left={free}");
         let arguments = ["--listen-namespace", &port, "--namespace-domain", "etcd.test"];
-        let node = Node::start_with(&Data::fresh(), &arguments).await;
-        let store = Store::new(node.url());
-        store.done("POST", "/v1/namespaces", r#"{"name":"right"}"#).await;
-        store.fill("right").await;
-        store.fill("default").await;
-        let by_host = Store { host: Some("left.etcd.test:2379".to_owned()), ..Store::new(node.url()) };
-        Self { _node: node, store, by_port: Store::new(format!("http://{free}")), by_host }
+        let node = Node::start_with(&TempDataDir::new(), &arguments).await;
+        let store = RestClient::new(node.url());
+        store.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"right"}"#).await;
+        store.populate_namespace("right").await;
+        store.populate_namespace("default").await;
+        let by_host = RestClient { host: Some("left.etcd.test:2379".to_owned()), ..RestClient::new(node.url()) };
+        Self {
+            _node: node,
+            client: store,
+            port_client: RestClient::new(format!("http://{free}")),
+            host_client: by_host,
+        }
     }
 
-    async fn others(&self) -> [Value; 2] {
-        [self.store.sum("right").await, self.store.sum("default").await]
+    async fn summarize_other_namespaces(&self) -> [Value; 2] {
+        [self.client.summarize_namespace("right").await, self.client.summarize_namespace("default").await]
     }
 
     /// Sends the request to a freshly filled `left`, once per way of addressing it, and returns the statuses. Checks
     /// that it neither reveals nor changes another namespace.
-    async fn try_all(&self, claims: &[&str], (method, target, body): (&str, &str, &str)) -> Vec<u16> {
+    async fn send_and_check_isolation(&self, claims: &[&str], (method, target, body): (&str, &str, &str)) -> Vec<u16> {
         for namespace in ["right", "default"] {
-            for lease in LEASES {
-                self.store.done("POST", &within(&format!("/v1/leases/{lease}/keepalive"), namespace), "").await;
+            for lease in LEASE_IDS {
+                self.client
+                    .send_expecting_success(
+                        "POST",
+                        &add_namespace_param(&format!("/v1/leases/{lease}/keepalive"), namespace),
+                        "",
+                    )
+                    .await;
             }
         }
-        let before = self.others().await;
+        let before = self.summarize_other_namespaces().await;
         let mut statuses = Vec::new();
-        let by_query = within(target, "left");
-        for (store, target) in [(&self.store, &*by_query), (&self.by_port, target), (&self.by_host, target)] {
-            self.store.done("POST", "/v1/namespaces", r#"{"name":"left"}"#).await;
-            self.store.fill_with("left", claims).await;
+        let by_query = add_namespace_param(target, "left");
+        for (store, target) in [(&self.client, &*by_query), (&self.port_client, target), (&self.host_client, target)] {
+            self.client.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"left"}"#).await;
+            self.client.populate_with_claims("left", claims).await;
             // Some streams never end, or stay silent.
             let asked = async {
-                let mut answer = store.ask(method, target, body).await;
+                let mut answer = store.send_request(method, target, body).await;
                 statuses.push(answer.status().as_u16());
                 answer.chunk().await.ok().flatten()
             };
-            let text = tokio::time::timeout(QUIET, asked).await.ok().flatten().unwrap_or_default();
+            let text = tokio::time::timeout(SILENCE_TIMEOUT, asked).await.ok().flatten().unwrap_or_default();
             let text = String::from_utf8_lossy(&text);
             for other in ["the right one", "the default one", &b64("the right one"), &b64("the default one")] {
                 assert!(!text.contains(other), "{method} {target} told of another: {text}");
             }
-            assert_eq!(self.others().await, before, "after {method} {target}");
-            self.store.done("DELETE", "/v1/namespaces/left?confirm=left", "").await;
+            assert_eq!(self.summarize_other_namespaces().await, before, "after {method} {target}");
+            self.client.send_expecting_success("DELETE", "/v1/namespaces/left?confirm=left", "").await;
         }
         statuses
     }
 }
 
-const CLAIMS: [&str; 3] = ["/v1/locks/m", "/v1/semaphores/m?limit=2", "/v1/elections/m"];
+const CLAIM_PATHS: [&str; 3] = ["/v1/locks/m", "/v1/semaphores/m?limit=2", "/v1/elections/m"];
 
 #[tokio::test]
-async fn no_request_of_one_reaches_another() {
-    let neighbours = Neighbours::start().await;
+async fn rest_requests_never_read_or_change_another_namespace() {
+    let neighbours = IsolationFixture::start().await;
     let mut tried = 0;
-    for operation in in_namespaces() {
+    for operation in list_namespaced_operations() {
         // An operation that takes a claim would block if the claim were already held.
         let waits = ["Acquire", "Hold", "Campaign"].iter().any(|asks| operation.id.ends_with(asks));
-        let (target, body) = rest(&operation.id);
+        let (target, body) = sample_rest_request(&operation.id);
         // The matrix's requests for these operations would be refused here.
         let target = match operation.id.as_str() {
             "compact" => "/v1/compact?revision=2",
             "counterGet" | "counterAdd" => "/v1/counters/m/count",
             _ => target,
         };
-        let claims = if waits { &[][..] } else { &CLAIMS[..] };
-        let statuses = neighbours.try_all(claims, (&operation.method, target, body)).await;
+        let claims = if waits { &[][..] } else { &CLAIM_PATHS[..] };
+        let statuses = neighbours.send_and_check_isolation(claims, (&operation.method, target, body)).await;
         assert!(statuses.iter().all(|status| *status == statuses[0]), "{}: {statuses:?}", operation.id);
         let is_of_accounts = ["auth", "user", "role", "token", "restore"].iter().any(|of| operation.id.starts_with(of));
         assert!(is_of_accounts || statuses[0] < 300, "{} {target}: {statuses:?}", operation.id);
@@ -177,14 +189,15 @@ async fn no_request_of_one_reaches_another() {
 }
 
 #[tokio::test]
-async fn no_call_of_etcds_reaches_another() {
-    let neighbours = Neighbours::start().await;
-    for method in methods().iter().filter(|method| !GRPC_ONLY.contains(&method.as_str())) {
-        let (path, body) = matrix::etcd(method);
+async fn etcd_calls_never_read_or_change_another_namespace() {
+    let neighbours = IsolationFixture::start().await;
+    for method in list_grpc_methods().iter().filter(|method| !GRPC_ONLY.contains(&method.as_str())) {
+        let (path, body) = matrix::sample_etcd_request(method);
         let body = if method == "KV.Compact" { json!({"revision": "2"}) } else { body };
         let waits = ["Lock.Lock", "Election.Campaign"].contains(&&**method);
-        let claims = if waits { &[][..] } else { &CLAIMS[..] };
-        let statuses = neighbours.try_all(claims, ("POST", &format!("/v3/{path}"), &body.to_string())).await;
+        let claims = if waits { &[][..] } else { &CLAIM_PATHS[..] };
+        let statuses =
+            neighbours.send_and_check_isolation(claims, ("POST", &format!("/v3/{path}"), &body.to_string())).await;
         assert!(statuses.windows(2).all(|two| two[0] == two[1]), "{method}: {statuses:?}");
         let is_the_clusters = method.starts_with("Cluster.Member") && method != "Cluster.MemberList"
             || ["Maintenance.MoveLeader", "Maintenance.Downgrade"].contains(&&**method);
@@ -194,16 +207,21 @@ async fn no_call_of_etcds_reaches_another() {
 
 /// etcd's clients select the namespace by host name alone. That must also work for watches and the member list.
 #[tokio::test]
-async fn by_host_name_there_is_a_whole_etcd() {
-    let neighbours = Neighbours::start().await;
-    let address = neighbours.store.url.strip_prefix("http://").unwrap();
-    let missing = Etcd::named(address, "left.etcd.test").await.range(listing("a")).await.unwrap_err();
+async fn etcd_clients_select_a_namespace_by_host_name() {
+    let neighbours = IsolationFixture::start().await;
+    let address = neighbours.client.url.strip_prefix("http://").unwrap();
+    let missing = EtcdClient::connect_with_host(address, "left.etcd.test")
+        .await
+        .range(prefix_range_request("a"))
+        .await
+        .unwrap_err();
     assert_eq!((missing.code(), missing.message()), (Code::Unavailable, "etcdserver: there is no namespace left"));
-    neighbours.store.done("POST", "/v1/namespaces", r#"{"name":"left"}"#).await;
-    let [left, right] = ["left.etcd.test:2379", "right.etcd.test"].map(|host| Etcd::named(address, host));
+    neighbours.client.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"left"}"#).await;
+    let [left, right] =
+        ["left.etcd.test:2379", "right.etcd.test"].map(|host| EtcdClient::connect_with_host(address, host));
     let (left, right) = (left.await, right.await);
-    let mut watch = left.watch().await;
-    watch.ask(etcd::watch_request::RequestUnion::CreateRequest(watching("a", 0))).await;
+    let mut watch = left.open_watch().await;
+    watch.send_request(etcd::watch_request::RequestUnion::CreateRequest(prefix_watch_request("a", 0))).await;
     assert!(watch.next().await.unwrap().created);
     let revision = right.put("a", "of the right one").await;
     assert!(revision > 3);
@@ -211,7 +229,7 @@ async fn by_host_name_there_is_a_whole_etcd() {
     let told = watch.next().await.unwrap();
     assert_eq!(told.events[0].kv.as_ref().unwrap().value, "of the left one");
     left.compact(2).await.unwrap();
-    assert!(right.range(etcd::RangeRequest { revision, ..listing("a") }).await.is_ok());
+    assert!(right.range(etcd::RangeRequest { revision, ..prefix_range_request("a") }).await.is_ok());
     let mut cluster = etcd::cluster_client::ClusterClient::new(left.0.clone());
     let members = cluster.member_list(etcd::MemberListRequest::default()).await.unwrap().into_inner().members;
     assert_eq!(members[0].client_ur_ls, ["http://left.etcd.test:2379"], "whoever goes on there stays in it");
@@ -219,32 +237,34 @@ async fn by_host_name_there_is_a_whole_etcd() {
 
 /// A namespace's limits on requests and watches affect only that namespace.
 #[tokio::test]
-async fn its_limits_hold_back_nobody_else() {
-    let neighbours = Neighbours::start().await;
-    let store = &neighbours.store;
-    store.done("POST", "/v1/namespaces", r#"{"name":"left","max_requests":5,"max_watches":1}"#).await;
+async fn namespace_limits_do_not_affect_other_namespaces() {
+    let neighbours = IsolationFixture::start().await;
+    let store = &neighbours.client;
+    store.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"left","max_requests":5,"max_watches":1}"#).await;
     let mut statuses = Vec::new();
     for _ in 0..20 {
-        statuses.push(store.ask("GET", "/v1/kv?ns=left", "").await.status().as_u16());
+        statuses.push(store.send_request("GET", "/v1/kv?ns=left", "").await.status().as_u16());
     }
     let refused = statuses.iter().filter(|status| **status == 429).count();
     assert!(statuses[..5].iter().all(|status| *status == 200) && refused >= 5, "{statuses:?}");
-    store.done("GET", "/v1/kv?ns=right", "").await;
-    store.done("PATCH", "/v1/namespaces/left", r#"{"max_requests":null}"#).await;
-    let watch = async |namespace: &str| store.ask("GET", &within("/v1/watch?prefix=", namespace), "").await;
+    store.send_expecting_success("GET", "/v1/kv?ns=right", "").await;
+    store.send_expecting_success("PATCH", "/v1/namespaces/left", r#"{"max_requests":null}"#).await;
+    let watch = async |namespace: &str| {
+        store.send_request("GET", &add_namespace_param("/v1/watch?prefix=", namespace), "").await
+    };
     let first = watch("left").await;
     assert_eq!([first.status(), watch("left").await.status(), watch("right").await.status()], [200, 429, 200]);
     drop(first);
-    let page = neighbours.by_host.ask("GET", "/metrics", "").await.text().await.unwrap();
+    let page = neighbours.host_client.send_request("GET", "/metrics", "").await.text().await.unwrap();
     assert!(page.contains("etcd_debugging_mvcc_keys_total 0") && !page.contains("tenure_raft"), "{page}");
 }
 
 /// A request that names a missing namespace is refused, however it names it. It is never served from another namespace.
 #[tokio::test]
-async fn a_wrong_name_is_served_from_no_other() {
-    let Neighbours { _node, mut store, by_port, .. } = Neighbours::start().await;
-    assert_eq!(by_port.ask("GET", "/v1/kv/m/key", "").await.status(), 404);
-    store.done("POST", "/v1/namespaces", r#"{"name":"left","hosts":["etcd.left.example"]}"#).await;
+async fn unknown_namespace_never_falls_back_to_another() {
+    let IsolationFixture { _node, client: mut store, port_client: by_port, .. } = IsolationFixture::start().await;
+    assert_eq!(by_port.send_request("GET", "/v1/kv/m/key", "").await.status(), 404);
+    store.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"left","hosts":["etcd.left.example"]}"#).await;
     let code = async |answer: reqwest::Response| {
         let problem: Value = answer.json().await.unwrap();
         (problem["code"].as_str().map(str::to_owned), problem["message"].as_str().map(str::to_owned))
@@ -252,74 +272,78 @@ async fn a_wrong_name_is_served_from_no_other() {
     let range = json!({"key": b64("m/key")}).to_string();
     for (host, name) in [("lefft.etcd.test", "lefft"), ("n1.left.etcd.test:2379", "n1.left")] {
         store.host = Some(host.to_owned());
-        let refused = code(store.ask("GET", "/v1/kv/m/key", "").await).await;
+        let refused = code(store.send_request("GET", "/v1/kv/m/key", "").await).await;
         assert_eq!(refused.0.as_deref(), Some("namespace-not-found"), "{host}");
-        let refused = code(store.ask("POST", "/v3/kv/range", &range).await).await;
+        let refused = code(store.send_request("POST", "/v3/kv/range", &range).await).await;
         assert_eq!(refused.1, Some(format!("etcdserver: there is no namespace {name}")));
     }
     store.host = Some("ETCD.left.example.:1".to_owned());
-    let own = code(store.ask("GET", "/v1/kv/m/key", "").await).await;
+    let own = code(store.send_request("GET", "/v1/kv/m/key", "").await).await;
     assert_eq!(own.0.as_deref(), Some("key-not-found"), "its own is empty");
 }
 
 #[tokio::test]
-async fn a_token_of_a_namespace_opens_that_one_only() {
+async fn namespace_token_grants_access_only_to_its_namespace() {
     let node = Node::start().await;
-    let mut store = Store::new(node.url());
+    let mut store = RestClient::new(node.url());
     for name in ["left", "right"] {
-        store.done("POST", "/v1/namespaces", &json!({"name": name}).to_string()).await;
+        store.send_expecting_success("POST", "/v1/namespaces", &json!({"name": name}).to_string()).await;
     }
-    store.fill("right").await;
-    let made = store.done("POST", "/v1/tokens?ns=left", r#"{"name":"ci","roles":["root"]}"#).await;
-    store.done("POST", "/v1/users", r#"{"name":"root","password":"rootpw","roles":["root"]}"#).await;
-    store.done("PUT", "/v1/auth", r#"{"enabled":true}"#).await;
+    store.populate_namespace("right").await;
+    let made = store.send_expecting_success("POST", "/v1/tokens?ns=left", r#"{"name":"ci","roles":["root"]}"#).await;
+    store.send_expecting_success("POST", "/v1/users", r#"{"name":"root","password":"rootpw","roles":["root"]}"#).await;
+    store.send_expecting_success("PUT", "/v1/auth", r#"{"enabled":true}"#).await;
     store.token = made["token"].as_str().map(str::to_owned);
-    store.fill("left").await;
+    store.populate_namespace("left").await;
     let mut wrong = Vec::new();
     for operation in &CONTRACT.operations {
-        let (target, body) = rest(&operation.id);
+        let (target, body) = sample_rest_request(&operation.id);
         if matches!(operation.id.as_str(), "authLogout" | "leaseHold" | "leaseRevoke") {
             continue;
         }
         let mut look = async |target: &str, allowed: bool| {
-            let status = store.ask(&operation.method, target, body).await.status().as_u16();
+            let status = store.send_request(&operation.method, target, body).await.status().as_u16();
             if matches!(status, 401 | 403) == allowed {
                 wrong.push(format!("{} {target}: {status}", operation.id));
             }
         };
-        if operation.parameters.iter().any(|known| known["name"] == "ns") && find_cell(&operation.id, "nobody") != "yes"
+        if operation.parameters.iter().any(|known| known["name"] == "ns")
+            && find_expected_access(&operation.id, "nobody") != "yes"
         {
             look(target, true).await;
-            look(&within(target, "left"), true).await;
-            look(&within(target, "right"), false).await;
-            look(&within(target, "default"), false).await;
+            look(&add_namespace_param(target, "left"), true).await;
+            look(&add_namespace_param(target, "right"), false).await;
+            look(&add_namespace_param(target, "default"), false).await;
         } else if operation.id != "authLogin" {
-            look(target, find_cell(&operation.id, "no-role") == "yes").await;
+            look(target, find_expected_access(&operation.id, "no-role") == "yes").await;
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    store.done("GET", "/v1/namespaces/left", "").await;
+    store.send_expecting_success("GET", "/v1/namespaces/left", "").await;
 }
 
 /// One namespace is restored on all members without affecting the others. Its backup also opens as a standalone store.
 #[tokio::test]
-async fn one_is_backed_up_and_restored_alone() {
+async fn namespace_is_backed_up_and_restored_independently() {
     let cluster = Cluster::start(3, &[]).await;
-    let store = Store::new(url(&cluster, 0));
+    let store = RestClient::new(member_url(&cluster, 0));
     for name in ["left", "right", "copy"] {
-        store.done("POST", "/v1/namespaces", &json!({"name": name, "max_keys": 50}).to_string()).await;
+        store
+            .send_expecting_success("POST", "/v1/namespaces", &json!({"name": name, "max_keys": 50}).to_string())
+            .await;
     }
-    store.fill("left").await;
-    store.fill("right").await;
-    store.fill("default").await;
-    store.done("POST", "/v1/users?ns=left", r#"{"name":"eve","roles":["root"]}"#).await;
-    let backup = store.ask("GET", "/v1/snapshot?ns=left", "").await.bytes().await.unwrap();
-    let whole = store.ask("GET", "/v1/snapshot", "").await.bytes().await.unwrap();
-    store.done("PUT", "/v1/kv/later?ns=left", "v").await;
+    store.populate_namespace("left").await;
+    store.populate_namespace("right").await;
+    store.populate_namespace("default").await;
+    store.send_expecting_success("POST", "/v1/users?ns=left", r#"{"name":"eve","roles":["root"]}"#).await;
+    let backup = store.send_request("GET", "/v1/snapshot?ns=left", "").await.bytes().await.unwrap();
+    let whole = store.send_request("GET", "/v1/snapshot", "").await.bytes().await.unwrap();
+    store.send_expecting_success("PUT", "/v1/kv/later?ns=left", "v").await;
     let follow = async |namespace: &str| {
-        let revision = store.done("GET", &format!("/v1/namespaces/{namespace}"), "").await["revision"].clone();
+        let revision =
+            store.send_expecting_success("GET", &format!("/v1/namespaces/{namespace}"), "").await["revision"].clone();
         let asked = format!("/v1/watch?prefix=&after={revision}&ns={namespace}");
-        Store::new(url(&cluster, 1)).ask("GET", &asked, "").await
+        RestClient::new(member_url(&cluster, 1)).send_request("GET", &asked, "").await
     };
     let (mut own, mut other) = (follow("left").await, follow("right").await);
     let restore = async |target: &str, backup: &[u8]| {
@@ -328,93 +352,95 @@ async fn one_is_backed_up_and_restored_alone() {
         (answer.status().as_u16(), answer.text().await.unwrap())
     };
     assert_eq!(restore("ns=left", &backup).await.0, 412, "without a word that it is meant");
-    let before = [store.sum("right").await, store.sum("default").await];
+    let before = [store.summarize_namespace("right").await, store.summarize_namespace("default").await];
     let restored = restore("ns=left&confirm=left", &backup).await;
     assert_eq!(restored.0, 200, "{restored:?}");
-    assert_eq!([store.sum("right").await, store.sum("default").await], before);
-    cluster.one_hash(&[0, 1, 2]).await;
+    assert_eq!([store.summarize_namespace("right").await, store.summarize_namespace("default").await], before);
+    cluster.assert_same_state_hash(&[0, 1, 2]).await;
     for member in 0..3 {
-        let store = Store::new(url(&cluster, member));
-        assert_eq!(store.ask("GET", "/v1/kv/later?ns=left", "").await.status(), 404);
-        let value = store.ask("GET", "/v1/kv/m/key?ns=left", "").await.text().await.unwrap();
+        let store = RestClient::new(member_url(&cluster, member));
+        assert_eq!(store.send_request("GET", "/v1/kv/later?ns=left", "").await.status(), 404);
+        let value = store.send_request("GET", "/v1/kv/m/key?ns=left", "").await.text().await.unwrap();
         assert!(value.contains("the left one"), "{value}");
     }
-    let now = store.sum("left").await;
+    let now = store.summarize_namespace("left").await;
     assert_eq!([&now["max_keys"], &now["leases"]], [&json!(50), &json!(0)]);
-    assert_eq!(store.done("GET", "/v1/users?ns=left", "").await["users"][0]["name"], "eve");
+    assert_eq!(store.send_expecting_success("GET", "/v1/users?ns=left", "").await["users"][0]["name"], "eve");
     let told = tokio::time::timeout(Duration::from_secs(5), own.chunk()).await.unwrap().unwrap().unwrap_or_default();
     let told = String::from_utf8_lossy(&told).into_owned();
     assert!(told.contains("reset") || told.contains("compacted"), "its watchers are told: {told}");
-    store.done("PUT", "/v1/kv/m/next?ns=right", "v").await;
+    store.send_expecting_success("PUT", "/v1/kv/m/next?ns=right", "v").await;
     let told = tokio::time::timeout(Duration::from_secs(5), other.chunk()).await.unwrap().unwrap().unwrap();
     let told = String::from_utf8_lossy(&told).into_owned();
     assert!(told.contains("m/next") && !told.contains("reset"), "{told}");
     // Restore into another namespace, then from a whole-cluster backup, and finally as a standalone store.
     assert_eq!(restore("ns=copy&confirm=copy", &backup).await.0, 200);
-    assert!(store.ask("GET", "/v1/kv/m/key?ns=copy", "").await.text().await.unwrap().contains("the left one"));
+    assert!(store.send_request("GET", "/v1/kv/m/key?ns=copy", "").await.text().await.unwrap().contains("the left one"));
     assert_eq!(restore("ns=right&confirm=right", &whole).await.0, 200);
-    assert!(store.ask("GET", "/v1/kv/m/key?ns=right", "").await.text().await.unwrap().contains("the right one"));
-    store.done("DELETE", "/v1/namespaces/copy?confirm=copy", "").await;
-    store.done("POST", "/v1/namespaces", r#"{"name":"new"}"#).await;
+    assert!(
+        store.send_request("GET", "/v1/kv/m/key?ns=right", "").await.text().await.unwrap().contains("the right one")
+    );
+    store.send_expecting_success("DELETE", "/v1/namespaces/copy?confirm=copy", "").await;
+    store.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"new"}"#).await;
     assert_eq!(restore("ns=new&confirm=new", &whole).await.0, 400, "the backup has no such namespace");
-    cluster.one_hash(&[0, 1, 2]).await;
-    let data = Data::fresh();
+    cluster.assert_same_state_hash(&[0, 1, 2]).await;
+    let data = TempDataDir::new();
     let file = data.path().with_extension("snap");
     std::fs::write(&file, &backup).unwrap();
-    let mut command = std::process::Command::new(binary());
+    let mut command = std::process::Command::new(binary_path());
     command.args(["snapshot", "restore", "--data-dir"]).arg(data.path()).arg(&file);
     let made = command.output().unwrap();
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
     let node = Node::start_with(&data, &[]).await;
-    let alone = Store::new(node.url());
-    assert!(alone.ask("GET", "/v1/kv/m/key", "").await.text().await.unwrap().contains("the left one"));
-    let all = alone.done("GET", "/v1/namespaces", "").await;
+    let alone = RestClient::new(node.url());
+    assert!(alone.send_request("GET", "/v1/kv/m/key", "").await.text().await.unwrap().contains("the left one"));
+    let all = alone.send_expecting_success("GET", "/v1/namespaces", "").await;
     assert_eq!([&all["namespaces"][0]["max_keys"], &all["namespaces"][1]], [&Value::Null, &Value::Null]);
-    alone.fill("default").await;
+    alone.populate_namespace("default").await;
 }
 
-fn url(cluster: &Cluster, member: usize) -> String {
+fn member_url(cluster: &Cluster, member: usize) -> String {
     format!("http://{}", cluster.client_address(member))
 }
 
 #[tokio::test]
-async fn namespaces_outlive_their_leader_and_every_restart() {
+async fn namespaces_survive_leader_loss_and_full_restart() {
     let mut cluster = Cluster::start(3, &[]).await;
-    let store = Store::new(url(&cluster, 0));
-    store.done("POST", "/v1/namespaces", r#"{"name":"team-a","max_keys":50}"#).await;
+    let store = RestClient::new(member_url(&cluster, 0));
+    store.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"team-a","max_keys":50}"#).await;
     for member in 0..3 {
         // The write must succeed even on a member that has not applied the new namespace yet.
-        let store = Store::new(url(&cluster, member));
-        store.done("PUT", &format!("/v1/kv/{member}?ns=team-a"), "v").await;
+        let store = RestClient::new(member_url(&cluster, member));
+        store.send_expecting_success("PUT", &format!("/v1/kv/{member}?ns=team-a"), "v").await;
     }
-    let leader = cluster.leader().await;
+    let leader = cluster.wait_for_leader().await;
     cluster.kill(leader);
-    let other = Store::new(url(&cluster, (leader + 1) % 3));
+    let other = RestClient::new(member_url(&cluster, (leader + 1) % 3));
     eventually("there is a leader again", Duration::from_secs(20), async || {
-        other.ask("PUT", "/v1/kv/after?ns=team-a", "v").await.status().is_success()
+        other.send_request("PUT", "/v1/kv/after?ns=team-a", "v").await.status().is_success()
     })
     .await;
-    let before = other.done("GET", "/v1/namespaces/team-a", "").await;
+    let before = other.send_expecting_success("GET", "/v1/namespaces/team-a", "").await;
     for member in 0..3 {
         if member != leader {
             cluster.kill(member);
         }
     }
-    (0..3).for_each(|member| cluster.relaunch(member));
-    cluster.ready(&[0, 1, 2]).await;
-    cluster.one_hash(&[0, 1, 2]).await;
+    (0..3).for_each(|member| cluster.launch(member));
+    cluster.wait_until_ready(&[0, 1, 2]).await;
+    cluster.assert_same_state_hash(&[0, 1, 2]).await;
     for member in 0..3 {
-        let store = Store::new(url(&cluster, member));
-        assert_eq!(store.done("GET", "/v1/namespaces/team-a", "").await, before);
-        assert_eq!(store.ask("GET", "/v1/kv/after?ns=team-a", "").await.text().await.unwrap(), "v");
+        let store = RestClient::new(member_url(&cluster, member));
+        assert_eq!(store.send_expecting_success("GET", "/v1/namespaces/team-a", "").await, before);
+        assert_eq!(store.send_request("GET", "/v1/kv/after?ns=team-a", "").await.text().await.unwrap(), "v");
     }
 }
 
 #[test]
-fn the_command_line_works_in_one() {
-    let node = server();
+fn cli_manages_and_selects_namespaces() {
+    let node = start_server();
     let run = |variables: &[(&str, &str)], words: &str| {
-        let mut command = std::process::Command::new(binary());
+        let mut command = std::process::Command::new(binary_path());
         command.env_clear().env("TENURE_ENDPOINTS", node.url()).envs(variables.iter().copied());
         let output = command.args(words.split(' ')).stdin(std::process::Stdio::null()).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -440,7 +466,7 @@ fn the_command_line_works_in_one() {
     does("ns set team-a --max-keys none --max-leases 5", "0 of 5");
     does("ns show team-a", "7d");
     // A command run under a lock inherits the namespace, so its write is fenced there.
-    let own = binary().display().to_string();
+    let own = binary_path().display().to_string();
     does(&format!("--ns team-a lock deploy -- {own} put shade dark"), "");
     does("--ns team-a get shade", "dark");
     does("--ns team-a token add ci --role root", "tnr_team-a.");
@@ -453,10 +479,10 @@ fn the_command_line_works_in_one() {
 }
 
 #[tokio::test]
-async fn a_header_names_one_that_is_there_or_the_request_is_refused() {
+async fn namespace_header_must_name_exactly_one_existing_namespace() {
     let node = Node::start().await;
-    let store = Store::new(node.url());
-    store.done("POST", "/v1/namespaces", r#"{"name":"team-a"}"#).await;
+    let store = RestClient::new(node.url());
+    store.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"team-a"}"#).await;
     let put = async |query: &str, names: &[&[u8]]| {
         let mut request = store.http.put(format!("{}/v1/kv/a{query}", store.url)).body("1");
         for name in names {
@@ -470,5 +496,5 @@ async fn a_header_names_one_that_is_there_or_the_request_is_refused() {
     for name in [b"team-b".as_slice(), b"", b"\xff"] {
         assert_eq!(put("", &[name]).await, 404, "{name:?}");
     }
-    assert_eq!(store.ask("GET", "/v1/kv/a", "").await.status(), 404);
+    assert_eq!(store.send_request("GET", "/v1/kv/a", "").await.status(), 404);
 }

@@ -1,47 +1,47 @@
 //! Operator tasks other than membership changes: restoring onto a running cluster, and recovering from a lost quorum.
 
 use crate::support::members::{Cluster, Outcome};
-use crate::support::{Data, Node, eventually};
+use crate::support::{Node, TempDataDir, eventually};
 use reqwest::StatusCode;
 use serde_json::Value;
 use std::time::Duration;
 
-const LONG: Duration = Duration::from_secs(60);
-const RESTORE: &str = "/v1/restore?confirm=tenure";
+const TIMEOUT: Duration = Duration::from_secs(60);
+const RESTORE_PATH: &str = "/v1/restore?confirm=tenure";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_takes_the_place_of_everything_on_all_members() {
+async fn online_restore_replaces_all_data_on_every_member() {
     let mut cluster = Cluster::start(3, &[]).await;
     let first = cluster.client(0);
     assert_eq!(first.put("kept", "old").await, Outcome::Done);
-    let leased = first.answer("PUT", "/v1/kv/leased?ttl=1h", "v").await;
+    let leased = first.request("PUT", "/v1/kv/leased?ttl=1h", "v").await;
     assert!(leased.status().is_success());
-    let locked = first.answer("POST", "/v1/locks/deploy?owner=me&ttl=1h", "").await;
+    let locked = first.request("POST", "/v1/locks/deploy?owner=me&ttl=1h", "").await;
     assert!(locked.status().is_success(), "{}", locked.text().await.unwrap());
-    let backup = first.bytes("/v1/snapshot").await;
+    let backup = first.get_bytes("/v1/snapshot").await;
     assert_eq!(first.put("kept", "new").await, Outcome::Done);
     assert_eq!(first.put("gone", "v").await, Outcome::Done);
     let before = cluster.status(0).await["revision"].as_i64().unwrap();
     let watch = format!("/v1/watch?prefix=&after={before}&wait=30s");
     let watcher = cluster.client(2);
-    let (watched, restored) = tokio::join!(watcher.answer("GET", &watch, ""), async {
+    let (watched, restored) = tokio::join!(watcher.request("GET", &watch, ""), async {
         tokio::time::sleep(Duration::from_millis(300)).await;
         // A restore also works through a follower.
-        let through = (cluster.leader().await + 1) % 3;
-        cluster.client(through).send(RESTORE, backup.clone()).await
+        let through = (cluster.wait_for_leader().await + 1) % 3;
+        cluster.client(through).post_bytes(RESTORE_PATH, backup.clone()).await
     });
     assert_eq!(restored.status(), StatusCode::OK, "{}", restored.text().await.unwrap());
     let revision = restored.json::<Value>().await.unwrap()["revision"].as_i64().unwrap();
     assert!(revision > before, "the revision went from {before} to {revision}");
     assert_eq!(watched.status(), StatusCode::GONE, "a watcher of the former history is told");
-    cluster.one_hash(&[0, 1, 2]).await;
+    cluster.assert_same_state_hash(&[0, 1, 2]).await;
     for member in 0..3 {
         let client = cluster.client(member);
         assert_eq!(client.get("kept").await.as_deref(), Some("old"));
         assert_eq!((client.get("gone").await, client.get("leased").await), (None, None));
-        let locks = client.answer("GET", "/v1/locks", "").await.text().await.unwrap();
+        let locks = client.request("GET", "/v1/locks", "").await.text().await.unwrap();
         assert!(!locks.contains("deploy"), "a claim came back with the backup: {locks}");
-        let old = client.answer("GET", &format!("/v1/kv/kept?revision={before}"), "").await;
+        let old = client.request("GET", &format!("/v1/kv/kept?revision={before}"), "").await;
         assert_eq!(old.status(), StatusCode::GONE);
     }
     assert_eq!(first.put("after", "v").await, Outcome::Done);
@@ -50,42 +50,42 @@ async fn a_backup_takes_the_place_of_everything_on_all_members() {
         cluster.kill(member);
     }
     for member in 0..3 {
-        cluster.relaunch(member);
+        cluster.launch(member);
     }
-    cluster.ready(&[0, 1, 2]).await;
+    cluster.wait_until_ready(&[0, 1, 2]).await;
     assert_eq!(cluster.client(1).get("kept").await.as_deref(), Some("old"));
     assert_eq!(cluster.client(1).get("after").await.as_deref(), Some("v"));
-    cluster.one_hash(&[0, 1, 2]).await;
+    cluster.assert_same_state_hash(&[0, 1, 2]).await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_be_staged_on_a_majority_changes_nothing_and_a_learner_fetches_it_later() {
+async fn restore_requires_a_quorum_and_an_absent_learner_catches_up_later() {
     let mut cluster = Cluster::start(1, &[]).await;
-    let learner = cluster.join().await;
+    let learner = cluster.join_new_member().await;
     let first = cluster.client(0);
     assert_eq!(first.put("kept", "old").await, Outcome::Done);
-    let backup = first.bytes("/v1/snapshot").await;
+    let backup = first.get_bytes("/v1/snapshot").await;
     assert_eq!(first.put("kept", "new").await, Outcome::Done);
     cluster.kill(learner);
-    let restored = first.send(RESTORE, backup.clone()).await;
+    let restored = first.post_bytes(RESTORE_PATH, backup.clone()).await;
     assert_eq!(restored.status(), StatusCode::OK, "{}", restored.text().await.unwrap());
     cluster.restart(learner).await;
     let client = cluster.client(learner);
-    eventually("the learner has it too", LONG, async || client.get("kept").await.as_deref() == Some("old")).await;
-    cluster.one_hash(&[0, learner]).await;
+    eventually("the learner has it too", TIMEOUT, async || client.get("kept").await.as_deref() == Some("old")).await;
+    cluster.assert_same_state_hash(&[0, learner]).await;
     // Nothing changes unless a majority of the voters has the backup.
-    let promoted = first.answer("POST", &format!("/v1/cluster/members/n{}/promote", learner + 1), "").await;
+    let promoted = first.request("POST", &format!("/v1/cluster/members/n{}/promote", learner + 1), "").await;
     assert_eq!(promoted.status(), StatusCode::OK, "{}", promoted.text().await.unwrap());
-    let third = cluster.join().await;
-    let promoted = first.answer("POST", &format!("/v1/cluster/members/n{}/promote", third + 1), "").await;
+    let third = cluster.join_new_member().await;
+    let promoted = first.request("POST", &format!("/v1/cluster/members/n{}/promote", third + 1), "").await;
     assert_eq!(promoted.status(), StatusCode::OK, "{}", promoted.text().await.unwrap());
-    let leader = cluster.leader().await;
+    let leader = cluster.wait_for_leader().await;
     let lost = [(leader + 1) % 3, (leader + 2) % 3];
     assert_eq!(cluster.client(leader).put("kept", "newest").await, Outcome::Done);
     lost.into_iter().for_each(|member| cluster.kill(member));
     // Without `without_auth`, the authentication check would fail first because there is no leader.
-    let refused = cluster.client(leader).send(&format!("{RESTORE}&without_auth=true"), backup).await;
+    let refused = cluster.client(leader).post_bytes(&format!("{RESTORE_PATH}&without_auth=true"), backup).await;
     assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
     let problem: Value = refused.json().await.unwrap();
     assert_eq!((&problem["code"], &problem["applied"]), (&"not-ready".into(), &"no".into()), "{problem}");
@@ -95,7 +95,7 @@ async fn what_cannot_be_staged_on_a_majority_changes_nothing_and_a_learner_fetch
     cluster.stop().await;
 }
 
-fn tenure(arguments: &[&str]) -> (i32, String, String) {
+fn run_cli(arguments: &[&str]) -> (i32, String, String) {
     let output = std::process::Command::new(env!("CARGO_BIN_EXE_tenure")).args(arguments).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code().unwrap_or(-1), text(&output.stdout), text(&output.stderr))
@@ -108,24 +108,24 @@ async fn a_lost_quorum_is_recovered_from_one_member() {
     for i in 0..150 {
         assert_eq!(cluster.client(i % 3).put(&format!("k{i}"), &value).await, Outcome::Done);
     }
-    let leased = cluster.client(0).answer("PUT", "/v1/kv/leased?ttl=1h", "v").await;
+    let leased = cluster.client(0).request("PUT", "/v1/kv/leased?ttl=1h", "v").await;
     assert!(leased.status().is_success());
     assert_eq!(cluster.client(0).put("last", "v").await, Outcome::Done);
     let revision = cluster.status(0).await["revision"].as_i64().unwrap();
-    let left = cluster.leader().await;
+    let left = cluster.wait_for_leader().await;
     for member in 0..3 {
         cluster.kill(member);
     }
     let old = cluster.data_dir(left).display().to_string();
-    let data = Data::fresh();
+    let data = TempDataDir::new();
     let new = data.path().display().to_string();
-    let (code, _, hint) = tenure(&["recover", "--data-dir", &old, "--into", &new]);
+    let (code, _, hint) = run_cli(&["recover", "--data-dir", &old, "--into", &new]);
     assert!(code == 2 && hint.contains("--force-new-cluster"), "{code} {hint}");
     let recover = ["recover", "--data-dir", &old, "--into", &new, "--name", "n9", "--force-new-cluster"];
-    let (code, said, warned) = tenure(&recover);
+    let (code, said, warned) = run_cli(&recover);
     assert_eq!(code, 0, "{said}{warned}");
     assert!(warned.contains("are gone") && warned.contains("never start"), "{warned}");
-    let (code, _, again) = tenure(&recover);
+    let (code, _, again) = run_cli(&recover);
     assert!(code == 1 && again.contains("not empty"), "{code} {again}");
     let node = Node::start_with(&data, &["--name", "n9"]).await;
     let http = reqwest::Client::new();
@@ -138,6 +138,6 @@ async fn a_lost_quorum_is_recovered_from_one_member() {
     let status: Value = get("/v1/status").await.json().await.unwrap();
     assert!(status["revision"].as_i64().unwrap() > revision, "{status}");
     // The source data directory is untouched.
-    cluster.relaunch(left);
-    eventually("the old member starts", LONG, async || cluster.log(left).lines().count() > 0).await;
+    cluster.launch(left);
+    eventually("the old member starts", TIMEOUT, async || cluster.log(left).lines().count() > 0).await;
 }

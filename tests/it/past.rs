@@ -1,7 +1,7 @@
 //! History: finding and undoing a bad change while members come and go, and the commands for it.
 
 use crate::support::members::Cluster;
-use crate::support::run::tenure;
+use crate::support::run::run_tenure;
 use crate::support::{Node, eventually};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -20,11 +20,13 @@ async fn pause_writes() -> impl Fn() -> String {
 /// Ann maintains a hundred settings. Bob's script sets every pool size to zero, deletes one setting and adds another.
 /// The leader then dies. An operator lists the recent changes and reverts them.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bad_change_is_found_and_undone_by_two_commands() {
+async fn diff_and_revert_find_and_undo_a_bad_change() {
     let mut cluster = Cluster::start(3, &[]).await;
     let all: Vec<String> = (0..3).map(|member| cluster.client_address(member)).collect();
     let endpoints = all.join(",");
-    let root = |arguments: &[&str]| tenure(&endpoints, &[&["--user", "root:rootpw"], arguments].concat()).exits(0);
+    let root = |arguments: &[&str]| {
+        run_tenure(&endpoints, &[&["--user", "root:rootpw"], arguments].concat()).assert_exit_code(0)
+    };
     let client = cluster.client(0);
     let add =
         |name: &str, roles: Value| json!({"name": name, "password": format!("{name}pw"), "roles": roles}).to_string();
@@ -37,18 +39,18 @@ async fn a_bad_change_is_found_and_undone_by_two_commands() {
         ("/v1/auth", json!({"enabled": true}).to_string()),
     ] {
         let method = if target.contains("/auth") { "PUT" } else { "POST" };
-        let answer = client.answer(method, target, &body).await;
+        let answer = client.request(method, target, &body).await;
         assert!(answer.status().is_success(), "{target}: {}", answer.text().await.unwrap());
     }
     let basic = [("authorization", "Basic cm9vdDpyb290cHc=")]
         .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-    cluster.speak_as(reqwest::Client::builder().default_headers(basic.into_iter().collect()).build().unwrap());
+    cluster.use_http_client(reqwest::Client::builder().default_headers(basic.into_iter().collect()).build().unwrap());
     let written = |user: &str, lines: String| {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), lines).unwrap();
         let path = file.path().to_str().unwrap();
         let user = format!("{user}:{user}pw");
-        tenure(&endpoints, &["--user", &user, "import", path, "--from", "ndjson"]).exits(0);
+        run_tenure(&endpoints, &["--user", &user, "import", path, "--from", "ndjson"]).assert_exit_code(0);
     };
     let settings = |pool: u32| {
         let line = |at| json!({"key": format!("app/{at:02}/pool"), "value": format!("size: {pool}\nwait: 3\n")});
@@ -59,15 +61,15 @@ async fn a_bad_change_is_found_and_undone_by_two_commands() {
     let good = root(&["get", "--prefix", "app/", "-o", "json"]).json();
     let ago = pause_writes().await;
     written("bob", settings(0));
-    tenure(&endpoints, &["--user", "bob:bobpw", "del", "app/feature"]).exits(0);
-    tenure(&endpoints, &["--user", "bob:bobpw", "put", "app/note", "done"]).exits(0);
-    let leader = cluster.leader().await;
+    run_tenure(&endpoints, &["--user", "bob:bobpw", "del", "app/feature"]).assert_exit_code(0);
+    run_tenure(&endpoints, &["--user", "bob:bobpw", "put", "app/note", "done"]).assert_exit_code(0);
+    let leader = cluster.wait_for_leader().await;
     cluster.kill(leader);
     let rest: Vec<usize> = (0..3).filter(|member| *member != leader).collect();
-    cluster.ready(&rest).await;
+    cluster.wait_until_ready(&rest).await;
 
     let begun = Instant::now();
-    let diff = root(&["diff", "app/", "--from", &ago()]).out;
+    let diff = root(&["diff", "app/", "--from", &ago()]).stdout;
     let found = begun.elapsed();
     let revert = root(&["revert", "app/", "--to", &ago(), "--yes"]);
     let undone = begun.elapsed();
@@ -75,7 +77,7 @@ async fn a_bad_change_is_found_and_undone_by_two_commands() {
     let of = |text: &str| diff.lines().filter(|line| line.contains(text)).count();
     assert_eq!((of("  by bob"), of("-size: 20"), of("+size: 0"), of("  by ann")), (102, 100, 100, 0), "{diff}");
     assert!(diff.contains("removed  app/feature") && diff.contains("added    app/note"), "{diff}");
-    assert!(revert.out.contains("wrote 101 and deleted 1 key"), "{}", revert.out);
+    assert!(revert.stdout.contains("wrote 101 and deleted 1 key"), "{}", revert.stdout);
     let restored = root(&["get", "--prefix", "app/", "-o", "json"]).json();
     let values = |document: &Value| {
         let items = document["items"].as_array().unwrap().iter();
@@ -89,23 +91,23 @@ async fn a_bad_change_is_found_and_undone_by_two_commands() {
     println!("found after {found:?}, undone after {undone:?}");
     assert!(undone < Duration::from_secs(10), "{undone:?}");
     cluster.restart(leader).await;
-    cluster.ready(&[0, 1, 2]).await;
-    cluster.one_hash(&[0, 1, 2]).await;
+    cluster.wait_until_ready(&[0, 1, 2]).await;
+    cluster.assert_same_state_hash(&[0, 1, 2]).await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_dry_run_tells_of_watchers_on_every_member() {
+async fn dry_run_reports_affected_watchers_on_all_members() {
     let mut cluster = Cluster::start(3, &[]).await;
     let mut watches = Vec::new();
     for (member, target) in [(0, "prefix=app/"), (1, "prefix=app/"), (2, "key=app/a"), (2, "prefix=web/")] {
-        let watch = cluster.client(member).answer("GET", &format!("/v1/watch?{target}"), "").await;
+        let watch = cluster.client(member).request("GET", &format!("/v1/watch?{target}"), "").await;
         assert_eq!(watch.status(), 200);
         watches.push(watch);
     }
     let client = cluster.client(0);
     let wanted = json!([{"prefix": "app/", "watchers": 2}, {"key": "app/a", "watchers": 1}]);
-    let told = client.answer("PUT", "/v1/kv/app/a?dry_run", "1").await.json::<Value>().await.unwrap();
+    let told = client.request("PUT", "/v1/kv/app/a?dry_run", "1").await.json::<Value>().await.unwrap();
     assert_eq!(told["watched"], wanted, "{told}");
     assert_eq!(told["keys"], json!([{"key": "app/a", "change": "created"}]), "{told}");
     assert_eq!(client.get("app/a").await, None, "it was only tried");
@@ -114,48 +116,56 @@ async fn a_dry_run_tells_of_watchers_on_every_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_commands_say_what_was_and_bring_it_back() {
+async fn history_commands_show_and_restore_past_values() {
     let mut node = Node::start().await;
-    let run = |arguments: &[&str]| tenure(&node.url(), arguments);
+    let run = |arguments: &[&str]| run_tenure(&node.url(), arguments);
     let put = |key: &str, value: &str| run(&["put", key, value, "-o", "json"]).json()["revision"].as_i64().unwrap();
     let first = put("app/a", "one\ntwo\n");
     put("app/ab", "other");
     let ago = pause_writes().await;
     put("app/a", "one\n2\n");
-    run(&["del", "app/ab"]).exits(0);
-    let old = run(&["get", "app/a", "--at", &ago()]).exits(0);
-    assert_eq!((old.out.as_str(), old.error.trim_end()), ("one\ntwo\n", &*format!("as at revision {}", first + 1)));
-    assert!(run(&["get", "app/a", "--at", "2020-01-01"]).exits(3).error.contains("did not exist at revision 1"));
-    assert_eq!(run(&["get", "app/a", "--rev", &first.to_string()]).exits(0).error, "");
-    assert_eq!(run(&["ls", "app/", "--at", &ago(), "-o", "value"]).exits(0).out, "app/a\napp/ab\n");
+    run(&["del", "app/ab"]).assert_exit_code(0);
+    let old = run(&["get", "app/a", "--at", &ago()]).assert_exit_code(0);
+    assert_eq!((old.stdout.as_str(), old.stderr.trim_end()), ("one\ntwo\n", &*format!("as at revision {}", first + 1)));
+    assert!(
+        run(&["get", "app/a", "--at", "2020-01-01"]).assert_exit_code(3).stderr.contains("did not exist at revision 1")
+    );
+    assert_eq!(run(&["get", "app/a", "--rev", &first.to_string()]).assert_exit_code(0).stderr, "");
+    assert_eq!(run(&["ls", "app/", "--at", &ago(), "-o", "value"]).assert_exit_code(0).stdout, "app/a\napp/ab\n");
     // A key selects only that key, and a directory selects everything below it.
-    let diff = |of: &str| run(&["diff", of, "--from", &ago(), "-o", "ndjson"]).exits(0).out.lines().count();
+    let diff =
+        |of: &str| run(&["diff", of, "--from", &ago(), "-o", "ndjson"]).assert_exit_code(0).stdout.lines().count();
     assert_eq!((diff("app/a"), diff("app/"), diff("web/")), (1, 2, 0));
-    let lines = run(&["diff", "app/a", "--from", &ago()]).exits(0).out;
+    let lines = run(&["diff", "app/a", "--from", &ago()]).assert_exit_code(0).stdout;
     assert!(lines.starts_with("changed  app/a") && lines.ends_with(" one\n-two\n+2\n"), "{lines}");
-    let log = run(&["log", "-n", "2"]).exits(0).out;
+    let log = run(&["log", "-n", "2"]).assert_exit_code(0).stdout;
     let words: Vec<Vec<&str>> = log.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!((words.len(), words[1][2], words[2][3]), (3, "deleted", "app/a"), "{log}");
 
-    let shown = run(&["revert", "app/", "--to", &ago(), "--dry-run"]).exits(0).out;
+    let shown = run(&["revert", "app/", "--to", &ago(), "--dry-run"]).assert_exit_code(0).stdout;
     assert!(shown.contains("would write 2 and delete 0 keys"), "{shown}");
-    assert!(run(&["revert", "--to", &ago()]).exits(2).error.contains("give a key"));
-    run(&["undelete", "app/ab"]).exits(0);
-    assert_eq!(run(&["get", "app/ab"]).exits(0).out, "other");
-    assert!(run(&["undelete", "app/ab"]).exits(1).error.contains("exists"));
-    run(&["undelete", "app/none"]).exits(3);
-    run(&["revert", "app/a", "--to", &first.to_string(), "-y"]).exits(0);
-    assert!(run(&["revert", "app/a", "--to", &first.to_string()]).exits(0).error.contains("it is as it was"));
+    assert!(run(&["revert", "--to", &ago()]).assert_exit_code(2).stderr.contains("give a key"));
+    run(&["undelete", "app/ab"]).assert_exit_code(0);
+    assert_eq!(run(&["get", "app/ab"]).assert_exit_code(0).stdout, "other");
+    assert!(run(&["undelete", "app/ab"]).assert_exit_code(1).stderr.contains("exists"));
+    run(&["undelete", "app/none"]).assert_exit_code(3);
+    run(&["revert", "app/a", "--to", &first.to_string(), "-y"]).assert_exit_code(0);
+    assert!(
+        run(&["revert", "app/a", "--to", &first.to_string()]).assert_exit_code(0).stderr.contains("it is as it was")
+    );
 
-    let tried = run(&["del", "--prefix", "app/", "--dry-run"]).exits(0).out;
+    let tried = run(&["del", "--prefix", "app/", "--dry-run"]).assert_exit_code(0).stdout;
     assert!(tried.contains("would delete 2,") && tried.contains("deleted  app/ab"), "{tried}");
-    assert!(run(&["put", "app/a", "x", "--dry-run"]).exits(0).out.contains("changed  app/a"));
-    run(&["put", "app/a", "x", "--create", "--dry-run"]).exits(4);
-    assert_eq!(run(&["get", "app/a"]).exits(0).out, "one\ntwo\n");
+    assert!(run(&["put", "app/a", "x", "--dry-run"]).assert_exit_code(0).stdout.contains("changed  app/a"));
+    run(&["put", "app/a", "x", "--create", "--dry-run"]).assert_exit_code(4);
+    assert_eq!(run(&["get", "app/a"]).assert_exit_code(0).stdout, "one\ntwo\n");
     // A time before all history, and a word that is not a time.
-    assert_eq!(run(&["diff", "app/", "--from", "2020-01-01", "-o", "ndjson"]).exits(0).out.lines().count(), 2);
-    assert!(run(&["diff", "app/", "--from", "soon"]).exits(2).error.contains("yesterday 9:00"));
-    run(&["compact", "--keep", "0s"]).exits(0);
+    assert_eq!(
+        run(&["diff", "app/", "--from", "2020-01-01", "-o", "ndjson"]).assert_exit_code(0).stdout.lines().count(),
+        2
+    );
+    assert!(run(&["diff", "app/", "--from", "soon"]).assert_exit_code(2).stderr.contains("yesterday 9:00"));
+    run(&["compact", "--keep", "0s"]).assert_exit_code(0);
     let kept = run(&["diff", "app/", "--from", "2020-01-01", "-o", "json"]).json();
     assert_eq!((kept["items"].as_array().map(Vec::len), &kept["from"]), (Some(0), &kept["to"]), "{kept}");
     eventually("the member answers", Duration::from_secs(5), async || run(&["health"]).code == 0).await;

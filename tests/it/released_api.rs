@@ -7,20 +7,21 @@ use crate::released::Release;
 use serde_json::{Value, json};
 
 /// Fields that may differ: prose, and `pattern`, since a changed pattern may simply accept more.
-const MAY_CHANGE: &[&str] = &["info", "description", "summary", "x-curl", "example", "examples", "pattern"];
+const IGNORED_FIELDS: &[&str] = &["info", "description", "summary", "x-curl", "example", "examples", "pattern"];
 
 /// Returns what `old` has and `new` lacks. Additions and higher limits are allowed.
-fn gone(old: &Value, new: &Value, at: &str) -> Vec<String> {
+fn find_breaking_changes(old: &Value, new: &Value, at: &str) -> Vec<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
-            // A schema property may have any name, even one in `MAY_CHANGE`.
-            let compared = |name: &&String| at.ends_with("/properties") || !MAY_CHANGE.contains(&name.as_str());
-            let below =
-                |name: &String| gone(&old[name], new.get(name).unwrap_or(&Value::Null), &format!("{at}/{name}"));
+            // A schema property may have any name, even one in `IGNORED_FIELDS`.
+            let compared = |name: &&String| at.ends_with("/properties") || !IGNORED_FIELDS.contains(&name.as_str());
+            let below = |name: &String| {
+                find_breaking_changes(&old[name], new.get(name).unwrap_or(&Value::Null), &format!("{at}/{name}"))
+            };
             old.keys().filter(compared).flat_map(below).collect()
         }
         (Value::Array(old), Value::Array(new)) => {
-            let is_gone = |item: &&Value| !new.iter().any(|other| gone(item, other, at).is_empty());
+            let is_gone = |item: &&Value| !new.iter().any(|other| find_breaking_changes(item, other, at).is_empty());
             old.iter().filter(is_gone).map(|item| format!("{at} has no {item}")).collect()
         }
         (Value::Number(old), Value::Number(new)) if at.contains("/max") && new.as_f64() >= old.as_f64() => Vec::new(),
@@ -30,21 +31,21 @@ fn gone(old: &Value, new: &Value, at: &str) -> Vec<String> {
 }
 
 #[test]
-fn nothing_of_a_released_document_is_gone() {
+fn openapi_spec_is_backward_compatible_with_every_release() {
     let read = |text: &str| serde_saphyr::from_str::<Value>(text).unwrap();
     let current = read(include_str!("../../openapi.yaml"));
-    for release in Release::all() {
-        let gone = gone(&read(&release.text("openapi.yaml")), &current, "");
+    for release in Release::list_all() {
+        let gone = find_breaking_changes(&read(&release.read_file("openapi.yaml")), &current, "");
         assert!(gone.is_empty(), "{release:?}\n{}", gone.join("\n"));
     }
 }
 
 #[test]
-fn what_is_gone_is_found() {
+fn spec_comparison_reports_removals_but_not_additions() {
     let old = json!({"get": {"summary": "a", "parameters": [{"name": "a"}, {"name": "b"}], "maxLength": 5}});
-    let count = |new: Value| gone(&old, &json!({ "get": new }), "").len();
+    let count = |new: Value| find_breaking_changes(&old, &json!({ "get": new }), "").len();
     let more = json!([{"name": "b"}, {"name": "c"}, {"name": "a", "example": 1}]);
     assert_eq!(count(json!({"summary": "b", "parameters": more, "maxLength": 6, "new": 1})), 0);
     assert_eq!(count(json!({"parameters": [{"name": "a"}], "maxLength": 4})), 2);
-    assert_eq!(gone(&old, &json!({}), "").len(), 1);
+    assert_eq!(find_breaking_changes(&old, &json!({}), "").len(), 1);
 }

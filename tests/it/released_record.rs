@@ -3,19 +3,22 @@
 //!
 //! `TENURE_TEST_BINARY` selects a binary other than the one built for the tests.
 
-use crate::released::{Contents, Release, SERVE, ask, once, restored, shorten, signed};
+use crate::released::{
+    RecordedResponses, Release, SERVER_FLAGS, build_root_request, increment_with_idempotency_key,
+    replace_long_strings_with_digests, restore_into_new_dir, send_as_root,
+};
 use crate::released_flags;
-use crate::support::{Data, Node, binary, eventually};
+use crate::support::{Node, TempDataDir, binary_path, eventually};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
 
 /// Fields that differ between responses, or between nodes that a backup is restored onto. Hashes depend on the feature
 /// level, which rises automatically, so they are compared by replaying the released log instead.
-const FLEETING: &[&str] = &["header", "remaining_ms", "expires_at", "hash", "applied_index", "authRevision"];
+const VOLATILE_FIELDS: &[&str] = &["header", "remaining_ms", "expires_at", "hash", "applied_index", "authRevision"];
 
 /// Requests that create root and ann with passwords, and the keys that the tests look up by name.
-const FIRST: &[&str] = &[
+const SETUP_REQUESTS: &[&str] = &[
     r#"POST /v3/auth/user/add {"name":"root","password":"rootpw"}"#,
     r#"POST /v3/auth/user/grant {"user":"root","role":"root"}"#,
     r#"POST /v3/auth/user/add {"name":"ann","password":"annpw"}"#,
@@ -30,7 +33,7 @@ const FIRST: &[&str] = &[
 
 /// Requests that store some of every kind of data. `@` stands for the half's name, and `#` for its digit. Except for
 /// `brief`, every TTL is longer than the files will be in use.
-const EVERYTHING: &[&str] = &[
+const SAMPLE_DATA_REQUESTS: &[&str] = &[
     "PUT /v1/kv/@/brief?ttl=1s x",
     "PUT /v1/kv/@/text one",
     "PUT /v1/kv/@/text two",
@@ -83,35 +86,36 @@ const EVERYTHING: &[&str] = &[
     "POST /v1/compact?keep_revisions=80",
 ];
 
-async fn fill(node: &Node, half: &str, digit: &str) {
-    for request in EVERYTHING {
-        ask(node, &request.replace('@', half).replace('#', digit)).await;
+async fn write_sample_data(node: &Node, half: &str, digit: &str) {
+    for request in SAMPLE_DATA_REQUESTS {
+        send_as_root(node, &request.replace('@', half).replace('#', digit)).await;
     }
-    let lock = ask(node, &format!("POST /v1/locks/{half}?ttl=300d&owner=ci")).await;
+    let lock = send_as_root(node, &format!("POST /v1/locks/{half}?ttl=300d&owner=ci")).await;
     let fence = format!("{half}={}", lock["token"]);
-    let fenced = signed(node, "PUT", &format!("/v1/kv/{half}/fenced")).header("tenure-fence", fence).body("x");
+    let fenced =
+        build_root_request(node, "PUT", &format!("/v1/kv/{half}/fenced")).header("tenure-fence", fence).body("x");
     assert!(fenced.send().await.unwrap().status().is_success());
     eventually("the short time to live is over", Duration::from_secs(30), async || {
-        let brief = signed(node, "GET", &format!("/v1/kv/{half}/brief")).send().await.unwrap();
+        let brief = build_root_request(node, "GET", &format!("/v1/kv/{half}/brief")).send().await.unwrap();
         brief.status() == 404
     })
     .await;
 }
 
-fn drop_fleeting(value: &mut Value) {
+fn drop_volatile_fields(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(drop_fleeting),
+        Value::Array(items) => items.iter_mut().for_each(drop_volatile_fields),
         Value::Object(members) => {
-            members.retain(|name, _| !FLEETING.contains(&name.as_str()));
-            members.values_mut().for_each(drop_fleeting);
+            members.retain(|name, _| !VOLATILE_FIELDS.contains(&name.as_str()));
+            members.values_mut().for_each(drop_volatile_fields);
         }
         _ => {}
     }
 }
 
 /// Queries everything that a node holds, and returns the responses by request.
-async fn contents(node: &Node, namespaces: &[&str]) -> Contents {
-    let at = ask(node, "GET /v1/hash").await;
+async fn query_all_contents(node: &Node, namespaces: &[&str]) -> RecordedResponses {
+    let at = send_as_root(node, "GET /v1/hash").await;
     let compacted = &at["compacted_revision"];
     let mut requests: Vec<String> =
         ["hash", "leases", "locks", "semaphores", "elections", "history/hits", "roles", "tokens"]
@@ -123,7 +127,7 @@ async fn contents(node: &Node, namespaces: &[&str]) -> Contents {
             requests.push(format!("GET /v1/watch?prefix={prefix}&after={compacted}&limit=1000&wait=1s"));
         }
     }
-    for lease in ask(node, "GET /v1/leases").await["items"].as_array().unwrap() {
+    for lease in send_as_root(node, "GET /v1/leases").await["items"].as_array().unwrap() {
         requests.push(format!("GET /v1/leases/{}?keys", lease["id"].as_str().unwrap()));
     }
     for namespace in namespaces {
@@ -133,18 +137,18 @@ async fn contents(node: &Node, namespaces: &[&str]) -> Contents {
     requests.push("POST /v3/auth/status {}".to_owned());
     for (kind, list) in [("user", "users"), ("role", "roles")] {
         let all = format!("POST /v3/auth/{kind}/list {{}}");
-        for name in ask(node, &all).await[list].as_array().unwrap() {
+        for name in send_as_root(node, &all).await[list].as_array().unwrap() {
             let key = if kind == "user" { "name" } else { "role" };
             requests.push(format!("POST /v3/auth/{kind}/get {}", json!({ key: name })));
         }
         requests.push(all);
     }
-    let mut contents = Contents::new();
+    let mut contents = RecordedResponses::new();
     for request in requests {
-        let mut answer = ask(node, &request).await;
+        let mut answer = send_as_root(node, &request).await;
         assert_ne!(answer["more"], true, "{request} has more than one page");
-        shorten(&mut answer);
-        drop_fleeting(&mut answer);
+        replace_long_strings_with_digests(&mut answer);
+        drop_volatile_fields(&mut answer);
         contents.insert(request, answer);
     }
     contents
@@ -153,31 +157,33 @@ async fn contents(node: &Node, namespaces: &[&str]) -> Contents {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "writes tests/released; run once for each release"]
 async fn record_what_this_version_writes() {
-    let said = Command::new(binary()).arg("--version").output().unwrap();
+    let said = Command::new(binary_path()).arg("--version").output().unwrap();
     let version = String::from_utf8(said.stdout).unwrap().trim().trim_start_matches("tenure ").to_owned();
     let release = Release::new(&version);
-    assert!(!release.file("data").exists(), "{release:?} is there already");
-    let data = Data::fresh();
-    let mut node = Node::start_with(&data, SERVE).await;
-    for request in FIRST {
-        ask(&node, request).await;
+    assert!(!release.file_path("data").exists(), "{release:?} is there already");
+    let data = TempDataDir::new();
+    let mut node = Node::start_with(&data, SERVER_FLAGS).await;
+    for request in SETUP_REQUESTS {
+        send_as_root(&node, request).await;
     }
-    fill(&node, "early", "1").await;
-    assert!(signed(&node, "GET", "/v1/snapshot").send().await.unwrap().bytes().await.unwrap().len() > 1_000);
-    fill(&node, "late", "2").await;
-    assert!(once(&node).await.status().is_success());
-    let held = contents(&node, &["early", "late"]).await;
-    let hash = ask(&node, "GET /v1/hash").await["hash"].take();
-    let document = signed(&node, "GET", "/openapi.yaml").send().await.unwrap().bytes().await.unwrap();
+    write_sample_data(&node, "early", "1").await;
+    assert!(
+        build_root_request(&node, "GET", "/v1/snapshot").send().await.unwrap().bytes().await.unwrap().len() > 1_000
+    );
+    write_sample_data(&node, "late", "2").await;
+    assert!(increment_with_idempotency_key(&node).await.status().is_success());
+    let held = query_all_contents(&node, &["early", "late"]).await;
+    let hash = send_as_root(&node, "GET /v1/hash").await["hash"].take();
+    let document = build_root_request(&node, "GET", "/openapi.yaml").send().await.unwrap().bytes().await.unwrap();
     assert!(node.stop().await.success());
-    release.pack(&data);
-    let node = Node::start_with(&restored(&release.backup()), SERVE).await;
-    let mut from_backup = contents(&node, &["early"]).await;
+    release.pack_data_dir(&data);
+    let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
+    let mut from_backup = query_all_contents(&node, &["early"]).await;
     // Tokens are not promised to survive a restore.
     from_backup.remove("GET /v1/tokens");
     let sections = json!({"hash": hash, "data": held, "restored": from_backup});
-    std::fs::write(release.file("contents.json"), format!("{sections:#}\n")).unwrap();
-    std::fs::write(release.file("openapi.yaml"), document).unwrap();
-    let flags = json!(released_flags::all(&binary()));
-    std::fs::write(release.file("cli-flags.json"), format!("{flags:#}\n")).unwrap();
+    std::fs::write(release.file_path("contents.json"), format!("{sections:#}\n")).unwrap();
+    std::fs::write(release.file_path("openapi.yaml"), document).unwrap();
+    let flags = json!(released_flags::collect_all_flags(&binary_path()));
+    std::fs::write(release.file_path("cli-flags.json"), format!("{flags:#}\n")).unwrap();
 }

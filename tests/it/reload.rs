@@ -1,7 +1,7 @@
 //! SIGHUP applies the settings that can change at run time, and logs those that cannot. An invalid file changes
 //! nothing.
 
-use crate::support::{Data, Node, eventually};
+use crate::support::{Node, TempDataDir, eventually};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,11 +9,11 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tenure::node::config::KEYS;
 
-const WITHIN: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 struct Member {
     node: Node,
-    file: PathBuf,
+    config_path: PathBuf,
     _dir: TempDir,
 }
 
@@ -22,41 +22,41 @@ impl Member {
         let dir = TempDir::new().unwrap();
         let file = dir.path().join("tenure.toml");
         std::fs::write(&file, settings).unwrap();
-        let node = Node::start_with(&Data::fresh(), &["--config", file.to_str().unwrap()]).await;
-        Self { node, file, _dir: dir }
+        let node = Node::start_with(&TempDataDir::new(), &["--config", file.to_str().unwrap()]).await;
+        Self { node, config_path: file, _dir: dir }
     }
 
     /// Replaces the settings file and sends SIGHUP. It renames, because a file that is being rewritten is briefly
     /// empty.
-    fn reload(&self, settings: &str) {
-        let new = self.file.with_extension("new");
+    fn reload_config(&self, settings: &str) {
+        let new = self.config_path.with_extension("new");
         std::fs::write(&new, settings).unwrap();
-        std::fs::rename(&new, &self.file).unwrap();
+        std::fs::rename(&new, &self.config_path).unwrap();
         self.node.signal_hangup();
     }
 
-    async fn json(&self, path: &str) -> Value {
+    async fn get_json(&self, path: &str) -> Value {
         reqwest::get(format!("{}{path}", self.node.url())).await.unwrap().json().await.unwrap()
     }
 
     /// Returns each setting's value and source, by name.
-    async fn settings(&self) -> BTreeMap<String, (String, String)> {
-        let config = self.json("/v1/config").await;
+    async fn fetch_settings(&self) -> BTreeMap<String, (String, String)> {
+        let config = self.get_json("/v1/config").await;
         let text = |value: &Value| value.as_str().unwrap().to_owned();
         let settings = config["settings"].as_array().unwrap().iter();
         settings.map(|one| (text(&one["name"]), (text(&one["value"]), text(&one["source"])))).collect()
     }
 
-    async fn said(&self, words: &[&str]) {
+    async fn wait_for_log_line(&self, words: &[&str]) {
         let said = async || self.node.log().iter().any(|line| words.iter().all(|word| line.contains(word)));
-        eventually(&format!("the log says {words:?}"), WITHIN, said).await;
+        eventually(&format!("the log says {words:?}"), TIMEOUT, said).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn sighup_applies_what_may_change_and_names_what_may_not() {
+async fn sighup_applies_live_settings_and_logs_those_needing_a_restart() {
     let member = Member::start("quota-bytes = \"1GiB\"\n").await;
-    assert_eq!(member.settings().await["quota-bytes"], ("1GiB".to_owned(), "file".to_owned()));
+    assert_eq!(member.fetch_settings().await["quota-bytes"], ("1GiB".to_owned(), "file".to_owned()));
     let changed = BTreeMap::from([
         ("quota-bytes", "3GiB"),
         ("auto-compact", "5000"),
@@ -68,19 +68,19 @@ async fn sighup_applies_what_may_change_and_names_what_may_not() {
     let live: Vec<&str> = KEYS.iter().filter(|key| key.live).map(|key| key.name).collect();
     assert_eq!(live.len(), changed.len(), "each setting that may change has a line here: {live:?}");
     let lines: String = changed.iter().map(|(name, value)| format!("{name} = \"{value}\"\n")).collect();
-    member.reload(&format!("{lines}snapshot-bytes = \"32MiB\"\nheartbeat = \"100ms\"\n"));
-    member.said(&["settings reloaded"]).await;
-    let settings = member.settings().await;
+    member.reload_config(&format!("{lines}snapshot-bytes = \"32MiB\"\nheartbeat = \"100ms\"\n"));
+    member.wait_for_log_line(&["settings reloaded"]).await;
+    let settings = member.fetch_settings().await;
     for name in live {
         assert_eq!(settings[name], (changed[name].to_owned(), "file".to_owned()), "{name}");
     }
-    member.said(&["setting changed", "quota-bytes", "1GiB", "3GiB"]).await;
-    assert_eq!(member.json("/v1/status").await["quota_bytes"], 3_u64 << 30);
+    member.wait_for_log_line(&["setting changed", "quota-bytes", "1GiB", "3GiB"]).await;
+    assert_eq!(member.get_json("/v1/status").await["quota_bytes"], 3_u64 << 30);
     let level = reqwest::Client::new().put(format!("{}/v1/log-level?level=info", member.node.url()));
     let level: Value = level.send().await.unwrap().json().await.unwrap();
     assert_eq!(level["previous"], "debug,openraft=error");
 
-    member.said(&["only a restart applies it", "snapshot-bytes", "64MiB", "32MiB"]).await;
+    member.wait_for_log_line(&["only a restart applies it", "snapshot-bytes", "64MiB", "32MiB"]).await;
     assert_eq!(settings["snapshot-bytes"], ("64MiB".to_owned(), "default".to_owned()), "it is not in effect");
     assert_eq!(settings["heartbeat"], ("100ms".to_owned(), "file".to_owned()), "the same, from elsewhere");
 
@@ -89,32 +89,32 @@ async fn sighup_applies_what_may_change_and_names_what_may_not() {
     assert!(!member.node.log().iter().any(|line| line.contains("advertise-client")), "which did not change");
 
     // A setting that is removed from the file falls back to its default.
-    member.reload("");
-    member.said(&["setting changed", "quota-bytes", "3GiB", "2GiB"]).await;
-    eventually("the default is in effect", WITHIN, async || {
-        member.settings().await["quota-bytes"] == ("2GiB".to_owned(), "default".to_owned())
+    member.reload_config("");
+    member.wait_for_log_line(&["setting changed", "quota-bytes", "3GiB", "2GiB"]).await;
+    eventually("the default is in effect", TIMEOUT, async || {
+        member.fetch_settings().await["quota-bytes"] == ("2GiB".to_owned(), "default".to_owned())
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrong_file_changes_nothing() {
+async fn reloading_an_invalid_config_file_changes_nothing() {
     let member = Member::start("quota-bytes = \"1GiB\"\n").await;
-    let before = member.settings().await;
+    let before = member.fetch_settings().await;
     for (wrong, names) in [
         ("quota-bytes = \"3GiB\"\nlog-level = \"loud\"\n", "log-level"),
         ("quota-bytes = \"3GiB\"\nqouta-bytes = 1\n", "qouta-bytes"),
         ("quota-bytes = \"3GiB\"\nauto-compact = [\n", "unclosed array"),
         ("quota-bytes = \"3GiB\"\nadmission-bytes = \"64KiB\"\n", "admission-bytes"),
     ] {
-        member.reload(wrong);
-        member.said(&["nothing has changed", names]).await;
-        assert_eq!(member.settings().await, before, "{wrong}");
+        member.reload_config(wrong);
+        member.wait_for_log_line(&["nothing has changed", names]).await;
+        assert_eq!(member.fetch_settings().await, before, "{wrong}");
     }
-    std::fs::remove_file(&member.file).unwrap();
+    std::fs::remove_file(&member.config_path).unwrap();
     member.node.signal_hangup();
-    member.said(&["nothing has changed", "No such file"]).await;
-    assert_eq!(member.json("/v1/status").await["quota_bytes"], 1_u64 << 30);
-    member.reload("quota-bytes = \"3GiB\"\n");
-    member.said(&["setting changed", "3GiB"]).await;
+    member.wait_for_log_line(&["nothing has changed", "No such file"]).await;
+    assert_eq!(member.get_json("/v1/status").await["quota_bytes"], 1_u64 << 30);
+    member.reload_config("quota-bytes = \"3GiB\"\n");
+    member.wait_for_log_line(&["setting changed", "3GiB"]).await;
 }

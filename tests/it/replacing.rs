@@ -2,150 +2,156 @@
 
 use crate::support::members::{Client, Cluster, Outcome};
 use crate::support::ports::free_port;
-use crate::support::run::tenure;
-use crate::support::{binary, eventually};
+use crate::support::run::run_tenure;
+use crate::support::{binary_path, eventually};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-const LONG: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn wait_for_alarms(cluster: &Cluster, member: usize, alarms: Value) {
-    eventually(&format!("n{} has the alarms {alarms}", member + 1), LONG, async || {
-        let Ok(answer) = cluster.client(member).try_answer("GET", "/v1/status", "").await else { return false };
+    eventually(&format!("n{} has the alarms {alarms}", member + 1), TIMEOUT, async || {
+        let Ok(answer) = cluster.client(member).try_request("GET", "/v1/status", "").await else { return false };
         answer.json::<Value>().await.is_ok_and(|status| status["alarms"] == alarms)
     })
     .await;
 }
 
-fn write_initial_cluster(cluster: &Cluster) -> String {
+fn format_initial_cluster_setting(cluster: &Cluster) -> String {
     let members: Vec<String> = (0..3).map(|at| format!("n{}={}", at + 1, cluster.peer_url(at))).collect();
     format!("initial-cluster = '{}'", members.join(","))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lost_disk_is_replaced_by_the_commands_as_printed() {
+async fn member_with_lost_disk_is_replaced_using_the_printed_commands() {
     let mut cluster = Cluster::start(3, &[]).await;
     let address = cluster.client_address(0);
     let run =
-        |line: &str| tenure(&address, &[&["--user", "root:pw"], &line.split(' ').collect::<Vec<_>>()[..]].concat());
+        |line: &str| run_tenure(&address, &[&["--user", "root:pw"], &line.split(' ').collect::<Vec<_>>()[..]].concat());
     let list_voters = || {
-        let members = run("member ls -o json").exits(0).json()["members"].as_array().unwrap().clone();
+        let members = run("member ls -o json").assert_exit_code(0).json()["members"].as_array().unwrap().clone();
         let voters = members.into_iter().filter(|member| member["role"] == "voter");
         voters
             .map(|member| format!("{} {} {}", member["name"], member["peer_url"], member["client_url"]))
             .collect::<BTreeSet<_>>()
     };
-    run("user add root:pw --role root").exits(0);
-    assert_eq!(cluster.client(0).answer("PUT", "/v1/auth", r#"{"enabled":true}"#).await.status(), 200);
-    run("put kept yes").exits(0);
+    run("user add root:pw --role root").assert_exit_code(0);
+    assert_eq!(cluster.client(0).request("PUT", "/v1/auth", r#"{"enabled":true}"#).await.status(), 200);
+    run("put kept yes").assert_exit_code(0);
     let before = list_voters();
-    assert!(run("member replace n3").exits(1).error.contains("still running"));
+    assert!(run("member replace n3").assert_exit_code(1).stderr.contains("still running"));
     cluster.kill(2);
-    cluster.wipe(2);
-    cluster.ready(&[0, 1]).await;
+    cluster.delete_data_dir(2);
+    cluster.wait_until_ready(&[0, 1]).await;
     // An abandoned attempt leaves three voters, and the next attempt resumes from there.
-    assert!(run("member replace n3 --wait 1s").error.contains("run this command again"));
+    assert!(run("member replace n3 --wait 1s").stderr.contains("run this command again"));
     assert_eq!(list_voters().len(), 3);
 
-    let mut command = tokio::process::Command::new(binary());
+    let mut command = tokio::process::Command::new(binary_path());
     command.args(["--endpoints", &address, "--user", "root:pw", "member", "replace", "n3"]);
     let mut replacing = command.stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true).spawn().unwrap();
     let mut lines = BufReader::new(replacing.stdout.take().unwrap()).lines();
     lines.next_line().await.unwrap();
     let start = lines.next_line().await.unwrap().unwrap();
-    run("put meanwhile yes").exits(0);
-    cluster.launch_typed(2, &start, &write_initial_cluster(&cluster));
-    assert!(tokio::time::timeout(LONG, replacing.wait()).await.unwrap().unwrap().success(), "{}", cluster.log(2));
-    eventually("names and addresses are as before", LONG, async || list_voters() == before).await;
+    run("put meanwhile yes").assert_exit_code(0);
+    cluster.launch_in_shell(2, &start, &format_initial_cluster_setting(&cluster));
+    assert!(tokio::time::timeout(TIMEOUT, replacing.wait()).await.unwrap().unwrap().success(), "{}", cluster.log(2));
+    eventually("names and addresses are as before", TIMEOUT, async || list_voters() == before).await;
 
     // It restarts with its usual settings, and its vote counts.
     cluster.terminate(2).await;
     cluster.restart(2).await;
     cluster.kill(1);
-    cluster.ready(&[0, 2]).await;
-    run("put after yes").exits(0);
-    assert_eq!(tenure(&cluster.client_address(2), &["--user", "root:pw", "ls", "--count"]).exits(0).out.trim(), "3");
+    cluster.wait_until_ready(&[0, 2]).await;
+    run("put after yes").assert_exit_code(0);
+    assert_eq!(
+        run_tenure(&cluster.client_address(2), &["--user", "root:pw", "ls", "--count"])
+            .assert_exit_code(0)
+            .stdout
+            .trim(),
+        "3"
+    );
 
-    let new = cluster.prepare();
-    let added = run(&format!("member add n4 {}", cluster.peer_url(new))).exits(0).out;
-    cluster.launch_typed(new, added.lines().nth(1).unwrap(), &write_initial_cluster(&cluster));
-    run(&format!("member replace n2 n4 {}", cluster.peer_url(new))).exits(0);
+    let new = cluster.allocate_member();
+    let added = run(&format!("member add n4 {}", cluster.peer_url(new))).assert_exit_code(0).stdout;
+    cluster.launch_in_shell(new, added.lines().nth(1).unwrap(), &format_initial_cluster_setting(&cluster));
+    run(&format!("member replace n2 n4 {}", cluster.peer_url(new))).assert_exit_code(0);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_newcomer_that_listens_everywhere_keeps_the_url_it_was_added_with() {
+async fn joining_member_on_wildcard_address_keeps_its_registered_peer_url() {
     let mut cluster = Cluster::start(1, &[]).await;
-    let new = cluster.prepare();
+    let new = cluster.allocate_member();
     let (address, url) = (cluster.client_address(0), cluster.peer_url(new));
-    tenure(&address, &["member", "add", "n2", &url]).exits(0);
+    run_tenure(&address, &["member", "add", "n2", &url]).assert_exit_code(0);
     let listen = url.replace("http://127.0.0.1", "0.0.0.0");
-    cluster.launch_typed(new, &format!("tenure serve --listen-peer {listen} --join {}", cluster.peer_url(0)), "");
-    cluster.ready(&[new]).await;
-    let members = tenure(&address, &["member", "ls"]).exits(0).out;
+    cluster.launch_in_shell(new, &format!("tenure serve --listen-peer {listen} --join {}", cluster.peer_url(0)), "");
+    cluster.wait_until_ready(&[new]).await;
+    let members = run_tenure(&address, &["member", "ls"]).assert_exit_code(0).stdout;
     assert!(members.contains(&url), "{members}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_store_at_a_members_address_stops_serving() {
+async fn empty_store_at_a_members_address_raises_alarm_and_stops_serving() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.kill(2);
-    cluster.wipe(2);
+    cluster.delete_data_dir(2);
     (0..2).for_each(|member| cluster.pause(member));
-    cluster.launch_typed(2, "tenure serve", "");
-    cluster.ready(&[2]).await;
+    cluster.launch_in_shell(2, "tenure serve", "");
+    cluster.wait_until_ready(&[2]).await;
     let watch = reqwest::get(format!("http://{}/v1/watch?prefix=a", cluster.client_address(2))).await.unwrap();
     // One member is enough to tell the empty store about the cluster, even without a quorum.
     cluster.resume(0);
-    assert!(tokio::time::timeout(LONG, watch.bytes()).await.is_ok(), "its watchers are cut off");
+    assert!(tokio::time::timeout(TIMEOUT, watch.bytes()).await.is_ok(), "its watchers are cut off");
     for _ in ["this run", "the next run"] {
         wait_for_alarms(&cluster, 2, json!(["wrong-cluster"])).await;
         for (method, target) in [("GET", "/v1/kv/a"), ("PUT", "/v1/kv/a"), ("GET", "/readyz"), ("POST", "/v3/kv/range")]
         {
-            let answer = cluster.client(2).answer(method, target, "").await;
+            let answer = cluster.client(2).request(method, target, "").await;
             assert_eq!(answer.status(), 503);
             assert!(answer.text().await.unwrap().contains("tenure member replace"));
         }
-        assert_eq!(cluster.client(2).answer("GET", "/livez", "").await.status(), 200);
+        assert_eq!(cluster.client(2).request("GET", "/livez", "").await.status(), 200);
         cluster.terminate(2).await;
-        cluster.launch_typed(2, "tenure serve", "");
+        cluster.launch_in_shell(2, "tenure serve", "");
     }
     cluster.kill(2);
-    cluster.launch_typed(2, &format!("tenure serve --join {}", cluster.peer_url(0)), "");
-    assert!(cluster.ended_with(2).await.contains("empty that directory"));
+    cluster.launch_in_shell(2, &format!("tenure serve --join {}", cluster.peer_url(0)), "");
+    assert!(cluster.wait_for_exit_and_read_log(2).await.contains("empty that directory"));
 
     // An established store only warns.
     cluster.resume(1);
     std::fs::remove_file(cluster.data_dir(2).join("WRONG-CLUSTER")).unwrap();
-    cluster.launch_typed(2, "tenure serve", "");
+    cluster.launch_in_shell(2, "tenure serve", "");
     wait_for_alarms(&cluster, 2, json!(["wrong-cluster"])).await;
     assert_eq!(cluster.client(2).put("a", "1").await, Outcome::Done);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restarted_member_lets_writes_wait_for_its_leader() {
+async fn restarted_member_holds_writes_until_there_is_a_leader() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.terminate(2).await;
     (0..2).for_each(|member| cluster.pause(member));
-    cluster.relaunch(2);
+    cluster.launch(2);
     let client = cluster.client(2);
-    eventually("it lives without a majority", LONG, async || client.try_answer("GET", "/livez", "").await.is_ok())
+    eventually("it lives without a majority", TIMEOUT, async || client.try_request("GET", "/livez", "").await.is_ok())
         .await;
     let resume = async {
-        assert_eq!(client.answer("PUT", "/v1/kv/a?timeout=300ms", "").await.status(), 503);
+        assert_eq!(client.request("PUT", "/v1/kv/a?timeout=300ms", "").await.status(), 503);
         (0..2).for_each(|member| cluster.resume(member));
     };
-    let (written, ()) = tokio::join!(client.answer("PUT", "/v1/kv/b?timeout=30s", ""), resume);
+    let (written, ()) = tokio::join!(client.request("PUT", "/v1/kv/b?timeout=30s", ""), resume);
     assert_eq!(written.status(), 201);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn writes_are_taken_everywhere_while_a_majority_has_room() {
+async fn writes_succeed_only_while_a_quorum_has_disk_space() {
     let mut cluster = Cluster::start(3, &[]).await;
     let (low, full, none) = (json!(["disk-low"]), json!(["storage-full"]), json!([]));
     for (member, reserve, alarms, status) in [
@@ -154,7 +160,7 @@ async fn writes_are_taken_everywhere_while_a_majority_has_room() {
         (1, "1MiB", [&none, &none, &low], 2),
     ] {
         cluster.terminate(member).await;
-        cluster.set(member, &[format!("--disk-reserve-bytes={reserve}")]);
+        cluster.set_member_arguments(member, &[format!("--disk-reserve-bytes={reserve}")]);
         cluster.restart(member).await;
         for (at, alarms) in alarms.into_iter().enumerate() {
             wait_for_alarms(&cluster, at, alarms.clone()).await;
@@ -162,7 +168,7 @@ async fn writes_are_taken_everywhere_while_a_majority_has_room() {
         for at in 0..3 {
             for (method, target) in [("PUT", "/v1/kv/a"), ("GET", "/health")] {
                 assert_eq!(
-                    cluster.client(at).answer(method, target, "").await.status().as_u16() / 100,
+                    cluster.client(at).request(method, target, "").await.status().as_u16() / 100,
                     status,
                     "{at} {target}"
                 );
@@ -172,28 +178,28 @@ async fn writes_are_taken_everywhere_while_a_majority_has_room() {
     // Every quorum now includes the member that is low on disk space.
     cluster.kill(1);
     wait_for_alarms(&cluster, 0, full).await;
-    cluster.ready(&[0, 2]).await;
-    assert_eq!(cluster.client(0).answer("PUT", "/v1/kv/a", "").await.status(), 507);
-    assert_eq!(cluster.client(0).answer("DELETE", "/v1/kv/a", "").await.status(), 200);
+    cluster.wait_until_ready(&[0, 2]).await;
+    assert_eq!(cluster.client(0).request("PUT", "/v1/kv/a", "").await.status(), 507);
+    assert_eq!(cluster.client(0).request("DELETE", "/v1/kv/a", "").await.status(), 200);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_namespaces_port_lists_each_members_own_address() {
+async fn member_list_on_a_namespace_port_returns_namespace_addresses() {
     let mut cluster = Cluster::start(3, &[]).await;
-    tenure(&cluster.client_address(0), &["ns", "create", "team"]).exits(0);
+    run_tenure(&cluster.client_address(0), &["ns", "create", "team"]).assert_exit_code(0);
     let addresses = [0; 3].map(|_| format!("127.0.0.1:{}", free_port()));
     for (member, address) in addresses.iter().enumerate() {
         cluster.terminate(member).await;
-        cluster.set(member, &[format!("--listen-namespace=team={address}")]);
+        cluster.set_member_arguments(member, &[format!("--listen-namespace=team={address}")]);
         cluster.restart(member).await;
     }
     let urls = addresses.map(|address| format!("http://{address}"));
     let has_all = async || {
-        let list = Client::of(&urls[0]).answer("POST", "/v3/cluster/member/list", "{}").await.text().await.unwrap();
+        let list = Client::new(&urls[0]).request("POST", "/v3/cluster/member/list", "{}").await.text().await.unwrap();
         urls.iter().all(|url| list.contains(url))
     };
-    eventually("all three are listed", LONG, has_all).await;
+    eventually("all three are listed", TIMEOUT, has_all).await;
     cluster.kill(2);
     assert!(has_all().await, "a member that is down stays in the list");
     cluster.stop().await;

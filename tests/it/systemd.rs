@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
-const WITHIN: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A member process that is killed on drop.
 struct Member {
@@ -33,14 +33,14 @@ impl Member {
         Self { child, url: format!("http://127.0.0.1:{client_port}") }
     }
 
-    async fn asked(&self, method: Method, path: &str) -> Option<(StatusCode, String)> {
+    async fn send_request(&self, method: Method, path: &str) -> Option<(StatusCode, String)> {
         let request = reqwest::Client::new().request(method, format!("{}{path}", self.url));
         let answer = request.timeout(Duration::from_secs(5)).send().await.ok()?;
         Some((answer.status(), answer.text().await.ok()?))
     }
 
     async fn is_ready(&self) -> bool {
-        self.asked(Method::GET, "/readyz").await.is_some_and(|(status, _)| status == StatusCode::OK)
+        self.send_request(Method::GET, "/readyz").await.is_some_and(|(status, _)| status == StatusCode::OK)
     }
 }
 
@@ -52,11 +52,11 @@ impl Drop for Member {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn systemd_hears_that_a_member_serves_lives_and_stops() {
+async fn member_notifies_systemd_of_ready_watchdog_and_stopping() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("notify");
     let manager = UnixDatagram::bind(&path).unwrap();
-    manager.set_read_timeout(Some(WITHIN)).unwrap();
+    manager.set_read_timeout(Some(TIMEOUT)).unwrap();
     let hear_until = |wanted: &str| {
         let mut heard = Vec::new();
         while !heard.iter().any(|line: &String| line == wanted) {
@@ -79,22 +79,22 @@ async fn systemd_hears_that_a_member_serves_lives_and_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_waits_for_others_lives_and_is_not_ready() {
+async fn member_waiting_for_peers_is_live_but_not_ready() {
     let dir = TempDir::new().unwrap();
     let ports = [free_port(), free_port()];
     let cluster = format!("n1=http://127.0.0.1:{},n2=http://127.0.0.1:{}", ports[0], ports[1]);
     let start = |name, port| Member::start(&dir, name, port, &["--initial-cluster", &cluster], &[]);
     let first = start("n1", ports[0]);
-    eventually("it says that it lives", WITHIN, async || {
-        first.asked(Method::GET, "/livez").await == Some((StatusCode::OK, "ok\n".to_owned()))
+    eventually("it says that it lives", TIMEOUT, async || {
+        first.send_request(Method::GET, "/livez").await == Some((StatusCode::OK, "ok\n".to_owned()))
     })
     .await;
     assert!(!first.is_ready().await);
-    let (status, problem) = first.asked(Method::PUT, "/v1/kv/a").await.unwrap();
+    let (status, problem) = first.send_request(Method::PUT, "/v1/kv/a").await.unwrap();
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert!(problem.contains(r#""code":"not-ready""#) && problem.contains(r#""applied":"no""#), "{problem}");
     let second = start("n2", ports[1]);
-    eventually("both serve", WITHIN, async || first.is_ready().await && second.is_ready().await).await;
-    let (status, text) = first.asked(Method::PUT, "/v1/kv/a").await.unwrap();
+    eventually("both serve", TIMEOUT, async || first.is_ready().await && second.is_ready().await).await;
+    let (status, text) = first.send_request(Method::PUT, "/v1/kv/a").await.unwrap();
     assert_eq!(status, StatusCode::CREATED, "{text}");
 }

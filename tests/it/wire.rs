@@ -8,23 +8,23 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// Longer than any server timeout that a test waits for.
-const PATIENCE: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A connection, and the bytes received on it that have not been parsed yet.
-pub(crate) struct Wire {
+pub(crate) struct RawConnection {
     stream: TcpStream,
     received: Vec<u8>,
 }
 
 /// A raw HTTP response.
 #[derive(Debug)]
-pub(crate) struct Raw {
+pub(crate) struct RawResponse {
     pub(crate) status: u16,
     pub(crate) head: String,
     pub(crate) body: Vec<u8>,
 }
 
-impl Raw {
+impl RawResponse {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.head.lines().skip(1).find_map(|line| {
             let (known, value) = line.split_once(':')?;
@@ -32,20 +32,20 @@ impl Raw {
         })
     }
 
-    pub(crate) fn code(&self) -> String {
+    pub(crate) fn error_code(&self) -> String {
         let json: serde_json::Value = serde_json::from_slice(&self.body).unwrap_or_default();
         json["code"].as_str().unwrap_or_default().to_owned()
     }
 }
 
-impl Wire {
+impl RawConnection {
     pub(crate) async fn connect(node: &Node) -> Self {
         let stream = TcpStream::connect(node.address()).await.expect("the port is open");
         stream.set_nodelay(true).expect("a socket option");
-        Self::over(stream)
+        Self::from_stream(stream)
     }
 
-    pub(crate) fn over(stream: TcpStream) -> Self {
+    pub(crate) fn from_stream(stream: TcpStream) -> Self {
         Self { stream, received: Vec::new() }
     }
 
@@ -55,11 +55,11 @@ impl Wire {
     }
 
     /// Reads the next response by its `Content-Length`. Returns `None` if the connection ends first.
-    pub(crate) async fn answer(&mut self) -> Option<Raw> {
-        tokio::time::timeout(PATIENCE, self.read_answer()).await.expect("an answer or an end in time")
+    pub(crate) async fn read_response(&mut self) -> Option<RawResponse> {
+        tokio::time::timeout(TIMEOUT, self.read_response_without_timeout()).await.expect("an answer or an end in time")
     }
 
-    async fn read_answer(&mut self) -> Option<Raw> {
+    async fn read_response_without_timeout(&mut self) -> Option<RawResponse> {
         let end = loop {
             if let Some(at) = self.received.windows(4).position(|window| window == b"\r\n\r\n") {
                 break at + 4;
@@ -68,7 +68,7 @@ impl Wire {
         };
         let head = String::from_utf8_lossy(&self.received[..end]).into_owned();
         let status = head.split(' ').nth(1)?.parse().ok()?;
-        let mut raw = Raw { status, head, body: Vec::new() };
+        let mut raw = RawResponse { status, head, body: Vec::new() };
         let length: usize = raw.header("content-length").and_then(|length| length.parse().ok()).unwrap_or(0);
         while self.received.len() < end + length {
             self.read_more().await?;
@@ -96,21 +96,21 @@ impl Wire {
 }
 
 /// Sends one request on a new connection, and returns the response.
-pub(crate) async fn exchange(node: &Node, request: &[u8]) -> Raw {
-    let mut wire = Wire::connect(node).await;
+pub(crate) async fn send_raw_request(node: &Node, request: &[u8]) -> RawResponse {
+    let mut wire = RawConnection::connect(node).await;
     wire.send(request).await;
-    wire.answer()
+    wire.read_response()
         .await
         .unwrap_or_else(|| panic!("no answer to {}", String::from_utf8_lossy(&request[..request.len().min(200)])))
 }
 
-pub(crate) async fn get(node: &Node, target: &str) -> Raw {
-    exchange(node, format!("GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes()).await
+pub(crate) async fn get(node: &Node, target: &str) -> RawResponse {
+    send_raw_request(node, format!("GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes()).await
 }
 
-pub(crate) async fn put(node: &Node, target: &str, body: &[u8]) -> Raw {
+pub(crate) async fn put(node: &Node, target: &str, body: &[u8]) -> RawResponse {
     let mut request =
         format!("PUT {target} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", body.len()).into_bytes();
     request.extend_from_slice(body);
-    exchange(node, &request).await
+    send_raw_request(node, &request).await
 }

@@ -16,31 +16,31 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-const SOON: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-struct Bench {
+struct Fixture {
     node: Node,
-    folder: tempfile::TempDir,
+    dir: tempfile::TempDir,
     http: reqwest::Client,
 }
 
-impl Bench {
+impl Fixture {
     async fn start() -> Self {
         // Start the node first: that installs the TLS provider that the HTTP client needs.
         let node = Node::start().await;
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
-        Self { node, folder: tempfile::tempdir().unwrap(), http }
+        Self { node, dir: tempfile::tempdir().unwrap(), http }
     }
 
-    fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+    fn file_path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
     }
 
-    fn run(&self, arguments: &[&str]) -> Child {
-        run_at(self.node.address(), arguments)
+    fn spawn_cli(&self, arguments: &[&str]) -> Child {
+        spawn_cli_at(self.node.address(), arguments)
     }
 
-    async fn get(&self, target: &str) -> Value {
+    async fn get_json(&self, target: &str) -> Value {
         self.http.get(format!("{}{target}", self.node.url())).send().await.unwrap().json().await.unwrap()
     }
 
@@ -53,58 +53,58 @@ impl Bench {
         self.http.delete(format!("{}{target}", self.node.url())).send().await.unwrap().status().as_u16()
     }
 
-    async fn holds(&self, lock: &str) {
+    async fn wait_until_lock_held(&self, lock: &str) {
         let target = format!("/v1/locks/{lock}");
-        eventually("it holds", SOON, async || self.get(&target).await["held"] == true).await;
+        eventually("it holds", TIMEOUT, async || self.get_json(&target).await["held"] == true).await;
     }
 
     /// Waits until one watch stream is open. By then, the process that opened it handles signals.
-    async fn is_watched(&self) {
+    async fn wait_for_open_watch(&self) {
         let url = format!("{}/metrics", self.node.url());
         let metrics = async || self.http.get(&url).send().await.unwrap().text().await.unwrap();
-        eventually("it follows", SOON, async || metrics().await.contains("tenure_watch_streams 1\n")).await;
+        eventually("it follows", TIMEOUT, async || metrics().await.contains("tenure_watch_streams 1\n")).await;
     }
 
-    async fn waits(&self, lock: &str, count: usize) {
+    async fn wait_for_lock_waiters(&self, lock: &str, count: usize) {
         let target = format!("/v1/locks/{lock}");
-        let waiters = async || self.get(&target).await["waiters"].as_array().map(Vec::len) == Some(count);
-        eventually("so many wait", SOON, waiters).await;
+        let waiters = async || self.get_json(&target).await["waiters"].as_array().map(Vec::len) == Some(count);
+        eventually("so many wait", TIMEOUT, waiters).await;
     }
 }
 
-fn run_at(address: &str, arguments: &[&str]) -> Child {
+fn spawn_cli_at(address: &str, arguments: &[&str]) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
     command.args(["--endpoints", address]).args(arguments);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-fn signal(child: &Child, signal: Signal) {
+fn send_signal(child: &Child, signal: Signal) {
     kill_process(Pid::from_child(child), signal).unwrap();
 }
 
 /// Waits for the exit, and returns the exit code, stdout and stderr.
-async fn ended(child: Child) -> (i32, String, String) {
+async fn wait_for_exit(child: Child) -> (i32, String, String) {
     let output = tokio::task::spawn_blocking(move || child.wait_with_output().unwrap());
-    let output = tokio::time::timeout(SOON, output).await.expect("it ends").unwrap();
+    let output = tokio::time::timeout(TIMEOUT, output).await.expect("it ends").unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     (output.status.code().unwrap_or(-1), text(output.stdout), text(output.stderr))
 }
 
-fn lines(path: &Path) -> Vec<String> {
+fn read_lines(path: &Path) -> Vec<String> {
     std::fs::read_to_string(path).unwrap_or_default().lines().map(str::to_owned).collect()
 }
 
-async fn has_lines(path: &Path, count: usize) {
-    eventually("the command has written", SOON, async || lines(path).len() >= count).await;
+async fn wait_for_line_count(path: &Path, count: usize) {
+    eventually("the command has written", TIMEOUT, async || read_lines(path).len() >= count).await;
 }
 
 /// Returns a script that keeps logging the time in nanoseconds, and ignores SIGTERM.
-fn ticking(log: &Path) -> String {
+fn build_timestamp_loop_script(log: &Path) -> String {
     format!("trap '' TERM; while :; do date +%s%N >>{}; sleep 0.02; done", log.display())
 }
 
 /// Starts a TCP proxy to the member. Once the returned flag is set, it silently stops forwarding.
-async fn cuttable(address: String) -> (String, Arc<AtomicBool>) {
+async fn start_blackhole_proxy(address: String) -> (String, Arc<AtomicBool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (door, cut) = (listener.local_addr().unwrap().to_string(), Arc::new(AtomicBool::new(false)));
     let is_cut = Arc::clone(&cut);
@@ -115,14 +115,17 @@ async fn cuttable(address: String) -> (String, Arc<AtomicBool>) {
                 let Ok(outside) = TcpStream::connect(address).await else { return };
                 let (from_client, to_client) = inside.into_split();
                 let (from_member, to_member) = outside.into_split();
-                tokio::join!(pass(from_client, to_member, &is_cut), pass(from_member, to_client, &is_cut));
+                tokio::join!(
+                    forward_until_cut(from_client, to_member, &is_cut),
+                    forward_until_cut(from_member, to_client, &is_cut)
+                );
             });
         }
     });
     (door, cut)
 }
 
-async fn pass(mut from: impl AsyncReadExt + Unpin, mut to: impl AsyncWriteExt + Unpin, cut: &AtomicBool) {
+async fn forward_until_cut(mut from: impl AsyncReadExt + Unpin, mut to: impl AsyncWriteExt + Unpin, cut: &AtomicBool) {
     let mut buffer = vec![0; 16 << 10];
     while let Ok(count @ 1..) = from.read(&mut buffer).await {
         if cut.load(Ordering::SeqCst) {
@@ -135,44 +138,47 @@ async fn pass(mut from: impl AsyncReadExt + Unpin, mut to: impl AsyncWriteExt + 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrapper_that_is_told_to_end_while_it_waits_leaves_the_queue() {
-    let bench = Bench::start().await;
+async fn signalled_lock_waiter_leaves_the_queue() {
+    let bench = Fixture::start().await;
     assert_eq!(bench.post("/v1/locks/l?ttl=60s").await.0, 200);
     for (sent, code) in [(Signal::TERM, 143), (Signal::INT, 130), (Signal::HUP, 129)] {
-        let waiter = bench.run(&["lock", "l", "--", "echo", "never"]);
-        bench.waits("l", 1).await;
-        signal(&waiter, sent);
-        let (ended_with, out, _) = ended(waiter).await;
+        let waiter = bench.spawn_cli(&["lock", "l", "--", "echo", "never"]);
+        bench.wait_for_lock_waiters("l", 1).await;
+        send_signal(&waiter, sent);
+        let (ended_with, out, _) = wait_for_exit(waiter).await;
         assert_eq!((ended_with, out.as_str()), (code, ""), "{sent:?}");
-        bench.waits("l", 0).await;
+        bench.wait_for_lock_waiters("l", 0).await;
     }
     // A holder without a command releases its lock too.
-    let holder = bench.run(&["lock", "free"]);
-    bench.holds("free").await;
-    signal(&holder, Signal::TERM);
-    let (code, out, _) = ended(holder).await;
+    let holder = bench.spawn_cli(&["lock", "free"]);
+    bench.wait_until_lock_held("free").await;
+    send_signal(&holder, Signal::TERM);
+    let (code, out, _) = wait_for_exit(holder).await;
     assert!(code == 143 && out.contains("is held, token "), "{code} {out}");
-    assert_eq!(bench.get("/v1/locks/free").await["held"], false);
+    assert_eq!(bench.get_json("/v1/locks/free").await["held"], false);
 }
 
 /// A wrapper that is cut off from the cluster stops its command before the next holder's begins, even though the
 /// command ignores SIGTERM.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_has_ended_before_the_next_holders_begins() {
-    let bench = Bench::start().await;
-    let (door, cut) = cuttable(bench.node.address().to_owned()).await;
-    let (first, second) = (bench.file("first"), bench.file("second"));
+async fn partitioned_holders_command_stops_before_the_next_holder_starts() {
+    let bench = Fixture::start().await;
+    let (door, cut) = start_blackhole_proxy(bench.node.address().to_owned()).await;
+    let (first, second) = (bench.file_path("first"), bench.file_path("second"));
     let ttl = ["--ttl", "3s", "--grace", "1s"];
-    let holder = run_at(&door, &[&["lock", "l"], &ttl[..], &["--", "sh", "-c", &ticking(&first)]].concat());
-    has_lines(&first, 3).await;
+    let holder = spawn_cli_at(
+        &door,
+        &[&["lock", "l"], &ttl[..], &["--", "sh", "-c", &build_timestamp_loop_script(&first)]].concat(),
+    );
+    wait_for_line_count(&first, 3).await;
     let script = format!("date +%s%N >{}", second.display());
-    let next = bench.run(&[&["lock", "l"], &ttl[..], &["--", "sh", "-c", &script]].concat());
-    bench.waits("l", 1).await;
+    let next = bench.spawn_cli(&[&["lock", "l"], &ttl[..], &["--", "sh", "-c", &script]].concat());
+    bench.wait_for_lock_waiters("l", 1).await;
     cut.store(true, Ordering::SeqCst);
-    let (code, _, said) = ended(holder).await;
+    let (code, _, said) = wait_for_exit(holder).await;
     assert!(code == 125 && said.contains("stopping the command"), "{code} {said}");
-    assert_eq!(ended(next).await.0, 0);
-    let (last, began) = (lines(&first).pop().unwrap(), lines(&second).pop().unwrap());
+    assert_eq!(wait_for_exit(next).await.0, 0);
+    let (last, began) = (read_lines(&first).pop().unwrap(), read_lines(&second).pop().unwrap());
     let (last, began): (u64, u64) = (last.parse().unwrap(), began.parse().unwrap());
     assert!(last < began, "the command went on for {} ms beside the next one", (last - began) / 1_000_000);
     println!("the command ended {} ms before the next began", (began - last) / 1_000_000);
@@ -180,23 +186,24 @@ async fn a_command_has_ended_before_the_next_holders_begins() {
 
 /// Once the wrapper is killed, only the guard can stop the command and the processes that it moved to another session.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_ends_with_a_killed_wrapper_and_before_the_next_holders_begins() {
-    let bench = Bench::start().await;
-    let (first, apart, second) = (bench.file("first"), bench.file("apart"), bench.file("second"));
+async fn killed_wrappers_command_stops_before_the_next_holder_starts() {
+    let bench = Fixture::start().await;
+    let (first, apart, second) = (bench.file_path("first"), bench.file_path("apart"), bench.file_path("second"));
     let ttl = ["--ttl", "3s", "--grace", "1s"];
-    let script = format!("setsid sh -c \"{}\" & {}", ticking(&apart), ticking(&first));
-    let mut holder = bench.run(&[&["lock", "l"], &ttl[..], &["--", "sh", "-c", &script]].concat());
-    has_lines(&first, 3).await;
-    has_lines(&apart, 3).await;
+    let script =
+        format!("setsid sh -c \"{}\" & {}", build_timestamp_loop_script(&apart), build_timestamp_loop_script(&first));
+    let mut holder = bench.spawn_cli(&[&["lock", "l"], &ttl[..], &["--", "sh", "-c", &script]].concat());
+    wait_for_line_count(&first, 3).await;
+    wait_for_line_count(&apart, 3).await;
     let script = format!("date +%s%N >{}", second.display());
-    let next = bench.run(&[&["lock", "l"], &ttl[..], &["--", "sh", "-c", &script]].concat());
-    bench.waits("l", 1).await;
+    let next = bench.spawn_cli(&[&["lock", "l"], &ttl[..], &["--", "sh", "-c", &script]].concat());
+    bench.wait_for_lock_waiters("l", 1).await;
     holder.kill().unwrap();
     holder.wait().unwrap();
-    assert_eq!(ended(next).await.0, 0);
-    let began: u64 = lines(&second)[0].parse().unwrap();
+    assert_eq!(wait_for_exit(next).await.0, 0);
+    let began: u64 = read_lines(&second)[0].parse().unwrap();
     for log in [first, apart] {
-        let last: u64 = lines(&log).pop().unwrap().parse().unwrap();
+        let last: u64 = read_lines(&log).pop().unwrap().parse().unwrap();
         assert!(last < began, "{} went on for {} ms beside the next one", log.display(), (last - began) / 1_000_000);
     }
 }
@@ -204,31 +211,42 @@ async fn a_command_ends_with_a_killed_wrapper_and_before_the_next_holders_begins
 /// A paused wrapper's command is stopped in time. When the wrapper resumes, it does not act as if it still held the
 /// lock.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_wrapper_that_stands_still_does_not_keep_its_command_running() {
-    let bench = Bench::start().await;
-    let log = bench.file("log");
-    let holder = bench.run(&["lock", "l", "--ttl", "2s", "--grace", "500ms", "--", "sh", "-c", &ticking(&log)]);
-    has_lines(&log, 1).await;
-    signal(&holder, Signal::STOP);
+async fn paused_wrappers_command_stops_before_the_lock_is_reassigned() {
+    let bench = Fixture::start().await;
+    let log = bench.file_path("log");
+    let holder = bench.spawn_cli(&[
+        "lock",
+        "l",
+        "--ttl",
+        "2s",
+        "--grace",
+        "500ms",
+        "--",
+        "sh",
+        "-c",
+        &build_timestamp_loop_script(&log),
+    ]);
+    wait_for_line_count(&log, 1).await;
+    send_signal(&holder, Signal::STOP);
     let (status, next) = bench.post("/v1/locks/l?ttl=60s&wait=20s&owner=next").await;
-    let written = lines(&log).len();
+    let written = read_lines(&log).len();
     assert_eq!((status, next["owner"].as_str()), (200, Some("next")));
     tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(lines(&log).len(), written, "the command runs beside the next holder");
-    signal(&holder, Signal::CONT);
-    assert_eq!(ended(holder).await.0, 125);
-    let state = bench.get("/v1/locks/l").await;
+    assert_eq!(read_lines(&log).len(), written, "the command runs beside the next holder");
+    send_signal(&holder, Signal::CONT);
+    assert_eq!(wait_for_exit(holder).await.0, 125);
+    let state = bench.get_json("/v1/locks/l").await;
     assert_eq!(state["holder"]["token"], next["token"], "it released another's claim");
 }
 
 /// Ctrl-C reaches the command once, Ctrl-Z suspends it, `fg` resumes it, and it can read from the terminal.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_command_has_the_terminal() {
+async fn wrapped_command_gets_terminal_input_and_job_control() {
     if is_skipped_without("script", "commands at a terminal") {
         return;
     }
-    let bench = Bench::start().await;
-    let (log, said) = (bench.file("log"), bench.file("said"));
+    let bench = Fixture::start().await;
+    let (log, said) = (bench.file_path("log"), bench.file_path("said"));
     // `script` provides the terminal, and types its standard input into it.
     let mut shell = Command::new("script");
     shell.args(["-qec", "sh -i", "/dev/null"]).env("TENURE", env!("CARGO_BIN_EXE_tenure"));
@@ -239,99 +257,99 @@ async fn a_command_has_the_terminal() {
     let command = "trap 'echo caught >>$SAID; exit 7' INT; read line; echo $line >>$SAID; \
                    while :; do echo >>$LOG; sleep 0.02; done";
     types(&format!("\"$TENURE\" lock l -- sh -c \"{}\"\n", command.replace('$', "\\$")));
-    bench.holds("l").await;
+    bench.wait_until_lock_held("l").await;
     types("hello\n");
-    has_lines(&log, 3).await;
+    wait_for_line_count(&log, 3).await;
     types("\x1a");
     types("echo stopped >>$SAID\n");
-    has_lines(&said, 2).await;
-    let written = lines(&log).len();
+    wait_for_line_count(&said, 2).await;
+    let written = read_lines(&log).len();
     tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(lines(&log).len(), written, "it goes on in the background");
+    assert_eq!(read_lines(&log).len(), written, "it goes on in the background");
     types("fg\n");
-    has_lines(&log, written + 3).await;
+    wait_for_line_count(&log, written + 3).await;
     types("\x03");
-    has_lines(&said, 3).await;
+    wait_for_line_count(&said, 3).await;
     types("echo $? >>$SAID; exit\n");
-    has_lines(&said, 4).await;
-    assert_eq!(lines(&said), ["hello", "stopped", "caught", "7"]);
+    wait_for_line_count(&said, 4).await;
+    assert_eq!(read_lines(&said), ["hello", "stopped", "caught", "7"]);
     tokio::task::spawn_blocking(move || shell.wait().unwrap()).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_loses_its_office_stands_again_unless_it_was_to_do_so_once() {
-    let bench = Bench::start().await;
-    let log = bench.file("log");
+async fn elect_campaigns_again_after_losing_its_lease_unless_once_is_set() {
+    let bench = Fixture::start().await;
+    let log = bench.file_path("log");
     // This command exits as soon as it is signalled.
     let script = format!(
         "echo $TENURE_ELECTION_NAME $TENURE_FENCING_TOKEN $TENURE_FENCE >>{}; while :; do sleep 0.05; done",
         log.display()
     );
     let stand = ["elect", "e", "--value", "n1:9000", "--ttl", "5s"];
-    let candidate = bench.run(&[&stand[..], &["--", "sh", "-c", &script]].concat());
-    has_lines(&log, 1).await;
-    let observer = bench.run(&["elect", "e", "--observe", "-o", "ndjson"]);
-    bench.is_watched().await;
-    let leader = bench.get("/v1/elections/e").await["leader"].clone();
+    let candidate = bench.spawn_cli(&[&stand[..], &["--", "sh", "-c", &script]].concat());
+    wait_for_line_count(&log, 1).await;
+    let observer = bench.spawn_cli(&["elect", "e", "--observe", "-o", "ndjson"]);
+    bench.wait_for_open_watch().await;
+    let leader = bench.get_json("/v1/elections/e").await["leader"].clone();
     assert_eq!(leader["value"], "n1:9000");
-    assert_eq!(lines(&log)[0], format!("e {0} election:e={0}", leader["token"]));
+    assert_eq!(read_lines(&log)[0], format!("e {0} election:e={0}", leader["token"]));
     let lease = format!("/v1/leases/{}", leader["lease"].as_str().unwrap());
     assert_eq!(bench.delete(&lease).await, 200);
-    has_lines(&log, 2).await;
-    let again = bench.get("/v1/elections/e").await["leader"].clone();
+    wait_for_line_count(&log, 2).await;
+    let again = bench.get_json("/v1/elections/e").await["leader"].clone();
     assert!(again["token"].as_i64() > leader["token"].as_i64(), "{again} after {leader}");
     // On SIGTERM, the wrapper forwards the signal and resigns.
-    signal(&candidate, Signal::TERM);
-    assert_eq!(ended(candidate).await.0, 143);
-    assert_eq!(bench.get("/v1/elections/e").await["leader"], Value::Null);
+    send_signal(&candidate, Signal::TERM);
+    assert_eq!(wait_for_exit(candidate).await.0, 143);
+    assert_eq!(bench.get_json("/v1/elections/e").await["leader"], Value::Null);
     // SIGINT would not do: shells start background jobs with it ignored, and the observer would inherit that.
-    signal(&observer, Signal::TERM);
-    let (_, seen, _) = ended(observer).await;
+    send_signal(&observer, Signal::TERM);
+    let (_, seen, _) = wait_for_exit(observer).await;
     assert!(seen.contains(&format!("\"token\":{}", again["token"])), "{seen}");
 
-    let once = bench.run(&[&stand[..], &["--once", "--", "sh", "-c", &script]].concat());
-    has_lines(&log, 3).await;
-    let leader = bench.get("/v1/elections/e").await["leader"].clone();
+    let once = bench.spawn_cli(&[&stand[..], &["--once", "--", "sh", "-c", &script]].concat());
+    wait_for_line_count(&log, 3).await;
+    let leader = bench.get_json("/v1/elections/e").await["leader"].clone();
     assert_eq!(bench.delete(&format!("/v1/leases/{}", leader["lease"].as_str().unwrap())).await, 200);
-    assert_eq!(ended(once).await.0, 125);
-    assert_eq!(lines(&log).len(), 3, "it stood again");
+    assert_eq!(wait_for_exit(once).await.0, 125);
+    assert_eq!(read_lines(&log).len(), 3, "it stood again");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_semaphore_lets_in_as_many_as_it_has_permits() {
-    let bench = Bench::start().await;
-    let log = bench.file("log");
+async fn semaphore_admits_commands_up_to_its_permit_limit() {
+    let bench = Fixture::start().await;
+    let log = bench.file_path("log");
     let script = format!("echo $TENURE_SEMAPHORE_NAME >>{}; while :; do sleep 0.05; done", log.display());
     let take = |more: &[&str]| {
         let command = ["--", "sh", "-c", script.as_str()];
-        bench.run(&[&["sem", "s", "--limit", "3"], more, &command[..]].concat())
+        bench.spawn_cli(&[&["sem", "s", "--limit", "3"], more, &command[..]].concat())
     };
     let (one, two) = (take(&["--permits", "2"]), take(&[]));
-    has_lines(&log, 2).await;
-    assert_eq!(bench.get("/v1/semaphores/s").await["used"], 3);
+    wait_for_line_count(&log, 2).await;
+    assert_eq!(bench.get_json("/v1/semaphores/s").await["used"], 3);
     let waiter = take(&[]);
-    let waiting = async || bench.get("/v1/semaphores/s").await["waiters"].as_array().map(Vec::len) == Some(1);
-    eventually("the third waits", SOON, waiting).await;
-    assert_eq!(ended(bench.run(&["sem", "s", "--limit", "3", "-w", "100ms", "--", "true"])).await.0, 5);
-    let (code, _, said) = ended(bench.run(&["sem", "s", "--limit", "4", "--", "true"])).await;
+    let waiting = async || bench.get_json("/v1/semaphores/s").await["waiters"].as_array().map(Vec::len) == Some(1);
+    eventually("the third waits", TIMEOUT, waiting).await;
+    assert_eq!(wait_for_exit(bench.spawn_cli(&["sem", "s", "--limit", "3", "-w", "100ms", "--", "true"])).await.0, 5);
+    let (code, _, said) = wait_for_exit(bench.spawn_cli(&["sem", "s", "--limit", "4", "--", "true"])).await;
     assert!(code == 125 && said.contains('3'), "another limit: {code} {said}");
-    signal(&two, Signal::TERM);
-    assert_eq!(ended(two).await.0, 143);
-    has_lines(&log, 3).await;
-    assert_eq!(lines(&log), ["s", "s", "s"]);
+    send_signal(&two, Signal::TERM);
+    assert_eq!(wait_for_exit(two).await.0, 143);
+    wait_for_line_count(&log, 3).await;
+    assert_eq!(read_lines(&log), ["s", "s", "s"]);
     for child in [one, waiter] {
-        signal(&child, Signal::TERM);
-        assert_eq!(ended(child).await.0, 143);
+        send_signal(&child, Signal::TERM);
+        assert_eq!(wait_for_exit(child).await.0, 143);
     }
-    assert_eq!(bench.get("/v1/semaphores/s").await["used"], 0);
+    assert_eq!(bench.get_json("/v1/semaphores/s").await["used"], 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rate_limit_is_an_exit_code() {
-    let bench = Bench::start().await;
+async fn ratelimit_exits_with_5_when_the_limit_is_exhausted() {
+    let bench = Fixture::start().await;
     let limit = ["ratelimit", "user:7", "--limit", "2", "--per", "1h"];
     let run = async |more: &[&str]| {
-        let (code, out, _) = ended(bench.run(&[&limit[..], more].concat())).await;
+        let (code, out, _) = wait_for_exit(bench.spawn_cli(&[&limit[..], more].concat())).await;
         (code, out.trim().to_owned())
     };
     assert_eq!(run(&["-o", "value"]).await, (0, "1".to_owned()));
@@ -339,7 +357,7 @@ async fn a_rate_limit_is_an_exit_code() {
     assert_eq!(run(&["-o", "value"]).await, (0, "0".to_owned()));
     assert_eq!(run(&[]).await.0, 5, "as a lock that is held");
     assert_eq!(run(&["--peek", "-o", "value"]).await, (0, "0".to_owned()));
-    assert_eq!(ended(bench.run(&["ratelimit", "user:7", "--reset"])).await.0, 0);
+    assert_eq!(wait_for_exit(bench.spawn_cli(&["ratelimit", "user:7", "--reset"])).await.0, 0);
     assert_eq!(run(&["--cost", "2", "-o", "value"]).await, (0, "0".to_owned()));
     assert_ne!(run(&["--cost", "3"]).await.0, 0, "more than there can be");
 }
@@ -347,12 +365,13 @@ async fn a_rate_limit_is_an_exit_code() {
 /// After a watch is killed, the next one resumes after the last change that its command finished. Every change is
 /// handled, and only the last one may be handled twice.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_killed_watch_goes_on_behind_its_checkpoint() {
-    let bench = Bench::start().await;
-    let (log, checkpoint) = (bench.file("log"), bench.file("checkpoint"));
+async fn killed_watch_resumes_from_its_checkpoint_without_skipping() {
+    let bench = Fixture::start().await;
+    let (log, checkpoint) = (bench.file_path("log"), bench.file_path("checkpoint"));
     let script = format!("echo $TENURE_VALUE >>{}", log.display());
     let checkpoint = checkpoint.to_str().unwrap();
-    let follow = || bench.run(&["watch", "k", "--after", "1", "--checkpoint", checkpoint, "--", "sh", "-c", &script]);
+    let follow =
+        || bench.spawn_cli(&["watch", "k", "--after", "1", "--checkpoint", checkpoint, "--", "sh", "-c", &script]);
     let put = async |value: usize| {
         let url = format!("{}/v1/kv/k", bench.node.url());
         assert!(bench.http.put(url).body(value.to_string()).send().await.unwrap().status().is_success());
@@ -362,7 +381,7 @@ async fn a_killed_watch_goes_on_behind_its_checkpoint() {
     }
     for round in 1..4 {
         let mut watch = follow();
-        has_lines(&log, 3 * round).await;
+        wait_for_line_count(&log, 3 * round).await;
         watch.kill().unwrap();
         watch.wait().unwrap();
     }
@@ -370,10 +389,10 @@ async fn a_killed_watch_goes_on_behind_its_checkpoint() {
     // signals.
     let last = follow();
     put(12).await;
-    eventually("the last is dealt with", SOON, async || lines(&log).iter().any(|line| line == "12")).await;
-    signal(&last, Signal::INT);
-    assert_eq!(ended(last).await.0, 130);
-    let done: Vec<usize> = lines(&log).iter().map(|line| line.parse().unwrap()).collect();
+    eventually("the last is dealt with", TIMEOUT, async || read_lines(&log).iter().any(|line| line == "12")).await;
+    send_signal(&last, Signal::INT);
+    assert_eq!(wait_for_exit(last).await.0, 130);
+    let done: Vec<usize> = read_lines(&log).iter().map(|line| line.parse().unwrap()).collect();
     let mut next = 0;
     for value in &done {
         assert!(*value <= next, "{next} was passed over: {done:?}");

@@ -1,7 +1,7 @@
 //! Code shared by all simulated clients: choosing a member, sending operations, and recording the results.
 
-use super::ledger::{Branch, Fate, Ledger, Read, Write};
-use super::net::{Home, Net, Reach};
+use super::ledger::{Branch, Ledger, Read, Write, WriteOutcome};
+use super::net::{CallOutcome, MemberHandles, Net};
 use super::rng::Rng;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -16,67 +16,70 @@ use tenure::raft::MemberId;
 use tenure::service::{Answer, Consistency, Context, ReadOptions};
 
 /// The client's own timeout. It is longer than any request's timeout.
-const PATIENCE: Duration = Duration::from_secs(9);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(9);
 
 pub(crate) struct Client {
     pub(crate) name: String,
     pub(crate) net: Net,
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) rng: Rng,
-    pub(crate) ending: Arc<AtomicBool>,
-    asked: u64,
+    pub(crate) is_stopping: Arc<AtomicBool>,
+    name_counter: u64,
 }
 
 /// The outcome of a request.
-pub(crate) enum Settled<T> {
+pub(crate) enum RequestOutcome<T> {
     Answer(Answer<T>),
-    Refused,
-    No,
+    Rejected,
+    NotApplied,
     Unknown,
 }
 
 impl Client {
     pub(crate) fn new(name: String, (net, ledger): (&Net, &Arc<Ledger>), rng: Rng, ending: &Arc<AtomicBool>) -> Self {
-        Self { name, net: net.clone(), ledger: ledger.clone(), rng, ending: ending.clone(), asked: 0 }
+        Self { name, net: net.clone(), ledger: ledger.clone(), rng, is_stopping: ending.clone(), name_counter: 0 }
     }
 
-    pub(crate) fn is_over(&self) -> bool {
-        self.ending.load(Ordering::Relaxed) || self.ledger.failed()
+    pub(crate) fn should_stop(&self) -> bool {
+        self.is_stopping.load(Ordering::Relaxed) || self.ledger.has_violations()
     }
 
-    pub(crate) async fn think(&mut self, low_ms: u64, high_ms: u64) {
+    pub(crate) async fn sleep_randomly(&mut self, low_ms: u64, high_ms: u64) {
         tokio::time::sleep(Duration::from_millis(self.rng.between(low_ms, high_ms))).await;
     }
 
     /// Returns a unique name.
-    pub(crate) fn fresh(&mut self, what: &str) -> String {
-        self.asked += 1;
-        format!("{what} {}-{}", self.name, self.asked)
+    pub(crate) fn unique_name(&mut self, what: &str) -> String {
+        self.name_counter += 1;
+        format!("{what} {}-{}", self.name, self.name_counter)
     }
 
-    pub(crate) fn anyone(&mut self) -> Option<MemberId> {
-        let running = self.net.running();
+    pub(crate) fn pick_running_member(&mut self) -> Option<MemberId> {
+        let running = self.net.running_members();
         self.rng.pick(&running).copied()
     }
 
-    pub(crate) fn context(&mut self) -> Context {
+    pub(crate) fn random_timeout_context(&mut self) -> Context {
         Context::new(Caller::Anonymous, Duration::from_millis(self.rng.between(300, 2_500)))
     }
 
     /// Sends a request to a member and classifies the outcome. A fault response is a violation.
-    pub(crate) async fn ask<T: Send + 'static>(
+    pub(crate) async fn send_request<T: Send + 'static>(
         &self,
         to: MemberId,
-        ask: impl FnOnce(Home) -> BoxFuture<'static, Result<Answer<T>, Failure>> + Send + 'static,
-    ) -> Settled<T> {
-        match self.net.ask(to, PATIENCE, ask).await {
-            Reach::Got(Ok(answer)) => Settled::Answer(answer),
-            Reach::Got(Err(Failure::Rejected(_))) => Settled::Refused,
-            Reach::Got(Err(Failure::Unavailable { outcome: Outcome::NotProposed, .. })) | Reach::NotSent => Settled::No,
-            Reach::Got(Err(Failure::Unavailable { outcome: Outcome::Unknown, .. })) | Reach::Lost => Settled::Unknown,
-            Reach::Got(Err(Failure::Fault(fault))) => {
-                self.ledger.violate(format!("{}: member {to} answered with a fault: {fault}", self.name));
-                Settled::Unknown
+        ask: impl FnOnce(MemberHandles) -> BoxFuture<'static, Result<Answer<T>, Failure>> + Send + 'static,
+    ) -> RequestOutcome<T> {
+        match self.net.call_member(to, CLIENT_TIMEOUT, ask).await {
+            CallOutcome::Response(Ok(answer)) => RequestOutcome::Answer(answer),
+            CallOutcome::Response(Err(Failure::Rejected(_))) => RequestOutcome::Rejected,
+            CallOutcome::Response(Err(Failure::Unavailable { outcome: Outcome::NotProposed, .. }))
+            | CallOutcome::NotSent => RequestOutcome::NotApplied,
+            CallOutcome::Response(Err(Failure::Unavailable { outcome: Outcome::Unknown, .. })) | CallOutcome::Lost => {
+                RequestOutcome::Unknown
+            }
+            CallOutcome::Response(Err(Failure::Fault(fault))) => {
+                self.ledger.record_violation(format!("{}: member {to} answered with a fault: {fault}", self.name));
+                RequestOutcome::Unknown
             }
         }
     }
@@ -87,60 +90,62 @@ impl Client {
         to: MemberId,
         txn: Txn,
         idempotency: Option<Idempotency>,
-    ) -> (Fate, Option<Reply>) {
-        let context = self.context();
-        let asked =
-            self.ask(to, move |home| Box::pin(async move { home.service.kv().txn(&context, txn, idempotency).await }));
+    ) -> (WriteOutcome, Option<Reply>) {
+        let context = self.random_timeout_context();
+        let asked = self.send_request(to, move |home| {
+            Box::pin(async move { home.service.kv().txn(&context, txn, idempotency).await })
+        });
         match asked.await {
-            Settled::Answer(answer) => {
-                self.ledger.acked(answer.header.revision);
+            RequestOutcome::Answer(answer) => {
+                self.ledger.record_acked_revision(answer.header.revision);
                 let (succeeded, revision) = match &answer.body {
                     Reply::Txn(reply) => (reply.succeeded, reply.revision),
                     Reply::Outcome { succeeded, revision } => (*succeeded, *revision),
                     other => {
-                        self.ledger.violate(format!("{}: a transaction was answered with {other:?}", self.name));
+                        self.ledger
+                            .record_violation(format!("{}: a transaction was answered with {other:?}", self.name));
                         (false, 0)
                     }
                 };
-                (Fate::Acked { revision, succeeded }, Some(answer.body))
+                (WriteOutcome::Acked { revision, succeeded }, Some(answer.body))
             }
-            Settled::Refused | Settled::No => (Fate::No, None),
-            Settled::Unknown => (Fate::Unknown, None),
+            RequestOutcome::Rejected | RequestOutcome::NotApplied => (WriteOutcome::NotApplied, None),
+            RequestOutcome::Unknown => (WriteOutcome::Unknown, None),
         }
     }
 
     /// Performs and records a write. With an idempotency key, it makes up to 12 attempts on random members.
-    pub(crate) async fn write(&mut self, write: Write, txn: Txn) -> (Fate, Option<Reply>) {
-        let floor = self.ledger.floor();
-        let idempotency = write.repeated.then(|| idempotency(&write.who));
-        let (mut fate, mut reply) = (Fate::No, None);
+    pub(crate) async fn write(&mut self, write: Write, txn: Txn) -> (WriteOutcome, Option<Reply>) {
+        let floor = self.ledger.highest_acked_revision();
+        let idempotency = write.is_retried.then(|| idempotency_key(&write.who));
+        let (mut fate, mut reply) = (WriteOutcome::NotApplied, None);
         let mut unknown = false;
-        for _ in 0..if write.repeated { 12 } else { 1 } {
-            let Some(to) = self.anyone() else {
-                self.think(50, 200).await;
+        for _ in 0..if write.is_retried { 12 } else { 1 } {
+            let Some(to) = self.pick_running_member() else {
+                self.sleep_randomly(50, 200).await;
                 continue;
             };
             (fate, reply) = self.txn(to, txn.clone(), idempotency.clone()).await;
-            unknown |= fate == Fate::Unknown;
-            if matches!(fate, Fate::Acked { .. }) {
+            unknown |= fate == WriteOutcome::Unknown;
+            if matches!(fate, WriteOutcome::Acked { .. }) {
                 break;
             }
-            if write.repeated {
-                self.think(20, 400).await;
+            if write.is_retried {
+                self.sleep_randomly(20, 400).await;
             }
         }
         // A rejected retry says nothing about an earlier attempt with an unknown outcome.
-        if unknown && fate == Fate::No {
-            fate = Fate::Unknown;
+        if unknown && fate == WriteOutcome::NotApplied {
+            fate = WriteOutcome::Unknown;
         }
-        let write = Write { floor, fate, ..write };
-        self.ledger.book().writes.push(write);
+        let write = Write { floor, outcome: fate, ..write };
+        self.ledger.lock_records().writes.push(write);
         (fate, reply)
     }
 
     /// Performs and records a read on a random member. Returns the keys that it saw.
     pub(crate) async fn read(&mut self, range: KeyRange, linearizable: bool, at: Revision) -> Option<Vec<KeyValue>> {
-        let to = self.anyone()?;
+        let to = self.pick_running_member()?;
         self.read_from(to, range, linearizable, at).await
     }
 
@@ -151,32 +156,40 @@ impl Client {
         linearizable: bool,
         at: Revision,
     ) -> Option<Vec<KeyValue>> {
-        let who = self.fresh("read");
-        let (context, floor) = (self.context(), self.ledger.floor());
+        let who = self.unique_name("read");
+        let (context, floor) = (self.random_timeout_context(), self.ledger.highest_acked_revision());
         let consistency =
             if linearizable { Consistency::Linearizable } else { Consistency::Stale { max_staleness: None } };
         let read = ReadOptions { consistency, min_revision: None };
-        let op = RangeOp { revision: at, ..RangeOp::newest(range.clone()) };
-        let asked =
-            self.ask(to, move |home| Box::pin(async move { home.service.kv().range(&context, read, op).await }));
-        let Settled::Answer(answer) = asked.await else { return None };
+        let op = RangeOp { revision: at, ..RangeOp::at_latest_revision(range.clone()) };
+        let asked = self
+            .send_request(to, move |home| Box::pin(async move { home.service.kv().range(&context, read, op).await }));
+        let RequestOutcome::Answer(answer) = asked.await else { return None };
         let revision = answer.header.revision;
         if linearizable {
-            self.ledger.acked(revision);
+            self.ledger.record_acked_revision(revision);
         }
         let seen = answer.body.kvs;
         let at = if at == 0 { revision } else { at };
         let who = format!("{who} (member {to}, linearizable: {linearizable})");
-        self.ledger.book().reads.push(Read { who, linearizable, floor, revision, at, range, seen: seen.clone() });
+        self.ledger.lock_records().reads.push(Read {
+            who,
+            linearizable,
+            floor,
+            revision,
+            at,
+            range,
+            seen: seen.clone(),
+        });
         Some(seen)
     }
 }
 
-pub(crate) fn idempotency(name: &str) -> Idempotency {
+pub(crate) fn idempotency_key(name: &str) -> Idempotency {
     Idempotency { key: name.to_owned(), fingerprint: [7; 16] }
 }
 
-pub(crate) fn put(key: &Bytes, value: &Bytes, lease: LeaseChoice) -> Op {
+pub(crate) fn put_op(key: &Bytes, value: &Bytes, lease: LeaseChoice) -> Op {
     Op::Put(PutOp {
         key: key.clone(),
         value: value.clone(),
@@ -187,15 +200,23 @@ pub(crate) fn put(key: &Bytes, value: &Bytes, lease: LeaseChoice) -> Op {
     })
 }
 
-pub(crate) fn modified_at(key: &Bytes, revision: Revision) -> Compare {
+pub(crate) fn compare_mod_revision(key: &Bytes, revision: Revision) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op: CompareOp::Equal, target: CompareTarget::ModRevision(revision) }
 }
 
-pub(crate) fn one(op: Op) -> Txn {
+pub(crate) fn single_op_txn(op: Op) -> Txn {
     Txn { success: vec![op], ..Txn::default() }
 }
 
 /// Creates the record of a write whose outcome is not known yet.
-pub(crate) fn write(who: String, success: Branch) -> Write {
-    Write { who, success, failure: Branch::default(), expected: Vec::new(), floor: 0, repeated: false, fate: Fate::No }
+pub(crate) fn new_write_record(who: String, success: Branch) -> Write {
+    Write {
+        who,
+        success,
+        failure: Branch::default(),
+        expected: Vec::new(),
+        floor: 0,
+        is_retried: false,
+        outcome: WriteOutcome::NotApplied,
+    }
 }

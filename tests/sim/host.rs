@@ -5,9 +5,9 @@
 //! writer runs inline, between simulated syncs.
 
 use super::ledger::Ledger;
-use super::net::{Home, Net};
+use super::net::{MemberHandles, Net};
 use super::rng::Rng;
-use super::swarm::Swarm;
+use super::swarm::RunParameters;
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -29,14 +29,14 @@ use tenure::watch::{Hub, HubOptions, Hubs, LateHistory};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
-pub(crate) const CLUSTER: u64 = 0x7e57;
+pub(crate) const CLUSTER_ID: u64 = 0x7e57;
 /// The member that bootstraps the cluster. It does so again if a power cut wipes its log.
 const FOUNDER: MemberId = 1;
 /// The start time of the simulated wall clocks.
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
 /// Builds a runtime whose time is paused between ticks.
-pub(crate) fn runtime() -> Runtime {
+pub(crate) fn build_paused_runtime() -> Runtime {
     let built = Builder::new_current_thread().enable_all().start_paused(true).max_blocking_threads(2).build();
     built.expect("a runtime can be built")
 }
@@ -63,7 +63,7 @@ impl Clock for SimClock {
 
 /// Forwards applied changes to the watch hub, the lessor and the ledger.
 #[derive(Debug)]
-struct Feed {
+struct ChangePublisher {
     watchers: Watchers,
     ledger: Arc<Ledger>,
     net: Net,
@@ -71,7 +71,7 @@ struct Feed {
     consensus: Arc<OnceLock<Consensus>>,
 }
 
-impl Publisher for Feed {
+impl Publisher for ChangePublisher {
     fn notify(&self, changes: &Changes) {
         // Read the time first: a notified task may act at once, while this thread is descheduled and the clock
         // advances.
@@ -79,7 +79,7 @@ impl Publisher for Feed {
         self.watchers.notify(changes);
         if changes.namespace == DEFAULT_ID && !changes.events.is_empty() {
             let view = self.consensus.get().map(|consensus| consensus.reader().view());
-            self.ledger.applied(self.member, known_us, &changes.events, view.as_ref());
+            self.ledger.record_applied(self.member, known_us, &changes.events, view.as_ref());
         }
     }
 
@@ -96,12 +96,12 @@ pub(crate) struct Process {
     reached_us: u64,
     pub(crate) consensus: Consensus,
     pub(crate) wal: Wal,
-    hung: Arc<AtomicBool>,
+    is_disk_hung: Arc<AtomicBool>,
 }
 
 impl Process {
     /// Returns whether the process has reapplied the log that it had at startup.
-    pub(crate) fn recovered(&self) -> bool {
+    pub(crate) fn has_recovered(&self) -> bool {
         let _entered = self.runtime.as_ref().map(|runtime| runtime.enter());
         self.consensus.state().recovered
     }
@@ -139,31 +139,31 @@ pub(crate) struct Host {
     pub(crate) id: MemberId,
     disk: SimDisk,
     pub(crate) process: Option<Process>,
-    pub(crate) life: u64,
+    pub(crate) generation: u64,
     pub(crate) paused_until_us: u64,
     pub(crate) down_until_us: u64,
     hangs_until_us: u64,
     wall_offset_ms: Arc<AtomicI64>,
     /// Whether it was removed from the cluster. A retired host never restarts.
-    pub(crate) retired: bool,
+    pub(crate) is_removed: bool,
     rng: Rng,
 }
 
 /// State shared by all hosts.
 #[derive(Clone)]
-pub(crate) struct Setting {
-    pub(crate) swarm: Swarm,
+pub(crate) struct Environment {
+    pub(crate) swarm: RunParameters,
     pub(crate) net: Net,
     pub(crate) ledger: Arc<Ledger>,
 }
 
-pub(crate) fn member(id: MemberId) -> Member {
+pub(crate) fn build_member(id: MemberId) -> Member {
     let url = |what: &str| format!("http://{what}-{id}");
     Member {
         name: format!("m{id}"),
         peer_url: url("peer"),
         client_url: url("client"),
-        incarnation: Incarnation::of_key(id.into()),
+        incarnation: Incarnation::from_key_hash(id.into()),
     }
 }
 
@@ -179,12 +179,12 @@ impl Host {
             id,
             disk: SimDisk::new(),
             process: None,
-            life: 0,
+            generation: 0,
             paused_until_us: 0,
             down_until_us: 0,
             hangs_until_us: 0,
             wall_offset_ms: Arc::default(),
-            retired: false,
+            is_removed: false,
             rng,
         }
     }
@@ -194,24 +194,36 @@ impl Host {
     }
 
     /// Starts the process from the contents of its disk.
-    pub(crate) fn start(&mut self, setting: &Setting) -> Result<(), String> {
-        let runtime = runtime();
-        self.life += 1;
+    pub(crate) fn start(&mut self, setting: &Environment) -> Result<(), String> {
+        let runtime = build_paused_runtime();
+        self.generation += 1;
         let began_us = setting.net.now_us();
         let pump = self.rng.fork();
         let hung = Arc::new(AtomicBool::new(false));
-        let started = runtime.block_on(self.assemble(setting, began_us, (pump, hung.clone())));
+        let started = runtime.block_on(self.build_components(setting, began_us, (pump, hung.clone())));
         let (origin, consensus, service, wal) = started?;
-        let home = Home { runtime: runtime.handle().clone(), consensus: consensus.clone(), service, life: self.life };
-        setting.net.move_in(self.id, home);
-        self.process =
-            Some(Process { runtime: Some(runtime), origin, began_us, reached_us: began_us, consensus, wal, hung });
+        let home = MemberHandles {
+            runtime: runtime.handle().clone(),
+            consensus: consensus.clone(),
+            service,
+            generation: self.generation,
+        };
+        setting.net.register_member(self.id, home);
+        self.process = Some(Process {
+            runtime: Some(runtime),
+            origin,
+            began_us,
+            reached_us: began_us,
+            consensus,
+            wal,
+            is_disk_hung: hung,
+        });
         Ok(())
     }
 
-    async fn assemble(
+    async fn build_components(
         &mut self,
-        setting: &Setting,
+        setting: &Environment,
         began_us: u64,
         (pump, hung): (Rng, Arc<AtomicBool>),
     ) -> Result<(Instant, Consensus, Service, Wal), String> {
@@ -222,8 +234,8 @@ impl Host {
         let tasks = TaskSet::new();
         let metrics = Metrics::new(&mut Registry::default());
         let fatal: Arc<dyn Fn(&Fault) + Send + Sync> = {
-            let (ledger, life) = (setting.ledger.clone(), self.life);
-            Arc::new(move |fault: &Fault| ledger.fault(id, life, fault))
+            let (ledger, life) = (setting.ledger.clone(), self.generation);
+            Arc::new(move |fault: &Fault| ledger.record_fatal_fault(id, life, fault))
         };
         let wal_options = WalOptions {
             segment_bytes: swarm.segment_bytes,
@@ -234,7 +246,7 @@ impl Host {
         let (wal, recovered) =
             Wal::open(Arc::new(self.disk.clone()), wal_options).map_err(|error| format!("member {id}: {error}"))?;
         let has_log = recovered.last_index.is_some() || recovered.purged.is_some();
-        tokio::spawn(pump_log(wal.clone(), pump, swarm.sync_us, hung));
+        tokio::spawn(simulate_log_syncs(wal.clone(), pump, swarm.sync_us, hung));
         let snapshots = SnapshotStore::open(Arc::new(self.disk.clone()), "/data/snapshot")
             .map_err(|fault| format!("member {id}: {fault}"))?;
         let late: Arc<OnceLock<Consensus>> = Arc::default();
@@ -242,7 +254,7 @@ impl Host {
         let history = Arc::new(LateHistory::default());
         let hubs = Hubs::new(Hub::new(history.clone(), hub_options, tasks.clone(), metrics.clone()));
         let lessor = Arc::new(Lessor::new(clock.clone()));
-        let feed = Feed {
+        let feed = ChangePublisher {
             watchers: Watchers { hubs: hubs.clone(), lessor: lessor.clone() },
             ledger: setting.ledger.clone(),
             net: setting.net.clone(),
@@ -255,20 +267,21 @@ impl Host {
             snapshots: snapshots.clone(),
             new_store: new_store(fatal.clone()),
             machine: machine::Options { value_cache_bytes: 16 << 10, ..machine::Options::default() },
-            transport: Arc::new(setting.net.wire(id)),
+            transport: Arc::new(setting.net.transport_for(id)),
             publisher: Arc::new(feed),
             clock: clock.clone(),
             metrics: metrics.clone(),
             tasks: tasks.clone(),
             fatal,
         };
-        let options = Options { cluster_id: CLUSTER, snapshot_log_bytes: swarm.snapshot_log_bytes, ..Options::new(id) };
+        let options =
+            Options { cluster_id: CLUSTER_ID, snapshot_log_bytes: swarm.snapshot_log_bytes, ..Options::new(id) };
         let consensus = Consensus::start(options, parts).await.map_err(|error| format!("member {id}: {error}"))?;
         drop(late.set(consensus.clone()));
         history.set(consensus.reader());
-        tasks.spawn("watch hub", hubs.root().clone().run());
+        tasks.spawn("watch hub", hubs.default_hub().clone().run());
         if id == FOUNDER && !has_log {
-            let founders = (1..=swarm.members).map(|id| (id, member(id))).collect();
+            let founders = (1..=swarm.members).map(|id| (id, build_member(id))).collect();
             consensus.membership().bootstrap(founders).await.map_err(|fault| format!("member {id}: {fault}"))?;
         }
         let service = Service::new(
@@ -282,10 +295,10 @@ impl Host {
                 lessor: lessor.clone(),
                 tasks: tasks.clone(),
                 metrics: metrics.clone(),
-                key: Arc::new(MemberKey::make().and_then(|key| MemberKey::from_pem(&key)).unwrap()),
+                key: Arc::new(MemberKey::generate_pem().and_then(|key| MemberKey::from_pem(&key)).unwrap()),
             },
             service::Options {
-                member: service::Member { cluster_id: CLUSTER, id, name: format!("m{id}").into() },
+                member: service::Member { cluster_id: CLUSTER_ID, id, name: format!("m{id}").into() },
                 admission_bytes: 64 << 20,
                 token_ttl: Duration::from_secs(300),
                 signed: Default::default(),
@@ -298,7 +311,7 @@ impl Host {
     /// Lets the process run up to now.
     pub(crate) fn tick(&mut self, now_us: u64, tick_us: u64) {
         let Some(process) = self.process.as_mut().filter(|_| now_us >= self.paused_until_us) else { return };
-        process.hung.store(now_us < self.hangs_until_us, Ordering::Relaxed);
+        process.is_disk_hung.store(now_us < self.hangs_until_us, Ordering::Relaxed);
         let stood_us = now_us.saturating_sub(process.reached_us);
         let target = process.origin + Duration::from_micros(now_us - process.began_us);
         let Some(runtime) = &process.runtime else { return };
@@ -322,20 +335,20 @@ impl Host {
         self.hangs_until_us = until_us;
     }
 
-    pub(crate) fn step_wall(&mut self, offset_ms: i64) {
+    pub(crate) fn set_wall_clock_offset(&mut self, offset_ms: i64) {
         self.wall_offset_ms.store(offset_ms, Ordering::Relaxed);
     }
 
     /// Kills the process abruptly. `survivors` simulates a power cut, and selects which unsynced writes survive.
     pub(crate) fn kill(&mut self, net: &Net, survivors: Option<Survivors>) {
-        net.move_out(self.id);
+        net.unregister_member(self.id);
         // Fork the disk, so that writes by the old process during its teardown are discarded.
         let disk = self.disk.fork();
         match survivors {
             Some(survivors) => disk.crash(survivors),
             None => disk.restart_process(),
         }
-        self.disk.cut_after(0);
+        self.disk.cut_power_after(0);
         self.disk = disk;
         self.process = None;
         self.hangs_until_us = 0;
@@ -344,11 +357,11 @@ impl Host {
 }
 
 /// Simulates the log's disk. Each sync takes a random time, and writes that arrive meanwhile go into the next one.
-async fn pump_log(wal: Wal, mut rng: Rng, sync_us: (u64, u64), hung: Arc<AtomicBool>) {
+async fn simulate_log_syncs(wal: Wal, mut rng: Rng, sync_us: (u64, u64), hung: Arc<AtomicBool>) {
     loop {
         tokio::time::sleep(Duration::from_micros(rng.between(sync_us.0, sync_us.1))).await;
         if !hung.load(Ordering::Relaxed) {
-            wal.pump();
+            wal.run_writer_inline();
         }
     }
 }
@@ -358,11 +371,11 @@ async fn pump_log(wal: Wal, mut rng: Rng, sync_us: (u64, u64), hung: Arc<AtomicB
 pub(crate) struct Trace(Mutex<Vec<String>>);
 
 impl Trace {
-    pub(crate) fn note(&self, line: String) {
+    pub(crate) fn record(&self, line: String) {
         self.0.lock().push(line);
     }
 
-    pub(crate) fn last(&self, count: usize) -> Vec<String> {
+    pub(crate) fn last_lines(&self, count: usize) -> Vec<String> {
         let lines = self.0.lock();
         lines[lines.len().saturating_sub(count)..].to_vec()
     }

@@ -1,7 +1,7 @@
 //! The record of a run: what every member applied, and every client's requests and responses. Some invariants check it
 //! during the run, and the rest at the end.
 
-use super::invariants::{Election, LogMatching, MemberRevisions, StateMachine};
+use super::invariants::{ElectionSafety, LogMatching, MemberRevisions, StateMachineSafety};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,48 +10,48 @@ use tenure::model::{ClaimName, Fault, KeyRange, KeyValue, LeaseId, Revision, Rev
 use tenure::raft::MemberId;
 
 #[derive(Debug, Default)]
-pub(crate) struct Ledger(Mutex<Book>);
+pub(crate) struct Ledger(Mutex<Records>);
 
 /// The events of one revision.
 #[derive(Debug, Clone)]
-pub(crate) struct Told {
+pub(crate) struct AppliedRevision {
     pub(crate) events: RevisionEvents,
     /// When they were first applied anywhere.
-    pub(crate) first_us: u64,
+    pub(crate) first_applied_us: u64,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Book {
-    pub(crate) election: Election,
+pub(crate) struct Records {
+    pub(crate) election: ElectionSafety,
     pub(crate) log_matching: LogMatching,
-    pub(crate) state_machine: StateMachine,
+    pub(crate) state_machine: StateMachineSafety,
     pub(crate) member_revisions: MemberRevisions,
-    pub(crate) told: BTreeMap<Revision, Told>,
+    pub(crate) revisions: BTreeMap<Revision, AppliedRevision>,
     /// When a member first applied a revision.
-    pub(crate) local_us: BTreeMap<(MemberId, Revision), u64>,
+    pub(crate) member_applied_us: BTreeMap<(MemberId, Revision), u64>,
     /// The highest revision acknowledged to any client.
     pub(crate) acked_max: Revision,
     pub(crate) writes: Vec<Write>,
     /// The number of acknowledged writes in other namespaces. Their clients check the results themselves.
-    pub(crate) elsewhere: u64,
+    pub(crate) namespace_writes: u64,
     pub(crate) reads: Vec<Read>,
     pub(crate) counters: BTreeMap<Bytes, Counter>,
     pub(crate) streams: Vec<Stream>,
-    pub(crate) leases: Vec<LeaseLife>,
-    pub(crate) grants: Vec<Grant>,
-    pub(crate) looks: Vec<Look>,
-    dead: BTreeSet<(MemberId, u64)>,
+    pub(crate) leases: Vec<LeaseRecord>,
+    pub(crate) grants: Vec<LockGrant>,
+    pub(crate) history_queries: Vec<HistoryQuery>,
+    killed_processes: BTreeSet<(MemberId, u64)>,
     violations: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum WriteOutcome {
     /// Acknowledged, with the revision and whether the compares succeeded.
     Acked {
         revision: Revision,
         succeeded: bool,
     },
-    No,
+    NotApplied,
     Unknown,
 }
 
@@ -72,8 +72,8 @@ pub(crate) struct Write {
     /// The highest revision acknowledged to any client before this write was sent.
     pub(crate) floor: Revision,
     /// Whether the write is retried with an idempotency key.
-    pub(crate) repeated: bool,
-    pub(crate) fate: Fate,
+    pub(crate) is_retried: bool,
+    pub(crate) outcome: WriteOutcome,
 }
 
 #[derive(Debug, Clone)]
@@ -92,11 +92,11 @@ pub(crate) struct Read {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Counter {
     pub(crate) acked: Vec<i64>,
-    pub(crate) unsettled: u64,
+    pub(crate) unknown_outcomes: u64,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) enum Said {
+pub(crate) enum WatchMessage {
     Change { events: RevisionEvents, previous: Vec<Option<KeyValue>> },
     Progress(Revision),
 }
@@ -107,34 +107,34 @@ pub(crate) struct Stream {
     pub(crate) who: String,
     pub(crate) range: KeyRange,
     pub(crate) after: Revision,
-    pub(crate) said: Vec<Said>,
+    pub(crate) messages: Vec<WatchMessage>,
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct LeaseLife {
+pub(crate) struct LeaseRecord {
     pub(crate) id: LeaseId,
     pub(crate) key: Bytes,
     pub(crate) ttl_us: u64,
     /// When the last acknowledged renewal, or else the grant, was sent.
     pub(crate) sent_us: u64,
     /// Whether the lease is exempt from checks, because the write of its key was not acknowledged.
-    pub(crate) void: bool,
+    pub(crate) is_exempt: bool,
 }
 
 /// A key, and its value at two revisions.
-pub(crate) type Differs = (Bytes, Option<Bytes>, Option<Bytes>);
+pub(crate) type KeyDiff = (Bytes, Option<Bytes>, Option<Bytes>);
 
 /// The result of a history operation.
 #[derive(Debug, Clone)]
-pub(crate) enum Look {
+pub(crate) enum HistoryQuery {
     Diff {
         who: String,
         range: KeyRange,
         from: Revision,
         to: Revision,
-        seen: Vec<Differs>,
+        seen: Vec<KeyDiff>,
     },
-    /// A lookup of the newest revision at a time. `floor` is the highest revision acknowledged before the request.
+    /// A lookup of the newest revision at a time. `highest_acked_revision` is the highest revision acknowledged before the request.
     Find {
         who: String,
         at_ms: u64,
@@ -151,23 +151,23 @@ pub(crate) enum Look {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Grant {
-    pub(crate) of: ClaimName,
+pub(crate) struct LockGrant {
+    pub(crate) name: ClaimName,
     pub(crate) key: Bytes,
     pub(crate) token: Revision,
     pub(crate) member: MemberId,
     /// The revision in the response header.
     pub(crate) revision: Revision,
-    pub(crate) asked_us: u64,
-    pub(crate) told_us: u64,
+    pub(crate) requested_us: u64,
+    pub(crate) granted_us: u64,
 }
 
 impl Ledger {
-    pub(crate) fn book(&self) -> MutexGuard<'_, Book> {
+    pub(crate) fn lock_records(&self) -> MutexGuard<'_, Records> {
         self.0.lock()
     }
 
-    pub(crate) fn violate(&self, violation: String) {
+    pub(crate) fn record_violation(&self, violation: String) {
         self.0.lock().violations.push(violation);
     }
 
@@ -175,47 +175,55 @@ impl Ledger {
         self.0.lock().violations.clone()
     }
 
-    pub(crate) fn failed(&self) -> bool {
+    pub(crate) fn has_violations(&self) -> bool {
         !self.0.lock().violations.is_empty()
     }
 
     /// Marks a process as killed, so that its later faults are ignored.
-    pub(crate) fn dies(&self, member: MemberId, life: u64) {
-        self.0.lock().dead.insert((member, life));
+    pub(crate) fn record_kill(&self, member: MemberId, life: u64) {
+        self.0.lock().killed_processes.insert((member, life));
     }
 
     /// Records a fatal fault as a violation, unless the process has been killed.
-    pub(crate) fn fault(&self, member: MemberId, life: u64, fault: &Fault) {
+    pub(crate) fn record_fatal_fault(&self, member: MemberId, life: u64, fault: &Fault) {
         let mut book = self.0.lock();
-        if !book.dead.contains(&(member, life)) {
+        if !book.killed_processes.contains(&(member, life)) {
             book.violations.push(format!("member {member} ended itself: {fault}"));
         }
     }
 
     /// Records that a member has applied these revisions. `view` is its state right afterwards.
-    pub(crate) fn applied(&self, member: MemberId, now_us: u64, revisions: &[RevisionEvents], view: Option<&View>) {
+    pub(crate) fn record_applied(
+        &self,
+        member: MemberId,
+        now_us: u64,
+        revisions: &[RevisionEvents],
+        view: Option<&View>,
+    ) {
         let mut book = self.0.lock();
         let book = &mut *book;
         let mut found = Vec::new();
         for events in revisions {
-            book.local_us.entry((member, events.revision)).or_insert(now_us);
-            let told =
-                book.told.entry(events.revision).or_insert_with(|| Told { events: events.clone(), first_us: now_us });
-            found.extend(StateMachine::same_events(member, &told.events, events));
+            book.member_applied_us.entry((member, events.revision)).or_insert(now_us);
+            let told = book
+                .revisions
+                .entry(events.revision)
+                .or_insert_with(|| AppliedRevision { events: events.clone(), first_applied_us: now_us });
+            found.extend(StateMachineSafety::check_same_events(member, &told.events, events));
         }
         if let Some(view) = view {
-            found.extend(book.state_machine.applied(member, view));
-            found.extend(view.applied().and_then(|at| book.election.committed(at)));
+            found.extend(book.state_machine.check_applied_state(member, view));
+            found.extend(view.applied().and_then(|at| book.election.check_commit(at)));
         }
         book.violations.extend(found);
     }
 
     /// Returns the highest acknowledged revision, which a request sent now must reflect.
-    pub(crate) fn floor(&self) -> Revision {
+    pub(crate) fn highest_acked_revision(&self) -> Revision {
         self.0.lock().acked_max
     }
 
-    pub(crate) fn acked(&self, revision: Revision) {
+    pub(crate) fn record_acked_revision(&self, revision: Revision) {
         let mut book = self.0.lock();
         book.acked_max = book.acked_max.max(revision);
     }

@@ -44,11 +44,11 @@ thread_local! {
 }
 
 /// Returns the panics of this thread's tasks since the last call. The runtime would otherwise swallow them.
-fn panics() -> Vec<String> {
+fn take_panics() -> Vec<String> {
     PANICS.with(|panics| std::mem::take(&mut *panics.borrow_mut()))
 }
 
-fn note_panics() {
+fn install_panic_recorder() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let before = std::panic::take_hook();
@@ -59,7 +59,7 @@ fn note_panics() {
     });
 }
 
-fn chosen() -> (u64, u64) {
+fn select_seed_range() -> (u64, u64) {
     let Ok(text) = std::env::var("TENURE_SIM_SEEDS") else { return (1, settings::short_or_long(4, 50)) };
     let parsed = match text.split_once("..") {
         Some((first, last)) => first.parse().ok().zip(last.parse().ok()),
@@ -69,8 +69,8 @@ fn chosen() -> (u64, u64) {
 }
 
 /// Runs the seeds until one fails.
-fn run(seeds: (u64, u64)) -> Vec<Report> {
-    note_panics();
+fn run_seeds(seeds: (u64, u64)) -> Vec<Report> {
+    install_panic_recorder();
     let waiting: Mutex<VecDeque<u64>> = Mutex::new((seeds.0..=seeds.1).collect());
     let reports = Mutex::new(Vec::new());
     let failed = AtomicBool::new(false);
@@ -80,11 +80,11 @@ fn run(seeds: (u64, u64)) -> Vec<Report> {
                 while !failed.load(Ordering::Relaxed) {
                     let Some(seed) = waiting.lock().pop_front() else { return };
                     let begun = std::time::Instant::now();
-                    let report = world::run(seed);
+                    let report = world::run_seed(seed);
                     eprintln!("{report}, {:.1} s", begun.elapsed().as_secs_f32());
                     if !report.violations.is_empty() {
                         failed.store(true, Ordering::Relaxed);
-                        tell(&report);
+                        print_failure(&report);
                     }
                     reports.lock().push(report);
                 }
@@ -94,7 +94,7 @@ fn run(seeds: (u64, u64)) -> Vec<Report> {
     reports.into_inner()
 }
 
-fn tell(report: &Report) {
+fn print_failure(report: &Report) {
     for violation in report.violations.iter().take(5) {
         eprintln!("VIOLATION {violation}");
     }
@@ -106,7 +106,7 @@ fn tell(report: &Report) {
 
 #[test]
 fn seeds_keep_every_invariant() {
-    let reports = run(chosen());
+    let reports = run_seeds(select_seed_range());
     let sum = |count: fn(&Report) -> u64| reports.iter().map(count).sum::<u64>();
     let failed: Vec<u64> =
         reports.iter().filter(|report| !report.violations.is_empty()).map(|report| report.seed).collect();
@@ -120,7 +120,7 @@ fn seeds_keep_every_invariant() {
     assert!(sum(|report| report.faults) >= 5 * runs, "too few faults acted");
     // The limit is far below the usual 107 per run, because elections are not deterministic and change the total.
     assert!(sum(|report| report.acked) >= 50 * runs, "too few writes were acknowledged");
-    assert!(sum(|report| report.elsewhere) >= 5 * runs, "too few writes in namespaces");
+    assert!(sum(|report| report.namespace_writes) >= 5 * runs, "too few writes in namespaces");
     assert!(sum(|report| report.states) >= 100 * runs, "too few states were compared");
-    assert!(sum(|report| report.logged) > 0 && sum(|report| report.events) > 0);
+    assert!(sum(|report| report.log_entries_checked) > 0 && sum(|report| report.events) > 0);
 }

@@ -6,7 +6,7 @@
 //! restarted never reaches the new process.
 
 use super::rng::Rng;
-use super::swarm::Swarm;
+use super::swarm::RunParameters;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -28,42 +28,42 @@ pub(crate) const CLIENTS: MemberId = 0;
 
 /// Handles to a running member.
 #[derive(Clone)]
-pub(crate) struct Home {
+pub(crate) struct MemberHandles {
     pub(crate) runtime: Handle,
     pub(crate) consensus: Consensus,
     pub(crate) service: Service,
-    pub(crate) life: u64,
+    pub(crate) generation: u64,
 }
 
 type Action = Box<dyn FnOnce() + Send>;
 
-struct Wires {
+struct NetState {
     now_us: u64,
     rng: Rng,
-    swarm: Swarm,
+    swarm: RunParameters,
     /// Parcels in flight, keyed by arrival time and a sequence number that breaks ties.
-    parcels: BTreeMap<(u64, u64), Parcel>,
-    numbered: u64,
+    in_flight: BTreeMap<(u64, u64), Message>,
+    last_sequence: u64,
     cut: BTreeSet<(MemberId, MemberId)>,
     /// Extra latency between a member and the other members.
     slow_us: BTreeMap<MemberId, u64>,
     /// For each link, the start and end of the period in which its parcels are held.
     held_us: BTreeMap<(MemberId, MemberId), (u64, u64)>,
-    homes: BTreeMap<MemberId, Home>,
-    calm: bool,
-    carried: u64,
+    members: BTreeMap<MemberId, MemberHandles>,
+    is_healed: bool,
+    delivered_count: u64,
 }
 
-struct Parcel {
+struct Message {
     from: MemberId,
     to: MemberId,
     /// Which process of the member it is addressed to. `None` for clients.
-    life: Option<u64>,
+    generation: Option<u64>,
     action: Action,
 }
 
 #[derive(Clone)]
-pub(crate) struct Net(Arc<Mutex<Wires>>);
+pub(crate) struct Net(Arc<Mutex<NetState>>);
 
 impl fmt::Debug for Net {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -72,19 +72,19 @@ impl fmt::Debug for Net {
 }
 
 impl Net {
-    pub(crate) fn new(swarm: &Swarm, rng: Rng) -> Self {
-        Self(Arc::new(Mutex::new(Wires {
+    pub(crate) fn new(swarm: &RunParameters, rng: Rng) -> Self {
+        Self(Arc::new(Mutex::new(NetState {
             now_us: 0,
             rng,
             swarm: swarm.clone(),
-            parcels: BTreeMap::new(),
-            numbered: 0,
+            in_flight: BTreeMap::new(),
+            last_sequence: 0,
             cut: BTreeSet::new(),
             slow_us: BTreeMap::new(),
             held_us: BTreeMap::new(),
-            homes: BTreeMap::new(),
-            calm: false,
-            carried: 0,
+            members: BTreeMap::new(),
+            is_healed: false,
+            delivered_count: 0,
         })))
     }
 
@@ -92,75 +92,75 @@ impl Net {
         self.0.lock().now_us
     }
 
-    pub(crate) fn carried(&self) -> u64 {
-        self.0.lock().carried
+    pub(crate) fn delivered_count(&self) -> u64 {
+        self.0.lock().delivered_count
     }
 
-    pub(crate) fn move_in(&self, id: MemberId, home: Home) {
-        self.0.lock().homes.insert(id, home);
+    pub(crate) fn register_member(&self, id: MemberId, home: MemberHandles) {
+        self.0.lock().members.insert(id, home);
     }
 
-    pub(crate) fn move_out(&self, id: MemberId) {
-        let gone = self.0.lock().homes.remove(&id);
+    pub(crate) fn unregister_member(&self, id: MemberId) {
+        let gone = self.0.lock().members.remove(&id);
         drop(gone);
     }
 
-    pub(crate) fn home(&self, id: MemberId) -> Option<Home> {
-        self.0.lock().homes.get(&id).cloned()
+    pub(crate) fn member_handles(&self, id: MemberId) -> Option<MemberHandles> {
+        self.0.lock().members.get(&id).cloned()
     }
 
-    pub(crate) fn running(&self) -> Vec<MemberId> {
-        self.0.lock().homes.keys().copied().collect()
+    pub(crate) fn running_members(&self) -> Vec<MemberId> {
+        self.0.lock().members.keys().copied().collect()
     }
 
-    pub(crate) fn cut(&self, from: MemberId, to: MemberId) {
+    pub(crate) fn cut_link(&self, from: MemberId, to: MemberId) {
         self.0.lock().cut.insert((from, to));
     }
 
-    pub(crate) fn mend(&self, from: MemberId, to: MemberId) {
+    pub(crate) fn restore_link(&self, from: MemberId, to: MemberId) {
         self.0.lock().cut.remove(&(from, to));
     }
 
-    pub(crate) fn slow(&self, to: MemberId, by_us: u64) {
+    pub(crate) fn set_extra_latency(&self, to: MemberId, by_us: u64) {
         self.0.lock().slow_us.insert(to, by_us);
     }
 
     /// Holds the parcels that would arrive during `between_us`, and delivers them after it.
-    pub(crate) fn hold(&self, from: MemberId, to: MemberId, between_us: (u64, u64)) {
+    pub(crate) fn hold_messages(&self, from: MemberId, to: MemberId, between_us: (u64, u64)) {
         self.0.lock().held_us.insert((from, to), between_us);
     }
 
     /// Returns a running member with extra latency, if there is one.
-    pub(crate) fn slowed(&self) -> Option<MemberId> {
+    pub(crate) fn find_slowed_member(&self) -> Option<MemberId> {
         let wires = self.0.lock();
-        let slow = wires.slow_us.iter().filter(|(id, by_us)| **by_us > 0 && wires.homes.contains_key(id));
+        let slow = wires.slow_us.iter().filter(|(id, by_us)| **by_us > 0 && wires.members.contains_key(id));
         slow.map(|(id, _)| *id).next()
     }
 
     /// Ends all network faults: from now on nothing is lost, duplicated, cut or slowed.
-    pub(crate) fn calm(&self) {
+    pub(crate) fn heal(&self) {
         let mut wires = self.0.lock();
-        wires.calm = true;
+        wires.is_healed = true;
         wires.cut.clear();
         wires.slow_us.clear();
         wires.held_us.clear();
     }
 
     /// Advances the time, and delivers the parcels that are due.
-    pub(crate) fn deliver(&self, now_us: u64) {
+    pub(crate) fn deliver_due_messages(&self, now_us: u64) {
         self.0.lock().now_us = now_us;
         loop {
             let parcel = {
                 let mut wires = self.0.lock();
-                let due = wires.parcels.first_key_value().map(|(key, _)| *key).filter(|(at, _)| *at <= now_us);
-                let Some(parcel) = due.and_then(|key| wires.parcels.remove(&key)) else { return };
-                let there = wires.homes.get(&parcel.to).map(|home| home.life);
-                let stale = parcel.life.is_some() && parcel.life != there;
+                let due = wires.in_flight.first_key_value().map(|(key, _)| *key).filter(|(at, _)| *at <= now_us);
+                let Some(parcel) = due.and_then(|key| wires.in_flight.remove(&key)) else { return };
+                let there = wires.members.get(&parcel.to).map(|home| home.generation);
+                let stale = parcel.generation.is_some() && parcel.generation != there;
                 if wires.is_cut(parcel.from, parcel.to) {
-                    wires.strand(parcel);
+                    wires.drop_and_reset_later(parcel);
                     continue;
                 }
-                wires.carried += 1;
+                wires.delivered_count += 1;
                 (!stale).then_some(parcel)
             };
             if let Some(parcel) = parcel {
@@ -173,60 +173,60 @@ impl Net {
     /// so that later parcels can be ordered after it.
     fn send(&self, from: MemberId, to: MemberId, after: u64, action: impl FnOnce() + Send + 'static) -> u64 {
         let mut wires = self.0.lock();
-        let life = wires.homes.get(&to).map(|home| home.life);
-        let at = wires.arrival(from, to).max(after);
+        let life = wires.members.get(&to).map(|home| home.generation);
+        let at = wires.pick_arrival_us(from, to).max(after);
         if to != CLIENTS && life.is_none() {
             return at;
         }
-        let parcel = Parcel { from, to, life, action: Box::new(action) };
-        let lost = wires.loses(from, to);
+        let parcel = Message { from, to, generation: life, action: Box::new(action) };
+        let lost = wires.should_drop(from, to);
         if lost {
-            wires.strand(parcel);
+            wires.drop_and_reset_later(parcel);
         } else {
-            wires.put(at, parcel);
+            wires.enqueue(at, parcel);
         }
         at
     }
 
     /// Checks whether a connection can be made. The error is how long the failure takes to notice.
-    fn connects(&self, from: MemberId, to: MemberId) -> Result<(), Duration> {
+    fn try_connect(&self, from: MemberId, to: MemberId) -> Result<(), Duration> {
         let mut wires = self.0.lock();
-        if !wires.homes.contains_key(&to) {
+        if !wires.members.contains_key(&to) {
             return Err(Duration::from_millis(1));
         }
         // On a cut link, half of the calls use an existing connection that is not yet known to be dead.
-        if (wires.is_cut(from, to) || wires.is_cut(to, from)) && wires.rng.percent(50) {
+        if (wires.is_cut(from, to) || wires.is_cut(to, from)) && wires.rng.percent_chance(50) {
             return Err(Duration::from_millis(wires.rng.between(5, 150)));
         }
         Ok(())
     }
 
-    fn doubles(&self, lane: Lane) -> bool {
+    fn should_duplicate(&self, lane: Lane) -> bool {
         let mut wires = self.0.lock();
-        let often = wires.swarm.doubled;
-        lane == Lane::Control && !wires.calm && wires.rng.below(10_000) < often
+        let often = wires.swarm.duplication_rate;
+        lane == Lane::Control && !wires.is_healed && wires.rng.below(10_000) < often
     }
 
     /// Returns the transport for member `from`.
-    pub(crate) fn wire(&self, from: MemberId) -> Wire {
-        Wire { net: self.clone(), from }
+    pub(crate) fn transport_for(&self, from: MemberId) -> SimTransport {
+        SimTransport { net: self.clone(), from }
     }
 
-    /// Runs `ask` on a member and returns the result to the client. Call it on the clients' runtime.
-    pub(crate) async fn ask<T: Send + 'static>(
+    /// Runs `call_member` on a member and returns the result to the client. Call it on the clients' runtime.
+    pub(crate) async fn call_member<T: Send + 'static>(
         &self,
         to: MemberId,
         patience: Duration,
-        ask: impl FnOnce(Home) -> BoxFuture<'static, T> + Send + 'static,
-    ) -> Reach<T> {
-        if self.home(to).is_none() {
+        ask: impl FnOnce(MemberHandles) -> BoxFuture<'static, T> + Send + 'static,
+    ) -> CallOutcome<T> {
+        if self.member_handles(to).is_none() {
             tokio::time::sleep(Duration::from_millis(1)).await;
-            return Reach::NotSent;
+            return CallOutcome::NotSent;
         }
         let (give, take) = oneshot::channel();
         let net = self.clone();
         self.send(CLIENTS, to, 0, move || {
-            let Some(home) = net.home(to) else { return };
+            let Some(home) = net.member_handles(to) else { return };
             let back = net.clone();
             home.runtime.clone().spawn(async move {
                 let answer = ask(home).await;
@@ -234,27 +234,27 @@ impl Net {
             });
         });
         match tokio::time::timeout(patience, take).await {
-            Ok(Ok(answer)) => Reach::Got(answer),
-            Ok(Err(_)) | Err(_) => Reach::Lost,
+            Ok(Ok(answer)) => CallOutcome::Response(answer),
+            Ok(Err(_)) | Err(_) => CallOutcome::Lost,
         }
     }
 }
 
 /// The network outcome of a client's request.
 #[derive(Debug)]
-pub(crate) enum Reach<T> {
-    Got(T),
+pub(crate) enum CallOutcome<T> {
+    Response(T),
     /// It may have reached the member.
     Lost,
     NotSent,
 }
 
-impl Wires {
+impl NetState {
     fn is_cut(&self, from: MemberId, to: MemberId) -> bool {
         self.cut.contains(&(from, to))
     }
 
-    fn arrival(&mut self, from: MemberId, to: MemberId) -> u64 {
+    fn pick_arrival_us(&mut self, from: MemberId, to: MemberId) -> u64 {
         let (low, high) = self.swarm.delay_us;
         let slow = |id: MemberId| self.slow_us.get(&id).copied().unwrap_or(0);
         let slow_us = if from == CLIENTS || to == CLIENTS { 0 } else { slow(from).max(slow(to)) };
@@ -266,43 +266,46 @@ impl Wires {
         }
     }
 
-    fn loses(&mut self, from: MemberId, to: MemberId) -> bool {
+    fn should_drop(&mut self, from: MemberId, to: MemberId) -> bool {
         let often = match (from, to) {
-            (_, CLIENTS) => self.swarm.lost_answers,
+            (_, CLIENTS) => self.swarm.response_loss_rate,
             (CLIENTS, _) => 0,
-            _ => self.swarm.lost,
+            _ => self.swarm.loss_rate,
         };
-        !self.calm && self.rng.below(10_000) < often
+        !self.is_healed && self.rng.below(10_000) < often
     }
 
-    fn put(&mut self, at: u64, parcel: Parcel) {
-        self.numbered += 1;
-        self.parcels.insert((at, self.numbered), parcel);
+    fn enqueue(&mut self, at: u64, parcel: Message) {
+        self.last_sequence += 1;
+        self.in_flight.insert((at, self.last_sequence), parcel);
     }
 
     /// Drops a parcel. Its connection hangs for a while and is then reset.
-    fn strand(&mut self, parcel: Parcel) {
+    fn drop_and_reset_later(&mut self, parcel: Message) {
         let reset_us = self.now_us + self.rng.between(1_000, 1_500_000);
-        let Parcel { action, .. } = parcel;
-        self.put(reset_us, Parcel { from: CLIENTS, to: CLIENTS, life: None, action: Box::new(move || drop(action)) });
+        let Message { action, .. } = parcel;
+        self.enqueue(
+            reset_us,
+            Message { from: CLIENTS, to: CLIENTS, generation: None, action: Box::new(move || drop(action)) },
+        );
     }
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Wire {
+pub(crate) struct SimTransport {
     net: Net,
     from: MemberId,
 }
 
-fn lost() -> TransportError {
+fn connection_lost_error() -> TransportError {
     TransportError::Failed("the connection was lost".into())
 }
 
-impl Wire {
+impl SimTransport {
     fn send_call(&self, to: MemberId, request: Bytes, answer: Option<oneshot::Sender<Result<Bytes, TransportError>>>) {
         let (net, from) = (self.net.clone(), self.from);
         self.net.send(from, to, 0, move || {
-            let Some(home) = net.home(to) else { return };
+            let Some(home) = net.member_handles(to) else { return };
             let back = net.clone();
             home.runtime.clone().spawn(async move {
                 let answered = home.consensus.responder().answer(request).await;
@@ -314,7 +317,7 @@ impl Wire {
     }
 }
 
-impl Transport for Wire {
+impl Transport for SimTransport {
     fn call(
         &self,
         peer: Peer,
@@ -324,18 +327,18 @@ impl Transport for Wire {
     ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let wire = self.clone();
         Box::pin(async move {
-            if let Err(after) = wire.net.connects(wire.from, peer.id) {
+            if let Err(after) = wire.net.try_connect(wire.from, peer.id) {
                 tokio::time::sleep(after.min(timeout)).await;
                 return Err(TransportError::Unreachable(format!("no way to {}", peer.id)));
             }
             let (give, take) = oneshot::channel();
-            if wire.net.doubles(lane) {
+            if wire.net.should_duplicate(lane) {
                 wire.send_call(peer.id, request.clone(), None);
             }
             wire.send_call(peer.id, request, Some(give));
             match tokio::time::timeout(timeout, take).await {
                 Ok(Ok(answer)) => answer,
-                Ok(Err(_)) => Err(lost()),
+                Ok(Err(_)) => Err(connection_lost_error()),
                 Err(_) => Err(TransportError::Failed("no answer in time".into())),
             }
         })
@@ -350,17 +353,17 @@ impl Transport for Wire {
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>> {
         let wire = self.clone();
         Box::pin(async move {
-            if let Err(after) = wire.net.connects(wire.from, peer.id) {
+            if let Err(after) = wire.net.try_connect(wire.from, peer.id) {
                 tokio::time::sleep(after.min(timeout)).await;
                 return Err(TransportError::Unreachable(format!("no way to {}", peer.id)));
             }
-            Ok(wire.open(peer.id, lane, requests))
+            Ok(wire.open_stream(peer.id, lane, requests))
         })
     }
 }
 
-impl Wire {
-    fn open(
+impl SimTransport {
+    fn open_stream(
         &self,
         to: MemberId,
         lane: Lane,
@@ -369,12 +372,12 @@ impl Wire {
         let broken = CancellationToken::new();
         let (up, at_peer) = mpsc::unbounded_channel::<Bytes>();
         let (down, at_home) = mpsc::unbounded_channel::<Result<Bytes, TransportError>>();
-        let way = Way::new(&self.net, (self.from, to), &broken);
-        let back = Way::new(&self.net, (to, self.from), &broken);
+        let way = StreamDirection::new(&self.net, (self.from, to), &broken);
+        let back = StreamDirection::new(&self.net, (to, self.from), &broken);
         let serve = {
             let (net, broken) = (self.net.clone(), broken.clone());
             move || {
-                let Some(home) = net.home(to) else { return broken.cancel() };
+                let Some(home) = net.member_handles(to) else { return broken.cancel() };
                 home.runtime.clone().spawn(async move {
                     let requests = stream::unfold((at_peer, broken.clone()), |(mut at_peer, broken)| async move {
                         let next = broken.run_until_cancelled(at_peer.recv()).await??;
@@ -398,14 +401,14 @@ impl Wire {
             }
             way.send(move || drop(up));
         });
-        let open = Open { broken, at_home };
+        let open = ResponseStream { broken, responses: at_home };
         stream::unfold(Some(open), |open| async move {
             let mut open = open?;
             let broken = open.broken.clone();
-            match broken.run_until_cancelled(open.at_home.recv()).await {
+            match broken.run_until_cancelled(open.responses.recv()).await {
                 Some(Some(answer)) => Some((answer, Some(open))),
                 Some(None) => None,
-                None => Some((Err(lost()), None)),
+                None => Some((Err(connection_lost_error()), None)),
             }
         })
         .boxed()
@@ -413,35 +416,35 @@ impl Wire {
 }
 
 /// The caller's end of a stream. Dropping it ends the stream.
-struct Open {
+struct ResponseStream {
     broken: CancellationToken,
-    at_home: mpsc::UnboundedReceiver<Result<Bytes, TransportError>>,
+    responses: mpsc::UnboundedReceiver<Result<Bytes, TransportError>>,
 }
 
-impl Drop for Open {
+impl Drop for ResponseStream {
     fn drop(&mut self) {
         self.broken.cancel();
     }
 }
 
 /// One direction of a stream. It delivers in order and without gaps, or it breaks.
-struct Way {
+struct StreamDirection {
     net: Net,
     from: MemberId,
     to: MemberId,
-    last: AtomicU64,
+    last_arrival_us: AtomicU64,
     sent: AtomicU64,
     received: Arc<AtomicU64>,
     broken: CancellationToken,
 }
 
 /// A guard that breaks the stream if its parcel is dropped before it arrives.
-struct Carried {
+struct DeliveryGuard {
     broken: CancellationToken,
     arrived: bool,
 }
 
-impl Drop for Carried {
+impl Drop for DeliveryGuard {
     fn drop(&mut self) {
         if !self.arrived {
             self.broken.cancel();
@@ -449,13 +452,13 @@ impl Drop for Carried {
     }
 }
 
-impl Way {
+impl StreamDirection {
     fn new(net: &Net, (from, to): (MemberId, MemberId), broken: &CancellationToken) -> Self {
         Self {
             net: net.clone(),
             from,
             to,
-            last: AtomicU64::new(0),
+            last_arrival_us: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             received: Arc::default(),
             broken: broken.clone(),
@@ -465,8 +468,8 @@ impl Way {
     fn send(&self, action: impl FnOnce() + Send + 'static) {
         let number = self.sent.fetch_add(1, Ordering::Relaxed);
         let received = self.received.clone();
-        let carried = Carried { broken: self.broken.clone(), arrived: false };
-        let at = self.net.send(self.from, self.to, self.last.load(Ordering::Relaxed), move || {
+        let carried = DeliveryGuard { broken: self.broken.clone(), arrived: false };
+        let at = self.net.send(self.from, self.to, self.last_arrival_us.load(Ordering::Relaxed), move || {
             // Capture the whole guard, so that it is dropped with the closure.
             let mut carried = carried;
             // After a loss, nothing more arrives on this stream.
@@ -476,6 +479,6 @@ impl Way {
                 action();
             }
         });
-        self.last.store(at, Ordering::Relaxed);
+        self.last_arrival_us.store(at, Ordering::Relaxed);
     }
 }

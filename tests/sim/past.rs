@@ -1,7 +1,7 @@
 //! A client that queries history, and sometimes reverts keys.
 
-use super::client::{Client, Settled, one, put};
-use super::ledger::Look;
+use super::client::{Client, RequestOutcome, put_op, single_op_txn};
+use super::ledger::HistoryQuery;
 use bytes::Bytes;
 use tenure::model::{DiffOp, KeyRange, KeyValue, LeaseChoice, Op, Revision};
 use tenure::service::{Answer, Point, ReadOptions, RevertOp};
@@ -11,60 +11,63 @@ const KEYS: u64 = 12;
 const OWN: &str = "r/";
 
 impl Client {
-    pub(crate) async fn look_back(mut self) {
-        while !self.is_over() {
+    pub(crate) async fn run_history_queries(mut self) {
+        while !self.should_stop() {
             match self.rng.below(10) {
-                0..3 => self.scribble().await,
-                3..6 => self.compare().await,
-                6..8 => self.find().await,
-                _ => self.take_back().await,
+                0..3 => self.put_or_delete_key().await,
+                3..6 => self.diff_revisions().await,
+                6..8 => self.find_revision_by_time().await,
+                _ => self.revert_keys().await,
             }
-            self.think(10, 200).await;
+            self.sleep_randomly(10, 200).await;
         }
     }
 
-    async fn scribble(&mut self) {
+    async fn put_or_delete_key(&mut self) {
         let key = Bytes::from(format!("{OWN}{}", self.rng.below(KEYS)));
         let value = Bytes::from(format!("scribble {}", self.rng.below(3)));
-        let op = if self.rng.percent(80) {
-            put(&key, &value, LeaseChoice::Detach)
+        let op = if self.rng.percent_chance(80) {
+            put_op(&key, &value, LeaseChoice::Detach)
         } else {
             Op::Delete { range: KeyRange::key(key), prev_kv: false }
         };
-        if let Some(to) = self.anyone() {
-            self.txn(to, one(op), None).await;
+        if let Some(to) = self.pick_running_member() {
+            self.txn(to, single_op_txn(op), None).await;
         }
     }
 
     /// Returns a random recent revision.
-    fn lately(&mut self) -> Revision {
+    fn pick_recent_revision(&mut self) -> Revision {
         let back = i64::try_from(self.rng.below(80)).unwrap_or(0);
-        (self.ledger.floor() - back).max(1)
+        (self.ledger.highest_acked_revision() - back).max(1)
     }
 
-    async fn compare(&mut self) {
-        let (from, to) = (self.lately(), self.lately());
-        let range = KeyRange::prefix(if self.rng.percent(50) { OWN } else { "" });
-        let Some(member) = self.anyone() else { return };
-        let (context, who) = (self.context(), self.fresh("compares"));
+    async fn diff_revisions(&mut self) {
+        let (from, to) = (self.pick_recent_revision(), self.pick_recent_revision());
+        let range = KeyRange::prefix(if self.rng.percent_chance(50) { OWN } else { "" });
+        let Some(member) = self.pick_running_member() else { return };
+        let (context, who) = (self.random_timeout_context(), self.unique_name("compares"));
         let op = DiffOp { range: range.clone(), from, to, resume: None, limit: 10_000, bytes_max: 16 << 20 };
-        let asked = self.ask(member, move |home| {
+        let asked = self.send_request(member, move |home| {
             Box::pin(async move { home.service.past().diff(&context, ReadOptions::default(), op).await })
         });
-        let Settled::Answer(answer) = asked.await else { return };
+        let RequestOutcome::Answer(answer) = asked.await else { return };
         let value = |kv: Option<KeyValue>| kv.map(|kv| kv.value);
         let seen = answer.body.items.into_iter().map(|item| (item.key, value(item.before), value(item.after)));
-        let look = Look::Diff { who, range, from, to, seen: seen.collect() };
-        self.ledger.book().looks.push(look);
+        let look = HistoryQuery::Diff { who, range, from, to, seen: seen.collect() };
+        self.ledger.lock_records().history_queries.push(look);
     }
 
-    async fn find(&mut self) {
-        let newest = self.lately();
-        let Some(at_ms) = self.ledger.book().told.get(&newest).map(|told| told.events.stamp.at_ms) else { return };
+    async fn find_revision_by_time(&mut self) {
+        let newest = self.pick_recent_revision();
+        let Some(at_ms) = self.ledger.lock_records().revisions.get(&newest).map(|told| told.events.stamp.at_ms) else {
+            return;
+        };
         let at_ms = at_ms.saturating_add(self.rng.below(200));
-        let Some(member) = self.anyone() else { return };
-        let (context, who, floor) = (self.context(), self.fresh("finds"), self.ledger.floor());
-        let asked = self.ask(member, move |home| {
+        let Some(member) = self.pick_running_member() else { return };
+        let (context, who, floor) =
+            (self.random_timeout_context(), self.unique_name("finds"), self.ledger.highest_acked_revision());
+        let asked = self.send_request(member, move |home| {
             Box::pin(async move {
                 let found =
                     home.service.past().find_revision(&context, ReadOptions::default(), Point::At(at_ms)).await?;
@@ -72,24 +75,29 @@ impl Client {
                 Ok(Answer { header: home.service.header(), body, replayed: false })
             })
         });
-        let Settled::Answer(answer) = asked.await else { return };
+        let RequestOutcome::Answer(answer) = asked.await else { return };
         let (found, compacted) = answer.body;
-        self.ledger.book().looks.push(Look::Find { who, at_ms, found, floor, compacted });
+        self.ledger.lock_records().history_queries.push(HistoryQuery::Find { who, at_ms, found, floor, compacted });
     }
 
-    async fn take_back(&mut self) {
-        let (to, range) = (self.lately(), KeyRange::prefix(OWN));
-        let Some(member) = self.anyone() else { return };
-        let (context, who) = (self.context(), self.fresh("takes back"));
+    async fn revert_keys(&mut self) {
+        let (to, range) = (self.pick_recent_revision(), KeyRange::prefix(OWN));
+        let Some(member) = self.pick_running_member() else { return };
+        let (context, who) = (self.random_timeout_context(), self.unique_name("takes back"));
         let op = RevertOp { range: range.clone(), to, seen: None, leased: false };
-        let asked = self.ask(member, move |home| {
+        let asked = self.send_request(member, move |home| {
             Box::pin(async move {
                 let plan = home.service.past().plan_revert(&context, op).await?.body;
                 home.service.past().revert(&context, plan, None).await
             })
         });
-        let Settled::Answer(answer) = asked.await else { return };
-        self.ledger.acked(answer.header.revision);
-        self.ledger.book().looks.push(Look::Revert { who, range, to, revision: answer.body.revision });
+        let RequestOutcome::Answer(answer) = asked.await else { return };
+        self.ledger.record_acked_revision(answer.header.revision);
+        self.ledger.lock_records().history_queries.push(HistoryQuery::Revert {
+            who,
+            range,
+            to,
+            revision: answer.body.revision,
+        });
     }
 }

@@ -51,21 +51,21 @@ pub(crate) const FAULTS: [Fault; 13] = [
 ];
 
 #[derive(Debug, Clone)]
-pub(crate) struct Swarm {
+pub(crate) struct RunParameters {
     pub(crate) members: u64,
     pub(crate) tick_us: u64,
     /// How long the fault phase lasts. The healing phase follows it.
-    pub(crate) faulty_ms: u64,
+    pub(crate) fault_phase_ms: u64,
     pub(crate) fault_every_ms: u64,
     pub(crate) faults: Vec<Fault>,
     /// The percentage of leader changes that trigger a fault immediately, at the start of the term.
-    pub(crate) faults_at_begin: u64,
+    pub(crate) new_leader_fault_percent: u64,
     pub(crate) delay_us: (u64, u64),
     /// Messages between members that are lost, per 10,000. `doubled` is the same rate for duplicated calls.
-    pub(crate) lost: u64,
-    pub(crate) doubled: u64,
+    pub(crate) loss_rate: u64,
+    pub(crate) duplication_rate: u64,
     /// Responses to clients that are lost, per 10,000.
-    pub(crate) lost_answers: u64,
+    pub(crate) response_loss_rate: u64,
     /// The minimum and maximum duration of a sync.
     pub(crate) sync_us: (u64, u64),
     pub(crate) snapshot_log_bytes: u64,
@@ -80,42 +80,42 @@ pub(crate) struct Swarm {
 }
 
 /// Returns the faults named in `TENURE_SIM_FAULTS`, which override the seed's choice.
-pub(crate) fn wanted() -> Option<Vec<Fault>> {
+pub(crate) fn faults_from_env() -> Option<Vec<Fault>> {
     let text = std::env::var("TENURE_SIM_FAULTS").ok()?;
     let named = |name: &str| FAULTS.into_iter().find(|fault| format!("{fault:?}") == name);
     let faults: Option<Vec<Fault>> = text.split(',').map(named).collect();
     Some(faults.unwrap_or_else(|| panic!("TENURE_SIM_FAULTS={text}: expected some of {FAULTS:?}, with commas")))
 }
 
-impl Swarm {
-    pub(crate) fn drawn(rng: &mut Rng) -> Self {
-        let mut faults: Vec<Fault> = FAULTS.into_iter().filter(|_| rng.percent(60)).collect();
+impl RunParameters {
+    pub(crate) fn random(rng: &mut Rng) -> Self {
+        let mut faults: Vec<Fault> = FAULTS.into_iter().filter(|_| rng.percent_chance(60)).collect();
         if faults.is_empty() {
             faults.push(Fault::Kill);
         }
-        if let Some(wanted) = wanted() {
+        if let Some(wanted) = faults_from_env() {
             faults = wanted;
         }
-        let slowest = if rng.percent(70) { 6_000 } else { 40_000 };
+        let slowest = if rng.percent_chance(70) { 6_000 } else { 40_000 };
         Self {
-            members: if rng.percent(75) { 3 } else { 5 },
+            members: if rng.percent_chance(75) { 3 } else { 5 },
             tick_us: 4_000,
-            faulty_ms: rng.between(10_000, 14_000),
+            fault_phase_ms: rng.between(10_000, 14_000),
             fault_every_ms: rng.between(400, 1_500),
             faults,
-            faults_at_begin: if rng.percent(50) { rng.between(20, 100) } else { 0 },
+            new_leader_fault_percent: if rng.percent_chance(50) { rng.between(20, 100) } else { 0 },
             delay_us: (200, rng.between(1_000, slowest)),
-            lost: if rng.percent(50) { rng.between(1, 60) } else { 0 },
-            doubled: if rng.percent(50) { rng.between(1, 300) } else { 0 },
-            lost_answers: if rng.percent(70) { rng.between(1, 300) } else { 0 },
+            loss_rate: if rng.percent_chance(50) { rng.between(1, 60) } else { 0 },
+            duplication_rate: if rng.percent_chance(50) { rng.between(1, 300) } else { 0 },
+            response_loss_rate: if rng.percent_chance(70) { rng.between(1, 300) } else { 0 },
             sync_us: (500, rng.between(1_000, 12_000)),
             snapshot_log_bytes: rng.between(8, 64) << 10,
-            ring_bytes: if rng.percent(50) { 4 << 10 } else { 1 << 20 },
+            ring_bytes: if rng.percent_chance(50) { 4 << 10 } else { 1 << 20 },
             segment_bytes: rng.between(16, 128) << 10,
             workers: rng.between(3, 6),
-            snapshots: rng.percent(60),
-            compactions: rng.percent(60),
-            namespaces: rng.percent(50),
+            snapshots: rng.percent_chance(60),
+            compactions: rng.percent_chance(60),
+            namespaces: rng.percent_chance(50),
         }
     }
 }

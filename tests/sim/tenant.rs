@@ -1,61 +1,61 @@
 //! A client that works in its own namespaces, with a counter and leased keys. Its operations are not recorded in the
 //! ledger, so any that leaked into the default namespace would be detected there.
 
-use super::client::{Client, Settled, one, put};
+use super::client::{Client, RequestOutcome, put_op, single_op_txn};
 use bytes::Bytes;
 use tenure::model::{KeyRange, LeaseChoice, LeaseLabel, NamespaceLimits, Op, RangeOp, Reply};
 use tenure::service::{Answer, LeaseGrant, ReadOptions};
 
 /// A namespace, and the counts of increments that bound its counter.
 #[derive(Default)]
-struct Stay {
+struct TenantNamespace {
     name: String,
     acked: i64,
     unknown: i64,
 }
 
 impl Client {
-    pub(crate) async fn dwell(mut self) {
-        let mut stay = self.settle().await;
-        while !self.is_over() {
+    pub(crate) async fn run_namespace_workload(mut self) {
+        let mut stay = self.create_namespace().await;
+        while !self.should_stop() {
             match self.rng.below(100) {
-                0..50 => self.add_there(&mut stay).await,
-                50..75 => self.check_there(&stay).await,
-                75..92 => self.lease_there(&stay).await,
-                92..96 => self.manage(&stay.name, true).await,
+                0..50 => self.increment_namespace_counter(&mut stay).await,
+                50..75 => self.check_namespace_counter(&stay).await,
+                75..92 => self.put_leased_namespace_key(&stay).await,
+                92..96 => self.limit_or_delete_namespace(&stay.name, true).await,
                 _ => {
-                    self.manage(&stay.name, false).await;
-                    stay = self.settle().await;
+                    self.limit_or_delete_namespace(&stay.name, false).await;
+                    stay = self.create_namespace().await;
                 }
             }
-            self.think(0, 80).await;
+            self.sleep_randomly(0, 80).await;
         }
     }
 
     /// Creates a namespace with a new name. Retries, because that fails until all members support namespaces.
-    async fn settle(&mut self) -> Stay {
+    async fn create_namespace(&mut self) -> TenantNamespace {
         loop {
-            let name = self.fresh("n").replace(' ', "-");
-            if let Some(to) = self.anyone() {
-                let (context, new) = (self.context(), name.clone());
-                let made = self.ask(to, move |home| {
+            let name = self.unique_name("n").replace(' ', "-");
+            if let Some(to) = self.pick_running_member() {
+                let (context, new) = (self.random_timeout_context(), name.clone());
+                let made = self.send_request(to, move |home| {
                     Box::pin(
                         async move { home.service.namespace_table().create(&context, &new, |limits| limits).await },
                     )
                 });
-                if matches!(made.await, Settled::Answer(..)) || self.is_over() {
-                    return Stay { name, ..Stay::default() };
+                if matches!(made.await, RequestOutcome::Answer(..)) || self.should_stop() {
+                    return TenantNamespace { name, ..TenantNamespace::default() };
                 }
             }
-            self.think(20, 200).await;
+            self.sleep_randomly(20, 200).await;
         }
     }
 
     /// If `stays`, sets limits on the namespace that are never reached. Otherwise deletes it.
-    async fn manage(&mut self, name: &str, stays: bool) {
-        let Some(to) = self.anyone() else { return };
-        let (context, name, keys) = (self.context(), name.to_owned(), 1000 + self.rng.below(10));
-        let changed = self.ask(to, move |home| {
+    async fn limit_or_delete_namespace(&mut self, name: &str, stays: bool) {
+        let Some(to) = self.pick_running_member() else { return };
+        let (context, name, keys) = (self.random_timeout_context(), name.to_owned(), 1000 + self.rng.below(10));
+        let changed = self.send_request(to, move |home| {
             Box::pin(async move {
                 if !stays {
                     return home.service.namespace_table().delete(&context, &name).await;
@@ -69,36 +69,36 @@ impl Client {
         drop(changed.await);
     }
 
-    async fn txn_there(&mut self, stay: &Stay, op: Op) -> Settled<Reply> {
-        let Some(to) = self.anyone() else { return Settled::No };
-        let (context, name) = (self.context(), stay.name.clone());
-        let asked = self.ask(to, move |home| {
-            Box::pin(
-                async move { home.service.login().enter_public(&name).await?.kv().txn(&context, one(op), None).await },
-            )
+    async fn txn_in_namespace(&mut self, stay: &TenantNamespace, op: Op) -> RequestOutcome<Reply> {
+        let Some(to) = self.pick_running_member() else { return RequestOutcome::NotApplied };
+        let (context, name) = (self.random_timeout_context(), stay.name.clone());
+        let asked = self.send_request(to, move |home| {
+            Box::pin(async move {
+                home.service.login().enter_public(&name).await?.kv().txn(&context, single_op_txn(op), None).await
+            })
         });
         asked.await
     }
 
-    async fn add_there(&mut self, stay: &mut Stay) {
+    async fn increment_namespace_counter(&mut self, stay: &mut TenantNamespace) {
         let (key, lease) = ("counter".into(), LeaseChoice::Keep);
         let add = Op::Add { key, by: 1, initial: 0, min: None, max: None, clamp: false, lease };
-        match self.txn_there(stay, add).await {
-            Settled::Answer(..) => {
+        match self.txn_in_namespace(stay, add).await {
+            RequestOutcome::Answer(..) => {
                 stay.acked += 1;
-                self.ledger.book().elsewhere += 1;
+                self.ledger.lock_records().namespace_writes += 1;
             }
-            Settled::Unknown => stay.unknown += 1,
-            Settled::Refused | Settled::No => {}
+            RequestOutcome::Unknown => stay.unknown += 1,
+            RequestOutcome::Rejected | RequestOutcome::NotApplied => {}
         }
     }
 
-    async fn check_there(&mut self, stay: &Stay) {
-        let Some(to) = self.anyone() else { return };
-        let (context, name) = (self.context(), stay.name.clone());
-        let asked = self.ask(to, move |home| {
+    async fn check_namespace_counter(&mut self, stay: &TenantNamespace) {
+        let Some(to) = self.pick_running_member() else { return };
+        let (context, name) = (self.random_timeout_context(), stay.name.clone());
+        let asked = self.send_request(to, move |home| {
             Box::pin(async move {
-                let range = RangeOp::newest(KeyRange::key("counter"));
+                let range = RangeOp::at_latest_revision(KeyRange::key("counter"));
                 home.service
                     .login()
                     .enter_public(&name)
@@ -109,10 +109,10 @@ impl Client {
             })
         });
         let found = match asked.await {
-            Settled::Answer(answer) => answer.body.kvs,
+            RequestOutcome::Answer(answer) => answer.body.kvs,
             // The namespace is gone, and so are its acknowledged writes.
-            Settled::Refused if stay.acked > 0 => {
-                return self.ledger.violate(format!("namespaces: {} is gone, and nobody ended it", stay.name));
+            RequestOutcome::Rejected if stay.acked > 0 => {
+                return self.ledger.record_violation(format!("namespaces: {} is gone, and nobody ended it", stay.name));
             }
             _ => return,
         };
@@ -121,23 +121,24 @@ impl Client {
         if !sound {
             let (least, most) = (stay.acked, stay.acked + stay.unknown);
             let what = format!("namespaces: the counter of {} is {value}, not from {least} to {most}", stay.name);
-            self.ledger.violate(what);
+            self.ledger.record_violation(what);
         }
     }
 
     /// Grants a lease, attaches a key, and never renews it. Both must expire by themselves.
-    async fn lease_there(&mut self, stay: &Stay) {
-        let (Some(to), Ok(id)) = (self.anyone(), i64::try_from(self.rng.next() >> 2)) else { return };
-        let (context, name, ttl_ms) = (self.context(), stay.name.clone(), self.rng.between(1_000, 3_000));
+    async fn put_leased_namespace_key(&mut self, stay: &TenantNamespace) {
+        let (Some(to), Ok(id)) = (self.pick_running_member(), i64::try_from(self.rng.next() >> 2)) else { return };
+        let (context, name, ttl_ms) =
+            (self.random_timeout_context(), stay.name.clone(), self.rng.between(1_000, 3_000));
         let grant = LeaseGrant { id: Some(id), ttl_ms, label: LeaseLabel::default() };
-        let granted = self.ask(to, move |home| {
+        let granted = self.send_request(to, move |home| {
             Box::pin(async move {
                 home.service.login().enter_public(&name).await?.lease().grant(&context, grant, None).await
             })
         });
-        if matches!(granted.await, Settled::Answer(..)) {
-            let (key, value) = (Bytes::from(self.fresh("leased")), Bytes::from_static(b"v"));
-            drop(self.txn_there(stay, put(&key, &value, LeaseChoice::Attach(id))).await);
+        if matches!(granted.await, RequestOutcome::Answer(..)) {
+            let (key, value) = (Bytes::from(self.unique_name("leased")), Bytes::from_static(b"v"));
+            drop(self.txn_in_namespace(stay, put_op(&key, &value, LeaseChoice::Attach(id))).await);
         }
     }
 }

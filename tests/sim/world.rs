@@ -4,15 +4,15 @@
 //! the new time, in random order. A healing phase follows the faults: everything is repaired, and the cluster must
 //! respond and converge in bounded time.
 
-use super::client::{Client, one, put};
-use super::host::{Host, Process, Setting, Trace, runtime};
+use super::client::{Client, put_op, single_op_txn};
+use super::host::{Environment, Host, Process, Trace, build_paused_runtime};
 use super::invariants;
-use super::ledger::Fate;
+use super::ledger::WriteOutcome;
 use super::nemesis::Nemesis;
 use super::net::Net;
-use super::operator::Orders;
+use super::operator::MembershipRequests;
 use super::rng::Rng;
-use super::swarm::Swarm;
+use super::swarm::RunParameters;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -27,23 +27,23 @@ use tokio::runtime::Runtime;
 use tokio::time::Instant;
 
 /// The interval between checks of the members' logs.
-const LOOK_US: u64 = 200_000;
+const CHECK_INTERVAL_US: u64 = 200_000;
 /// How long a healed cluster may take to answer through every member, and then to agree.
-const ANSWERS_US: u64 = 15_000_000;
-const AGREES_US: u64 = 15_000_000;
+const RESPONSE_TIMEOUT_US: u64 = 15_000_000;
+const CONVERGENCE_TIMEOUT_US: u64 = 15_000_000;
 
 pub(crate) struct World {
-    setting: Setting,
+    setting: Environment,
     rng: Rng,
     hosts: BTreeMap<MemberId, Host>,
     clients: Runtime,
     clients_origin: Instant,
     /// Clients that have not finished.
-    busy: Arc<AtomicU64>,
-    ending: Arc<AtomicBool>,
-    orders: Arc<Mutex<Orders>>,
+    running_clients: Arc<AtomicU64>,
+    is_stopping: Arc<AtomicBool>,
+    orders: Arc<Mutex<MembershipRequests>>,
     trace: Trace,
-    looked_us: u64,
+    last_check_us: u64,
 }
 
 /// The results and statistics of a run.
@@ -55,16 +55,16 @@ pub(crate) struct Report {
     pub(crate) faults: u64,
     pub(crate) terms: u64,
     pub(crate) acked: u64,
-    pub(crate) elsewhere: u64,
+    pub(crate) namespace_writes: u64,
     pub(crate) unknown: u64,
     pub(crate) reads: u64,
     pub(crate) events: u64,
     pub(crate) grants: u64,
     pub(crate) changes: u64,
     pub(crate) revisions: u64,
-    pub(crate) parcels: u64,
+    pub(crate) messages: u64,
     pub(crate) states: u64,
-    pub(crate) logged: u64,
+    pub(crate) log_entries_checked: u64,
 }
 
 impl fmt::Display for Report {
@@ -78,13 +78,13 @@ impl fmt::Display for Report {
             self.terms,
             self.revisions,
             self.acked,
-            self.elsewhere,
+            self.namespace_writes,
             self.unknown,
             self.reads,
             self.events,
             self.grants,
             self.changes,
-            self.parcels
+            self.messages
         )
     }
 }
@@ -92,10 +92,10 @@ impl fmt::Display for Report {
 impl World {
     fn new(seed: u64) -> Self {
         let mut rng = Rng::new(seed);
-        let swarm = Swarm::drawn(&mut rng);
+        let swarm = RunParameters::random(&mut rng);
         let net = Net::new(&swarm, rng.fork());
-        let setting = Setting { swarm, net, ledger: Arc::default() };
-        let clients = runtime();
+        let setting = Environment { swarm, net, ledger: Arc::default() };
+        let clients = build_paused_runtime();
         let clients_origin = clients.block_on(async { Instant::now() });
         Self {
             setting,
@@ -103,11 +103,11 @@ impl World {
             hosts: BTreeMap::new(),
             clients,
             clients_origin,
-            busy: Arc::default(),
-            ending: Arc::default(),
+            running_clients: Arc::default(),
+            is_stopping: Arc::default(),
             orders: Arc::default(),
             trace: Trace::default(),
-            looked_us: 0,
+            last_check_us: 0,
         }
     }
 
@@ -119,7 +119,7 @@ impl World {
         &self.setting.net
     }
 
-    pub(crate) fn swarm(&self) -> &Swarm {
+    pub(crate) fn swarm(&self) -> &RunParameters {
         &self.setting.swarm
     }
 
@@ -127,13 +127,13 @@ impl World {
         &self.trace
     }
 
-    pub(crate) fn up(&self) -> Vec<MemberId> {
+    pub(crate) fn running_members(&self) -> Vec<MemberId> {
         self.hosts.values().filter(|host| host.is_up()).map(|host| host.id).collect()
     }
 
     /// Returns the members that have not been removed.
-    pub(crate) fn known(&self) -> Vec<MemberId> {
-        self.hosts.values().filter(|host| !host.retired).map(|host| host.id).collect()
+    pub(crate) fn unremoved_members(&self) -> Vec<MemberId> {
+        self.hosts.values().filter(|host| !host.is_removed).map(|host| host.id).collect()
     }
 
     /// Returns the leader with the highest term.
@@ -146,7 +146,7 @@ impl World {
 
     pub(crate) fn kill(&mut self, id: MemberId, survivors: Option<Survivors>, until_us: u64) {
         if let Some(host) = self.hosts.get_mut(&id).filter(|host| host.is_up()) {
-            self.setting.ledger.dies(id, host.life);
+            self.setting.ledger.record_kill(id, host.generation);
             host.kill(&self.setting.net, survivors);
             host.down_until_us = until_us;
         }
@@ -165,67 +165,67 @@ impl World {
     }
 
     /// Shifts a member's wall clock. No guarantee depends on wall clocks, so each member's may be wrong in its own way.
-    pub(crate) fn step_wall(&mut self, id: MemberId, offset_ms: i64) {
+    pub(crate) fn set_wall_clock_offset(&mut self, id: MemberId, offset_ms: i64) {
         if let Some(host) = self.hosts.get_mut(&id) {
-            host.step_wall(offset_ms);
+            host.set_wall_clock_offset(offset_ms);
         }
     }
 
-    pub(crate) fn request_change(&self) {
-        self.orders.lock().wanted += 1;
+    pub(crate) fn request_membership_change(&self) {
+        self.orders.lock().pending_changes += 1;
     }
 
-    fn start_all(&mut self) {
+    fn start_members(&mut self) {
         self.orders.lock().next_id = self.setting.swarm.members;
         for id in 1..=self.setting.swarm.members {
-            self.boot(id);
+            self.start_host(id);
         }
     }
 
-    fn boot(&mut self, id: MemberId) {
+    fn start_host(&mut self, id: MemberId) {
         let rng = self.rng.fork();
         let host = self.hosts.entry(id).or_insert_with(|| Host::new(id, rng));
         if let Err(error) = host.start(&self.setting) {
-            self.setting.ledger.violate(format!("a member does not start: {error}"));
+            self.setting.ledger.record_violation(format!("a member does not start: {error}"));
         }
     }
 
     fn start_clients(&mut self) {
         let parts = (self.setting.net.clone(), self.setting.ledger.clone());
-        let mut client = |name: String| Client::new(name, (&parts.0, &parts.1), self.rng.fork(), &self.ending);
+        let mut client = |name: String| Client::new(name, (&parts.0, &parts.1), self.rng.fork(), &self.is_stopping);
         let mut tasks: Vec<futures_util::future::BoxFuture<'static, ()>> = Vec::new();
         for at in 0..self.setting.swarm.workers {
-            tasks.push(Box::pin(client(format!("w{at}")).work()));
+            tasks.push(Box::pin(client(format!("w{at}")).run_key_workload()));
         }
         for id in 1..=self.setting.swarm.members {
-            tasks.push(Box::pin(client(format!("r{id}")).probe(id)));
+            tasks.push(Box::pin(client(format!("r{id}")).read_continuously(id)));
         }
         for at in 0..2 {
-            tasks.push(Box::pin(client(format!("f{at}")).follow()));
-            tasks.push(Box::pin(client(format!("l{at}")).lease()));
-            tasks.push(Box::pin(client(format!("h{at}")).lock()));
+            tasks.push(Box::pin(client(format!("f{at}")).run_watch_workload()));
+            tasks.push(Box::pin(client(format!("l{at}")).run_lease_workload()));
+            tasks.push(Box::pin(client(format!("h{at}")).run_lock_workload()));
         }
         for at in 0..2 {
-            tasks.push(Box::pin(client(format!("p{at}")).look_back()));
+            tasks.push(Box::pin(client(format!("p{at}")).run_history_queries()));
         }
-        tasks.push(Box::pin(client("l2".to_owned()).lease()));
-        tasks.push(Box::pin(client("f2".to_owned()).follow()));
+        tasks.push(Box::pin(client("l2".to_owned()).run_lease_workload()));
+        tasks.push(Box::pin(client("f2".to_owned()).run_watch_workload()));
         for at in 2..5 {
-            tasks.push(Box::pin(client(format!("h{at}")).lock()));
+            tasks.push(Box::pin(client(format!("h{at}")).run_lock_workload()));
         }
         if self.setting.swarm.namespaces {
             for at in 0..2 {
-                tasks.push(Box::pin(client(format!("t{at}")).dwell()));
+                tasks.push(Box::pin(client(format!("t{at}")).run_namespace_workload()));
             }
         }
-        tasks.push(Box::pin(client("op".to_owned()).operate(self.orders.clone())));
+        tasks.push(Box::pin(client("op".to_owned()).run_membership_changes(self.orders.clone())));
         for task in tasks {
-            self.employ(task);
+            self.spawn_client(task);
         }
     }
 
-    fn employ(&self, task: futures_util::future::BoxFuture<'static, ()>) {
-        let busy = self.busy.clone();
+    fn spawn_client(&self, task: futures_util::future::BoxFuture<'static, ()>) {
+        let busy = self.running_clients.clone();
         busy.fetch_add(1, Ordering::Relaxed);
         self.clients.spawn(async move {
             task.await;
@@ -237,83 +237,83 @@ impl World {
     fn tick(&mut self) {
         let tick_us = self.setting.swarm.tick_us;
         let now_us = self.now_us() + tick_us;
-        self.setting.net.deliver(now_us);
+        self.setting.net.deliver_due_messages(now_us);
         let mut order: Vec<MemberId> = self.hosts.keys().copied().collect();
         self.rng.shuffle(&mut order);
         for id in order {
             let Some(host) = self.hosts.get_mut(&id) else { continue };
-            if !host.is_up() && !host.retired && now_us >= host.down_until_us {
-                self.boot(id);
+            if !host.is_up() && !host.is_removed && now_us >= host.down_until_us {
+                self.start_host(id);
             } else {
                 host.tick(now_us, tick_us);
             }
         }
         let target = self.clients_origin + Duration::from_micros(now_us);
         self.clients.block_on(async { tokio::time::sleep_until(target).await });
-        self.obey();
-        if now_us >= self.looked_us + LOOK_US {
-            self.looked_us = now_us;
-            self.look();
+        self.start_and_remove_hosts();
+        if now_us >= self.last_check_us + CHECK_INTERVAL_US {
+            self.last_check_us = now_us;
+            self.check_member_invariants();
         }
-        for panic in super::panics() {
-            self.setting.ledger.violate(format!("a panic: {panic}"));
+        for panic in super::take_panics() {
+            self.setting.ledger.record_violation(format!("a panic: {panic}"));
         }
     }
 
-    fn obey(&mut self) {
+    fn start_and_remove_hosts(&mut self) {
         let (boot, retire) = {
             let mut orders = self.orders.lock();
-            (std::mem::take(&mut orders.boot), std::mem::take(&mut orders.retire))
+            (std::mem::take(&mut orders.hosts_to_start), std::mem::take(&mut orders.hosts_to_remove))
         };
         for id in boot {
-            self.boot(id);
+            self.start_host(id);
         }
         for id in retire {
             self.kill(id, None, u64::MAX);
             if let Some(host) = self.hosts.get_mut(&id) {
-                host.retired = true;
+                host.is_removed = true;
             }
         }
     }
 
     /// Checks each running member's log, revision and state against the invariants.
-    fn look(&mut self) {
-        let mut book = self.setting.ledger.book();
+    fn check_member_invariants(&mut self) {
+        let mut book = self.setting.ledger.lock_records();
         let mut found = Vec::new();
         for host in self.hosts.values() {
             let Some(process) = &host.process else { continue };
-            found.extend(book.log_matching.look(host.id, &process.wal));
+            found.extend(book.log_matching.check_log(host.id, &process.wal));
             // Skip members that are still replaying their log after a restart.
-            if process.recovered() {
+            if process.has_recovered() {
                 let view = process.consensus.reader().view();
-                found.extend(book.member_revisions.shows(host.id, view.revision()));
-                found.extend(book.state_machine.applied(host.id, &view));
+                found.extend(book.member_revisions.check_monotonic(host.id, view.revision()));
+                found.extend(book.state_machine.check_applied_state(host.id, &view));
             }
         }
         drop(book);
-        found.into_iter().for_each(|violation| self.setting.ledger.violate(violation));
+        found.into_iter().for_each(|violation| self.setting.ledger.record_violation(violation));
     }
 
-    fn failed(&self) -> bool {
-        self.setting.ledger.failed()
+    fn has_violations(&self) -> bool {
+        self.setting.ledger.has_violations()
     }
 
     fn run_until(&mut self, what: &str, within_us: u64, mut done: impl FnMut(&mut Self) -> bool) {
         let until_us = self.now_us() + within_us;
-        while !self.failed() && !done(self) {
+        while !self.has_violations() && !done(self) {
             if self.now_us() > until_us {
-                let state = self.describe();
+                let state = self.describe_members();
                 self.setting
                     .ledger
-                    .violate(format!("healing: not within {} s: {what}; {state}", within_us / 1_000_000));
+                    .record_violation(format!("healing: not within {} s: {what}; {state}", within_us / 1_000_000));
                 return;
             }
             self.tick();
         }
     }
 
-    fn describe(&self) -> String {
-        let each = self.hosts.values().filter(|host| !host.retired).map(|host| {
+    fn describe_members(&self) -> String {
+        let each = self.hosts.values().filter(|host| !host.is_removed).map(|host| {
             let state = host.process.as_ref().map(Process::describe);
             format!("member {}: {state:?}", host.id)
         });
@@ -321,119 +321,125 @@ impl World {
     }
 
     /// Returns the members according to the leader.
-    fn members(&self) -> Vec<MemberId> {
+    fn members_known_to_leader(&self) -> Vec<MemberId> {
         let leader = self.leader().and_then(|id| self.hosts.get(&id)?.process.as_ref());
         leader.map(|process| process.consensus.roster().list().into_keys().collect()).unwrap_or_default()
     }
 
-    fn heal(&mut self) {
-        self.setting.net.calm();
+    fn heal_and_wait_for_convergence(&mut self) {
+        self.setting.net.heal();
         for host in self.hosts.values_mut() {
             host.pause(0);
             host.hang_disk(0);
             host.down_until_us = host.down_until_us.min(self.setting.net.now_us());
         }
-        self.run_until("a leader", ANSWERS_US, |world| world.leader().is_some() && !world.members().is_empty());
+        self.run_until("a leader", RESPONSE_TIMEOUT_US, |world| {
+            world.leader().is_some() && !world.members_known_to_leader().is_empty()
+        });
         let answered: Arc<Mutex<Vec<MemberId>>> = Arc::default();
-        let asked = self.known();
+        let asked = self.unremoved_members();
         for id in asked.clone() {
             let (net, ledger) = (self.setting.net.clone(), self.setting.ledger.clone());
-            let mut client = Client::new(format!("healer{id}"), (&net, &ledger), self.rng.fork(), &self.ending);
+            let mut client = Client::new(format!("healer{id}"), (&net, &ledger), self.rng.fork(), &self.is_stopping);
             let answered = answered.clone();
-            self.employ(Box::pin(async move {
-                let value = Bytes::from(client.fresh("healed"));
-                while !client.ledger.failed() {
-                    let txn = one(put(&Bytes::from("healed"), &value, LeaseChoice::Detach));
-                    if matches!(client.txn(id, txn, None).await.0, Fate::Acked { .. }) {
+            self.spawn_client(Box::pin(async move {
+                let value = Bytes::from(client.unique_name("healed"));
+                while !client.ledger.has_violations() {
+                    let txn = single_op_txn(put_op(&Bytes::from("healed"), &value, LeaseChoice::Detach));
+                    if matches!(client.txn(id, txn, None).await.0, WriteOutcome::Acked { .. }) {
                         answered.lock().push(id);
                         return;
                     }
-                    if client.is_over() {
+                    if client.should_stop() {
                         return;
                     }
-                    client.think(10, 100).await;
+                    client.sleep_randomly(10, 100).await;
                 }
             }));
         }
-        self.run_until("every member answers", ANSWERS_US, |world| {
+        self.run_until("every member answers", RESPONSE_TIMEOUT_US, |world| {
             let answered = answered.lock();
-            let members = world.members();
+            let members = world.members_known_to_leader();
             // Members that were added in the meantime got no request.
             !members.is_empty() && members.iter().filter(|id| asked.contains(id)).all(|id| answered.contains(id))
         });
-        self.ending.store(true, Ordering::Relaxed);
-        self.run_until("the clients come to their end", ANSWERS_US, |world| world.busy.load(Ordering::Relaxed) == 0);
-        self.run_until("all leases end and all members agree", AGREES_US, |world| {
-            let views = world.views();
-            views.len() == world.members().len()
+        self.is_stopping.store(true, Ordering::Relaxed);
+        self.run_until("the clients come to their end", RESPONSE_TIMEOUT_US, |world| {
+            world.running_clients.load(Ordering::Relaxed) == 0
+        });
+        self.run_until("all leases end and all members agree", CONVERGENCE_TIMEOUT_US, |world| {
+            let views = world.member_views();
+            views.len() == world.members_known_to_leader().len()
                 && views.iter().all(|(_, view)| view.stats().leases == 0)
-                && invariants::unequal(&views).is_none()
-                && world.agree_on_namespaces()
+                && invariants::find_state_mismatch(&views).is_none()
+                && world.have_namespaces_converged()
         });
     }
 
     /// Returns whether all members have the same state in each namespace, and no leases are left.
-    fn agree_on_namespaces(&self) -> bool {
+    fn have_namespaces_converged(&self) -> bool {
         let has = |id: &MemberId| {
             let readers = self.hosts.get(id)?.process.as_ref()?.consensus.readers().clone();
-            let views = readers.ids().into_iter().skip(1).filter_map(|id| Some((id, readers.of(id)?.view())));
+            let views = readers.ids().into_iter().skip(1).filter_map(|id| Some((id, readers.get(id)?.view())));
             Some(views.map(|(id, view)| (id, view.state_hash(), view.stats().leases)).collect::<Vec<_>>())
         };
-        let each: Vec<_> = self.members().iter().filter_map(has).collect();
+        let each: Vec<_> = self.members_known_to_leader().iter().filter_map(has).collect();
         each.windows(2).all(|two| two[0] == two[1]) && each.iter().flatten().all(|(_, _, leases)| *leases == 0)
     }
 
-    fn views(&self) -> Vec<(MemberId, tenure::machine::View)> {
-        let members = self.members();
+    fn member_views(&self) -> Vec<(MemberId, tenure::machine::View)> {
+        let members = self.members_known_to_leader();
         let of = |id: MemberId| Some((id, self.hosts.get(&id)?.process.as_ref()?.consensus.reader().view()));
         members.into_iter().filter_map(of).collect()
     }
 
-    fn report(&self, seed: u64, faults: u64) -> Report {
+    fn build_report(&self, seed: u64, faults: u64) -> Report {
         let mut violations = self.setting.ledger.violations();
-        let book = self.setting.ledger.book();
+        let book = self.setting.ledger.lock_records();
         if violations.is_empty() {
-            violations = invariants::judge(&book);
+            violations = invariants::check_finished_run(&book);
         }
-        let fate = |wanted: fn(&Fate) -> bool| book.writes.iter().filter(|write| wanted(&write.fate)).count() as u64;
+        let fate = |wanted: fn(&WriteOutcome) -> bool| {
+            book.writes.iter().filter(|write| wanted(&write.outcome)).count() as u64
+        };
         Report {
             seed,
             violations,
-            trace: self.trace.last(40),
+            trace: self.trace.last_lines(40),
             faults,
-            terms: book.election.terms() as u64,
-            acked: fate(|fate| matches!(fate, Fate::Acked { .. })),
-            elsewhere: book.elsewhere,
-            unknown: fate(|fate| matches!(fate, Fate::Unknown)),
+            terms: book.election.term_count() as u64,
+            acked: fate(|fate| matches!(fate, WriteOutcome::Acked { .. })),
+            namespace_writes: book.namespace_writes,
+            unknown: fate(|fate| matches!(fate, WriteOutcome::Unknown)),
             reads: book.reads.len() as u64,
-            events: book.streams.iter().map(|stream| stream.said.len() as u64).sum(),
+            events: book.streams.iter().map(|stream| stream.messages.len() as u64).sum(),
             grants: book.grants.len() as u64,
-            changes: self.orders.lock().done,
-            revisions: book.told.len() as u64,
-            parcels: self.setting.net.carried(),
-            states: book.state_machine.compared() as u64,
-            logged: book.log_matching.looked_at,
+            changes: self.orders.lock().completed_changes,
+            revisions: book.revisions.len() as u64,
+            messages: self.setting.net.delivered_count(),
+            states: book.state_machine.compared_state_count() as u64,
+            log_entries_checked: book.log_matching.entries_checked,
         }
     }
 }
 
 /// Runs one seed.
-pub(crate) fn run(seed: u64) -> Report {
-    drop(super::panics());
+pub(crate) fn run_seed(seed: u64) -> Report {
+    drop(super::take_panics());
     let mut world = World::new(seed);
-    world.start_all();
+    world.start_members();
     world.start_clients();
     let mut nemesis = Nemesis::new(world.rng.fork());
-    let until_us = world.now_us() + world.swarm().faulty_ms * 1000;
-    while world.now_us() < until_us && !world.failed() {
+    let until_us = world.now_us() + world.swarm().fault_phase_ms * 1000;
+    while world.now_us() < until_us && !world.has_violations() {
         nemesis.step(&mut world);
         world.tick();
     }
-    if !world.failed() {
-        world.heal();
+    if !world.has_violations() {
+        world.heal_and_wait_for_convergence();
     }
-    let report = world.report(seed, nemesis.acted);
-    for id in world.up() {
+    let report = world.build_report(seed, nemesis.injected_count);
+    for id in world.running_members() {
         world.kill(id, None, u64::MAX);
     }
     report

@@ -1,30 +1,34 @@
 //! Sends an operation as a REST request, and interprets the response. A response that breaks the API contract panics
 //! immediately.
 
-use super::http::{Client, Lost, Response};
+use super::http::{Client, RequestError, Response};
 use super::op::{Action, Answer, Key, Version};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Request options for an operation.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Manner {
+pub(crate) struct RequestOptions {
     /// The server-side timeout, such as `2s`. `None` uses the server's default.
     pub(crate) timeout: Option<String>,
     /// Makes retries safe.
     pub(crate) idempotency_key: Option<String>,
 }
 
-pub(crate) fn perform(client: &mut Client, action: &Action, manner: &Manner) -> Answer {
-    match answer(client, action, manner) {
-        Ok(response) => interpret(action, &response),
-        Err(Lost::NotSent(_)) => Answer::No,
-        Err(Lost::Unknown(_)) => Answer::Unknown,
+pub(crate) fn perform_action(client: &mut Client, action: &Action, manner: &RequestOptions) -> Answer {
+    match send_action(client, action, manner) {
+        Ok(response) => interpret_response(action, &response),
+        Err(RequestError::NotSent(_)) => Answer::No,
+        Err(RequestError::Unknown(_)) => Answer::Unknown,
     }
 }
 
 /// Sends the request and returns the raw response, for callers that need its headers too.
-pub(crate) fn answer(client: &mut Client, action: &Action, manner: &Manner) -> Result<Response, Lost> {
+pub(crate) fn send_action(
+    client: &mut Client,
+    action: &Action,
+    manner: &RequestOptions,
+) -> Result<Response, RequestError> {
     let mut query: Vec<String> = manner.timeout.iter().map(|timeout| format!("timeout={timeout}")).collect();
     let mut headers = Vec::new();
     if let Some(key) = &manner.idempotency_key
@@ -33,41 +37,41 @@ pub(crate) fn answer(client: &mut Client, action: &Action, manner: &Manner) -> R
         headers.push(("idempotency-key", key.as_str()));
     }
     let (method, path, body) = match action {
-        Action::Put { key, value } => ("PUT", kv(key), value.clone()),
+        Action::Put { key, value } => ("PUT", key_path(key), value.clone()),
         Action::Cas { key, expected, value } => {
             let revision = expected.as_ref().map_or(0, |(revision, _)| *revision);
             query.push(format!("cas={revision}"));
-            ("PUT", kv(key), value.clone())
+            ("PUT", key_path(key), value.clone())
         }
-        Action::Delete { key } => ("DELETE", kv(key), String::new()),
+        Action::Delete { key } => ("DELETE", key_path(key), String::new()),
         Action::Add { key, by } => {
             query.push(format!("add={by}"));
             ("POST", format!("/v1/counters/{key}"), String::new())
         }
         Action::Txn { key, expected, puts } => {
             headers.push(("content-type", "application/json"));
-            ("POST", "/v1/txn".to_owned(), txn(key, expected.as_ref(), puts).to_string())
+            ("POST", "/v1/txn".to_owned(), build_txn_body(key, expected.as_ref(), puts).to_string())
         }
         Action::ReadMany { keys } => {
             headers.push(("content-type", "application/json"));
             let gets: Vec<Value> = keys.iter().map(|key| json!({"get": {"key": key}})).collect();
             ("POST", "/v1/txn".to_owned(), json!({"then": gets}).to_string())
         }
-        Action::Read { key } => ("GET", kv(key), String::new()),
+        Action::Read { key } => ("GET", key_path(key), String::new()),
         Action::StaleRead { key } => {
             query.push("consistency=stale".to_owned());
-            ("GET", kv(key), String::new())
+            ("GET", key_path(key), String::new())
         }
     };
     let target = if query.is_empty() { path } else { format!("{path}?{}", query.join("&")) };
     client.request(method, &target, &headers, body.as_bytes())
 }
 
-fn kv(key: &Key) -> String {
+fn key_path(key: &Key) -> String {
     format!("/v1/kv/{key}")
 }
 
-fn txn(key: &Key, expected: Option<&Version>, puts: &BTreeMap<Key, String>) -> Value {
+fn build_txn_body(key: &Key, expected: Option<&Version>, puts: &BTreeMap<Key, String>) -> Value {
     let condition = match expected {
         Some((revision, _)) => json!({"key": key, "revision": revision}),
         None => json!({"key": key, "exists": false}),
@@ -77,7 +81,7 @@ fn txn(key: &Key, expected: Option<&Version>, puts: &BTreeMap<Key, String>) -> V
 }
 
 /// Converts an HTTP response into the operation's outcome.
-pub(crate) fn interpret(action: &Action, response: &Response) -> Answer {
+pub(crate) fn interpret_response(action: &Action, response: &Response) -> Answer {
     let number = |body: &Value, name: &str| {
         body[name].as_i64().unwrap_or_else(|| panic!("no {name} in {body}, the answer to {action:?}"))
     };

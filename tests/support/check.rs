@@ -43,25 +43,25 @@ pub(crate) struct Violation {
     pub(crate) detail: String,
 }
 
-type Verdict = Result<(), Violation>;
+type CheckResult = Result<(), Violation>;
 
-fn violation(kind: Kind, detail: String) -> Verdict {
+fn violation(kind: Kind, detail: String) -> CheckResult {
     Err(Violation { kind, detail })
 }
 
 /// Checks the operations of one window. `base` is the state at its start, and `log` holds all changes since. Every
 /// operation must have started within the window and be finished (the store has been restarted since).
-pub(crate) fn check(base: &State, ops: &[Op], log: &Log) -> Verdict {
-    let view = View::new(base, log);
-    view.contiguous()?;
-    view.real_time(ops)?;
+pub(crate) fn check_history(base: &State, ops: &[Op], log: &Log) -> CheckResult {
+    let view = HistoryChecker::new(base, log);
+    view.check_no_gaps()?;
+    view.check_real_time_order(ops)?;
     for op in ops {
-        view.answer(op)?;
+        view.check_response(op)?;
     }
-    view.attribution(ops)
+    view.check_attribution(ops)
 }
 
-struct View<'a> {
+struct HistoryChecker<'a> {
     base: &'a State,
     log: &'a Log,
     last: i64,
@@ -69,7 +69,7 @@ struct View<'a> {
     versions: BTreeMap<&'a Key, Vec<(i64, Option<&'a String>)>>,
 }
 
-impl<'a> View<'a> {
+impl<'a> HistoryChecker<'a> {
     fn new(base: &'a State, log: &'a Log) -> Self {
         let mut versions: BTreeMap<&Key, Vec<(i64, Option<&String>)>> = BTreeMap::new();
         for (revision, changes) in log {
@@ -81,7 +81,7 @@ impl<'a> View<'a> {
         Self { base, log, last, versions }
     }
 
-    fn contiguous(&self) -> Verdict {
+    fn check_no_gaps(&self) -> CheckResult {
         for (expected, (revision, changes)) in (self.base.revision + 1..).zip(self.log) {
             if expected != *revision || changes.is_empty() {
                 return violation(Kind::Gap, format!("revision {expected} is missing, {revision} follows"));
@@ -90,7 +90,7 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    fn at(&self, key: &Key, revision: i64) -> Option<Version> {
+    fn version_at(&self, key: &Key, revision: i64) -> Option<Version> {
         let versions = self.versions.get(key).map_or(&[][..], Vec::as_slice);
         let upto = versions.partition_point(|(at, _)| *at <= revision);
         match upto.checked_sub(1) {
@@ -99,7 +99,7 @@ impl<'a> View<'a> {
         }
     }
 
-    fn real_time(&self, ops: &[Op]) -> Verdict {
+    fn check_real_time_order(&self, ops: &[Op]) -> CheckResult {
         let dated = |op: &&Op| op.answer.revision().is_some() && !matches!(op.action, Action::StaleRead { .. });
         let mut by_call: Vec<&Op> = ops.iter().filter(dated).collect();
         let mut by_return = by_call.clone();
@@ -112,7 +112,7 @@ impl<'a> View<'a> {
                 floor = floor.max(earlier.answer.revision().unwrap_or(0));
             }
             let revision = op.answer.revision().unwrap_or(0);
-            let own = is_change(&op.answer);
+            let own = is_acknowledged_change(&op.answer);
             if revision < floor || own && revision == floor {
                 return violation(Kind::RealTime, format!("after revision {floor} was answered: {op:?}"));
             }
@@ -120,54 +120,54 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    fn answer(&self, op: &Op) -> Verdict {
+    fn check_response(&self, op: &Op) -> CheckResult {
         let Some(revision) = op.answer.revision() else { return Ok(()) };
         if revision > self.last {
-            let kind = if is_change(&op.answer) { Kind::LostWrite } else { Kind::FutureRevision };
+            let kind = if is_acknowledged_change(&op.answer) { Kind::LostWrite } else { Kind::FutureRevision };
             return violation(kind, format!("the store ends at {}: {op:?}", self.last));
         }
         match (&op.action, &op.answer) {
             (Action::Read { key } | Action::StaleRead { key }, Answer::Value { version, .. }) => {
-                let actual = self.at(key, revision);
+                let actual = self.version_at(key, revision);
                 let wrong = || violation(Kind::WrongRead, format!("the key was {actual:?}: {op:?}"));
                 if actual == *version { Ok(()) } else { wrong() }
             }
             (Action::ReadMany { .. }, Answer::Values { versions, .. }) => {
-                let wrong = versions.iter().find(|(key, version)| self.at(key, revision) != **version);
+                let wrong = versions.iter().find(|(key, version)| self.version_at(key, revision) != **version);
                 let Some((key, _)) = wrong else { return Ok(()) };
-                violation(Kind::WrongRead, format!("{key} was {:?}: {op:?}", self.at(key, revision)))
+                violation(Kind::WrongRead, format!("{key} was {:?}: {op:?}", self.version_at(key, revision)))
             }
             (Action::Cas { key, expected, .. } | Action::Txn { key, expected, .. }, Answer::Refused { .. }) => {
-                let held = self.at(key, revision) == *expected;
+                let held = self.version_at(key, revision) == *expected;
                 if held { violation(Kind::WrongCondition, format!("refused, but it held: {op:?}")) } else { Ok(()) }
             }
             (action, Answer::Written { .. }) => {
-                self.condition(op, revision)?;
+                self.check_condition(op, revision)?;
                 let changes = action.puts().into_iter().map(|(key, value)| (key.clone(), Some(value.clone())));
-                self.changed(op, revision, &changes.collect())
+                self.check_revision_changes(op, revision, &changes.collect())
             }
-            (Action::Delete { key }, Answer::Deleted { count, .. }) => self.delete(op, key, revision, *count),
+            (Action::Delete { key }, Answer::Deleted { count, .. }) => self.check_delete(op, key, revision, *count),
             (Action::Add { key, by }, Answer::Sum { value, .. }) => {
-                let before = self.at(key, revision - 1).map_or(Ok(0), |(_, text)| text.parse::<i64>());
+                let before = self.version_at(key, revision - 1).map_or(Ok(0), |(_, text)| text.parse::<i64>());
                 if before != Ok(value - by) {
                     return violation(Kind::WrongSum, format!("the counter was {before:?}: {op:?}"));
                 }
-                self.changed(op, revision, &BTreeMap::from([(key.clone(), Some(value.to_string()))]))
+                self.check_revision_changes(op, revision, &BTreeMap::from([(key.clone(), Some(value.to_string()))]))
             }
             _ => panic!("the journal holds an answer that does not fit: {op:?}"),
         }
     }
 
-    fn condition(&self, op: &Op, revision: i64) -> Verdict {
+    fn check_condition(&self, op: &Op, revision: i64) -> CheckResult {
         let (Action::Cas { key, expected, .. } | Action::Txn { key, expected, .. }) = &op.action else {
             return Ok(());
         };
-        let before = self.at(key, revision - 1);
+        let before = self.version_at(key, revision - 1);
         let wrong = || violation(Kind::WrongCondition, format!("done, but the key was {before:?}: {op:?}"));
         if before == *expected { Ok(()) } else { wrong() }
     }
 
-    fn changed(&self, op: &Op, revision: i64, wanted: &BTreeMap<Key, Option<String>>) -> Verdict {
+    fn check_revision_changes(&self, op: &Op, revision: i64, wanted: &BTreeMap<Key, Option<String>>) -> CheckResult {
         let found = self.log.get(&revision);
         if found == Some(wanted) {
             return Ok(());
@@ -177,35 +177,35 @@ impl<'a> View<'a> {
         violation(kind, format!("revision {revision} is {found:?}: {op:?}"))
     }
 
-    fn delete(&self, op: &Op, key: &Key, revision: i64, count: u64) -> Verdict {
+    fn check_delete(&self, op: &Op, key: &Key, revision: i64, count: u64) -> CheckResult {
         if count == 0 {
-            let nothing = self.at(key, revision).is_none();
+            let nothing = self.version_at(key, revision).is_none();
             return if nothing { Ok(()) } else { violation(Kind::WrongDelete, format!("it was there: {op:?}")) };
         }
-        if count != 1 || self.at(key, revision - 1).is_none() {
+        if count != 1 || self.version_at(key, revision - 1).is_none() {
             return violation(Kind::WrongDelete, format!("{op:?}"));
         }
-        self.changed(op, revision, &BTreeMap::from([(key.clone(), None)]))
+        self.check_revision_changes(op, revision, &BTreeMap::from([(key.clone(), None)]))
     }
 
     /// Checks that every change can be attributed to exactly one operation.
-    fn attribution(&self, ops: &[Op]) -> Verdict {
-        let mut open = Open::new(ops);
+    fn check_attribution(&self, ops: &[Op]) -> CheckResult {
+        let mut open = CandidateWrites::new(ops);
         let acknowledged: BTreeSet<i64> =
-            ops.iter().filter(|op| is_change(&op.answer)).filter_map(|op| op.answer.revision()).collect();
+            ops.iter().filter(|op| is_acknowledged_change(&op.answer)).filter_map(|op| op.answer.revision()).collect();
         for (revision, changes) in self.log {
             if acknowledged.contains(revision) {
-                open.acknowledged_again(*revision, changes)?;
+                open.check_not_duplicated(*revision, changes)?;
                 continue;
             }
-            let before = |key: &Key| self.at(key, revision - 1);
-            open.explain(*revision, changes, &before)?;
+            let before = |key: &Key| self.version_at(key, revision - 1);
+            open.attribute_revision(*revision, changes, &before)?;
         }
         Ok(())
     }
 }
 
-fn is_change(answer: &Answer) -> bool {
+fn is_acknowledged_change(answer: &Answer) -> bool {
     match answer {
         Answer::Written { .. } | Answer::Sum { .. } => true,
         Answer::Deleted { count, .. } => *count > 0,
@@ -214,14 +214,14 @@ fn is_change(answer: &Answer) -> bool {
 }
 
 /// Operations that may still explain a revision that no client saw acknowledged.
-struct Open<'a> {
+struct CandidateWrites<'a> {
     writers: BTreeMap<&'a String, &'a Op>,
     used: BTreeSet<*const Op>,
     deletes: BTreeMap<&'a Key, u64>,
     adds: BTreeMap<(&'a Key, i64), &'a Op>,
 }
 
-impl<'a> Open<'a> {
+impl<'a> CandidateWrites<'a> {
     fn new(ops: &'a [Op]) -> Self {
         let mut open =
             Self { writers: BTreeMap::new(), used: BTreeSet::new(), deletes: BTreeMap::new(), adds: BTreeMap::new() };
@@ -241,7 +241,7 @@ impl<'a> Open<'a> {
     }
 
     /// Checks that a value from an acknowledged write appears only at that write's revision.
-    fn acknowledged_again(&mut self, revision: i64, changes: &BTreeMap<Key, Option<String>>) -> Verdict {
+    fn check_not_duplicated(&mut self, revision: i64, changes: &BTreeMap<Key, Option<String>>) -> CheckResult {
         for value in changes.values().flatten() {
             if let Some(op) = self.writers.get(value)
                 && op.answer.revision() != Some(revision)
@@ -252,14 +252,14 @@ impl<'a> Open<'a> {
         Ok(())
     }
 
-    fn explain(
+    fn attribute_revision(
         &mut self,
         revision: i64,
         changes: &BTreeMap<Key, Option<String>>,
         before: &dyn Fn(&Key) -> Option<Version>,
-    ) -> Verdict {
+    ) -> CheckResult {
         let Some((key, value)) = changes.first_key_value() else { return Ok(()) };
-        let Some(value) = value else { return self.explain_delete(revision, changes, key) };
+        let Some(value) = value else { return self.attribute_delete(revision, changes, key) };
         let writer = self.writers.get(value).copied().or_else(|| {
             let previous = before(key).map_or(Some(0), |(_, text)| text.parse::<i64>().ok())?;
             let by = value.parse::<i64>().ok()?.checked_sub(previous)?;
@@ -293,7 +293,7 @@ impl<'a> Open<'a> {
         Ok(())
     }
 
-    fn explain_delete(&mut self, revision: i64, changes: &BTreeMap<Key, Option<String>>, key: &Key) -> Verdict {
+    fn attribute_delete(&mut self, revision: i64, changes: &BTreeMap<Key, Option<String>>, key: &Key) -> CheckResult {
         match self.deletes.get_mut(key) {
             Some(left) if *left > 0 && changes.len() == 1 => {
                 *left -= 1;

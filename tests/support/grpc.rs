@@ -9,23 +9,23 @@ use tonic::{Code, Request, Status, Streaming};
 pub(crate) use pb::etcdserverpb as etcd;
 pub(crate) use pb::mvccpb;
 
-const WAIT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(crate) async fn channel(address: &str) -> Channel {
+pub(crate) async fn connect_channel(address: &str) -> Channel {
     Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.expect("the member is there")
 }
 
 /// A client of one member.
 #[derive(Debug, Clone)]
-pub(crate) struct Etcd(pub(crate) Channel);
+pub(crate) struct EtcdClient(pub(crate) Channel);
 
-impl Etcd {
-    pub(crate) async fn at(address: &str) -> Self {
-        Self(channel(address).await)
+impl EtcdClient {
+    pub(crate) async fn connect(address: &str) -> Self {
+        Self(connect_channel(address).await)
     }
 
     /// Connects to the member at `address`, but sends `host` as the host name.
-    pub(crate) async fn named(address: &str, host: &str) -> Self {
+    pub(crate) async fn connect_with_host(address: &str, host: &str) -> Self {
         let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
         let endpoint = endpoint.origin(format!("http://{host}").parse().unwrap());
         Self(endpoint.connect().await.expect("the member is there"))
@@ -48,8 +48,8 @@ impl Etcd {
     }
 
     pub(crate) async fn put(&self, key: &str, value: &str) -> i64 {
-        let request = etcd::PutRequest { key: bytes(key), value: bytes(value), ..Default::default() };
-        revision(&self.kv().put(request).await.unwrap().into_inner().header)
+        let request = etcd::PutRequest { key: to_bytes(key), value: to_bytes(value), ..Default::default() };
+        header_revision(&self.kv().put(request).await.unwrap().into_inner().header)
     }
 
     pub(crate) async fn txn(&self, request: etcd::TxnRequest) -> Result<etcd::TxnResponse, Status> {
@@ -60,110 +60,113 @@ impl Etcd {
         self.kv().compact(etcd::CompactionRequest { revision, physical: false }).await.map(drop)
     }
 
-    pub(crate) async fn grant(&self, ttl: i64) -> i64 {
+    pub(crate) async fn grant_lease(&self, ttl: i64) -> i64 {
         self.lease().lease_grant(etcd::LeaseGrantRequest { ttl, id: 0 }).await.unwrap().into_inner().id
     }
 
     /// Opens a watch stream with the metadata that Kubernetes sends.
-    pub(crate) async fn watch(&self) -> Watch {
+    pub(crate) async fn open_watch(&self) -> WatchStream {
         let (questions, mut asked) = mpsc::channel(64);
         let stream = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));
         let mut request = Request::new(stream);
         request.metadata_mut().insert("hasleader", "true".parse().unwrap());
         let mut client = etcd::watch_client::WatchClient::new(self.0.clone()).max_decoding_message_size(usize::MAX);
         let answers = client.watch(request).await.expect("a stream").into_inner();
-        Watch { questions, answers }
+        WatchStream { requests: questions, responses: answers }
     }
 }
 
-pub(crate) struct Watch {
-    questions: mpsc::Sender<etcd::WatchRequest>,
-    answers: Streaming<etcd::WatchResponse>,
+pub(crate) struct WatchStream {
+    requests: mpsc::Sender<etcd::WatchRequest>,
+    responses: Streaming<etcd::WatchResponse>,
 }
 
-impl Watch {
-    pub(crate) async fn ask(&self, union: etcd::watch_request::RequestUnion) {
-        self.questions.send(etcd::WatchRequest { request_union: Some(union) }).await.expect("the stream is open");
+impl WatchStream {
+    pub(crate) async fn send_request(&self, union: etcd::watch_request::RequestUnion) {
+        self.requests.send(etcd::WatchRequest { request_union: Some(union) }).await.expect("the stream is open");
     }
 
     pub(crate) async fn create(&self, create: etcd::WatchCreateRequest) {
-        self.ask(etcd::watch_request::RequestUnion::CreateRequest(create)).await;
+        self.send_request(etcd::watch_request::RequestUnion::CreateRequest(create)).await;
     }
 
-    pub(crate) async fn ask_progress(&self) {
-        self.ask(etcd::watch_request::RequestUnion::ProgressRequest(etcd::WatchProgressRequest {})).await;
+    pub(crate) async fn request_progress(&self) {
+        self.send_request(etcd::watch_request::RequestUnion::ProgressRequest(etcd::WatchProgressRequest {})).await;
     }
 
     /// Returns the next message, or the status that ended the stream.
     pub(crate) async fn next(&mut self) -> Result<etcd::WatchResponse, Status> {
-        let answer = tokio::time::timeout(WAIT, self.answers.message()).await.expect("something is said");
+        let answer = tokio::time::timeout(RESPONSE_TIMEOUT, self.responses.message()).await.expect("something is said");
         answer.map(|answer| answer.expect("the stream goes on"))
     }
 
     /// Returns whether no message arrives within this time.
     pub(crate) async fn is_silent(&mut self, within: Duration) -> bool {
-        tokio::time::timeout(within, self.answers.message()).await.is_err()
+        tokio::time::timeout(within, self.responses.message()).await.is_err()
     }
 
     /// Closes the request side. Existing watches keep running.
     pub(crate) fn half_close(self) -> Streaming<etcd::WatchResponse> {
-        self.answers
+        self.responses
     }
 }
 
-pub(crate) fn bytes(text: &str) -> bytes::Bytes {
+pub(crate) fn to_bytes(text: &str) -> bytes::Bytes {
     bytes::Bytes::copy_from_slice(text.as_bytes())
 }
 
 /// Returns the key and range end for a prefix.
-pub(crate) fn prefix(text: &str) -> (bytes::Bytes, bytes::Bytes) {
+pub(crate) fn prefix_bounds(text: &str) -> (bytes::Bytes, bytes::Bytes) {
     let mut end = text.as_bytes().to_vec();
     *end.last_mut().expect("a prefix") += 1;
-    (bytes(text), end.into())
+    (to_bytes(text), end.into())
 }
 
-pub(crate) fn listing(text: &str) -> etcd::RangeRequest {
-    let (key, range_end) = prefix(text);
+pub(crate) fn prefix_range_request(text: &str) -> etcd::RangeRequest {
+    let (key, range_end) = prefix_bounds(text);
     etcd::RangeRequest { key, range_end, ..Default::default() }
 }
 
-pub(crate) fn watching(text: &str, start_revision: i64) -> etcd::WatchCreateRequest {
-    let (key, range_end) = prefix(text);
+pub(crate) fn prefix_watch_request(text: &str, start_revision: i64) -> etcd::WatchCreateRequest {
+    let (key, range_end) = prefix_bounds(text);
     etcd::WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() }
 }
 
-pub(crate) fn revision(header: &Option<etcd::ResponseHeader>) -> i64 {
+pub(crate) fn header_revision(header: &Option<etcd::ResponseHeader>) -> i64 {
     header.as_ref().expect("a header").revision
 }
 
 /// Returns the code and message of an expected error. Clients distinguish errors by these two.
-pub(crate) fn said<T: std::fmt::Debug>(answer: Result<T, Status>) -> (Code, String) {
+pub(crate) fn error_code_and_message<T: std::fmt::Debug>(answer: Result<T, Status>) -> (Code, String) {
     let status = answer.expect_err("a refusal");
     (status.code(), status.message().to_owned())
 }
 
-pub(crate) fn op(request: etcd::request_op::Request) -> etcd::RequestOp {
+pub(crate) fn to_request_op(request: etcd::request_op::Request) -> etcd::RequestOp {
     etcd::RequestOp { request: Some(request) }
 }
 
 pub(crate) fn put_op(key: &str, value: &str, lease: i64) -> etcd::RequestOp {
-    let put = etcd::PutRequest { key: bytes(key), value: bytes(value), lease, ..Default::default() };
-    op(etcd::request_op::Request::RequestPut(put))
+    let put = etcd::PutRequest { key: to_bytes(key), value: to_bytes(value), lease, ..Default::default() };
+    to_request_op(etcd::request_op::Request::RequestPut(put))
 }
 
 pub(crate) fn get_op(key: &str) -> etcd::RequestOp {
-    op(etcd::request_op::Request::RequestRange(etcd::RangeRequest { key: bytes(key), ..Default::default() }))
+    to_request_op(etcd::request_op::Request::RequestRange(etcd::RangeRequest {
+        key: to_bytes(key),
+        ..Default::default()
+    }))
 }
 
 pub(crate) fn delete_op(key: &str) -> etcd::RequestOp {
-    op(etcd::request_op::Request::RequestDeleteRange(etcd::DeleteRangeRequest {
-        key: bytes(key),
+    to_request_op(etcd::request_op::Request::RequestDeleteRange(etcd::DeleteRangeRequest {
+        key: to_bytes(key),
         ..Default::default()
     }))
 }
 
 /// Builds a transaction like the Kubernetes apiserver's: `then` runs only if the key has this mod revision.
-pub(crate) fn guarded(
+pub(crate) fn txn_if_mod_revision(
     key: &str,
     revision: i64,
     then: etcd::RequestOp,
@@ -173,7 +176,7 @@ pub(crate) fn guarded(
     let compare = etcd::Compare {
         result: i32::from(CompareResult::Equal),
         target: i32::from(CompareTarget::Mod),
-        key: bytes(key),
+        key: to_bytes(key),
         target_union: Some(TargetUnion::ModRevision(revision)),
         ..Default::default()
     };

@@ -22,7 +22,7 @@ pub(crate) struct Response {
 
 #[derive(Debug)]
 #[allow(dead_code, reason = "the errors are there for failure messages, which print them with Debug")]
-pub(crate) enum Lost {
+pub(crate) enum RequestError {
     /// No connection: the request was never sent.
     NotSent(io::Error),
     /// No complete response arrived, so the outcome is unknown.
@@ -52,7 +52,7 @@ impl Client {
         Self { address, timeout, connection: None }
     }
 
-    pub(crate) fn get(&mut self, path: &str) -> Result<Response, Lost> {
+    pub(crate) fn get(&mut self, path: &str) -> Result<Response, RequestError> {
         self.request("GET", path, &[], b"")
     }
 
@@ -62,12 +62,12 @@ impl Client {
         path: &str,
         headers: &[(&str, &str)],
         body: &[u8],
-    ) -> Result<Response, Lost> {
+    ) -> Result<Response, RequestError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => self.connect().map_err(Lost::NotSent)?,
+            None => self.connect().map_err(RequestError::NotSent)?,
         };
-        let response = exchange(&mut connection, method, path, headers, body).map_err(Lost::Unknown)?;
+        let response = send_and_receive(&mut connection, method, path, headers, body).map_err(RequestError::Unknown)?;
         if response.header("connection").is_none_or(|value| !value.eq_ignore_ascii_case("close")) {
             self.connection = Some(connection);
         }
@@ -83,7 +83,7 @@ impl Client {
     }
 }
 
-fn send(
+fn write_request(
     connection: &mut BufReader<TcpStream>,
     method: &str,
     path: &str,
@@ -100,14 +100,14 @@ fn send(
     connection.get_mut().write_all(&bytes)
 }
 
-fn exchange(
+fn send_and_receive(
     connection: &mut BufReader<TcpStream>,
     method: &str,
     path: &str,
     headers: &[(&str, &str)],
     body: &[u8],
 ) -> io::Result<Response> {
-    send(connection, method, path, headers, body)?;
+    write_request(connection, method, path, headers, body)?;
     let (status, headers) = read_head(connection)?;
     let mut response = Response { status, headers, body: Vec::new() };
     if response.header("transfer-encoding").is_some_and(|value| value.eq_ignore_ascii_case("chunked")) {

@@ -71,17 +71,17 @@ impl Effect {
 }
 
 /// Checks each key separately, and returns the number of keys. A transaction counts on every key that it touches.
-pub(crate) fn check(ops: &[Op]) -> Result<usize, (Key, Verdict)> {
+pub(crate) fn check_linearizability(ops: &[Op]) -> Result<usize, (Key, Verdict)> {
     let mut keys: BTreeMap<&Key, Vec<Step>> = BTreeMap::new();
     for op in ops {
         let optional = op.answer == Answer::Unknown;
-        for (key, effect) in effects(op) {
+        for (key, effect) in effects_by_key(op) {
             keys.entry(key).or_default().push(Step { call: op.call, returned: op.returned, optional, effect });
         }
     }
     let count = keys.len();
     for (key, steps) in keys {
-        match search(&steps) {
+        match search_linearization(&steps) {
             Verdict::Linearizable => {}
             verdict => return Err((key.clone(), verdict)),
         }
@@ -89,7 +89,7 @@ pub(crate) fn check(ops: &[Op]) -> Result<usize, (Key, Verdict)> {
     Ok(count)
 }
 
-fn effects(op: &Op) -> Vec<(&Key, Effect)> {
+fn effects_by_key(op: &Op) -> Vec<(&Key, Effect)> {
     let unknown = op.answer == Answer::Unknown;
     let refused = matches!(op.answer, Answer::Refused { .. });
     let expected_value = |expected: &Option<(i64, String)>| expected.as_ref().map(|(_, value)| value.clone());
@@ -136,7 +136,7 @@ fn effects(op: &Op) -> Vec<(&Key, Effect)> {
 }
 
 /// The order found so far: which steps are in it, and the state they lead to.
-struct Order<'a> {
+struct PartialOrder<'a> {
     steps: Vec<&'a Step>,
     taken: Vec<bool>,
     state: Value,
@@ -146,32 +146,32 @@ struct Order<'a> {
     first: usize,
     /// The latest call among the steps taken. An optional step that ended before it can no longer be added.
     latest_call: u64,
-    seen: HashSet<(Vec<u64>, Value)>,
+    visited: HashSet<(Vec<u64>, Value)>,
 }
 
 /// A backtracking point.
-struct Choice {
+struct BacktrackPoint {
     at: usize,
     state: Value,
     first: usize,
     latest_call: u64,
 }
 
-fn search(steps: &[Step]) -> Verdict {
-    let mut order = Order::new(steps);
+fn search_linearization(steps: &[Step]) -> Verdict {
+    let mut order = PartialOrder::new(steps);
     let must = steps.iter().filter(|step| !step.optional).count();
-    let mut choices: Vec<Choice> = Vec::new();
+    let mut choices: Vec<BacktrackPoint> = Vec::new();
     let mut from = 0;
     for _ in 0..STEPS_MAX {
         if order.finished == must {
             return Verdict::Linearizable;
         }
-        if let Some(choice) = order.take(from) {
+        if let Some(choice) = order.append_next_step(from) {
             choices.push(choice);
             from = 0;
         } else if let Some(choice) = choices.pop() {
             from = choice.at + 1;
-            order.give_back(choice);
+            order.backtrack(choice);
         } else {
             return Verdict::Broken;
         }
@@ -179,18 +179,18 @@ fn search(steps: &[Step]) -> Verdict {
     Verdict::TooHard
 }
 
-impl<'a> Order<'a> {
+impl<'a> PartialOrder<'a> {
     fn new(steps: &'a [Step]) -> Self {
         let mut steps: Vec<&Step> = steps.iter().collect();
         steps.sort_by_key(|step| step.call);
         let taken = vec![false; steps.len()];
-        Self { steps, taken, state: None, finished: 0, first: 0, latest_call: 0, seen: HashSet::new() }
+        Self { steps, taken, state: None, finished: 0, first: 0, latest_call: 0, visited: HashSet::new() }
     }
 
     /// Appends the first step from `from` on that may come next and leads to a state not seen yet.
-    fn take(&mut self, from: usize) -> Option<Choice> {
+    fn append_next_step(&mut self, from: usize) -> Option<BacktrackPoint> {
         // A step cannot come before another step that had returned before it was called.
-        let horizon = self.horizon();
+        let horizon = self.earliest_pending_return();
         for at in from.max(self.first)..self.steps.len() {
             let step = self.steps[at];
             if step.call > horizon {
@@ -201,12 +201,12 @@ impl<'a> Order<'a> {
             }
             let Some(after) = step.effect.apply(&self.state) else { continue };
             self.taken[at] = true;
-            if !self.seen.insert((bits(&self.taken), after.clone())) {
+            if !self.visited.insert((pack_bits(&self.taken), after.clone())) {
                 self.taken[at] = false;
                 continue;
             }
             let state = std::mem::replace(&mut self.state, after);
-            let choice = Choice { at, state, first: self.first, latest_call: self.latest_call };
+            let choice = BacktrackPoint { at, state, first: self.first, latest_call: self.latest_call };
             self.finished += usize::from(!step.optional);
             self.latest_call = self.latest_call.max(step.call);
             while self.taken.get(self.first).is_some_and(|taken| *taken) {
@@ -217,14 +217,14 @@ impl<'a> Order<'a> {
         None
     }
 
-    fn give_back(&mut self, choice: Choice) {
+    fn backtrack(&mut self, choice: BacktrackPoint) {
         self.taken[choice.at] = false;
         self.finished -= usize::from(!self.steps[choice.at].optional);
         (self.state, self.first, self.latest_call) = (choice.state, choice.first, choice.latest_call);
     }
 
     /// Returns the earliest return time among the required steps that are not in the order yet.
-    fn horizon(&self) -> u64 {
+    fn earliest_pending_return(&self) -> u64 {
         let mut horizon = u64::MAX;
         for at in self.first..self.steps.len() {
             let step = self.steps[at];
@@ -239,6 +239,6 @@ impl<'a> Order<'a> {
     }
 }
 
-fn bits(done: &[bool]) -> Vec<u64> {
+fn pack_bits(done: &[bool]) -> Vec<u64> {
     done.chunks(64).map(|chunk| chunk.iter().rev().fold(0, |bits, done| bits << 1 | u64::from(*done))).collect()
 }

@@ -11,9 +11,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often to look up a connection's owner. A process may connect before its id is in our list.
-const LOOKS_FOR_OWNER: usize = 200;
+const OWNER_LOOKUPS_MAX: usize = 200;
 
 #[derive(Debug, Default)]
 struct Shared {
@@ -28,7 +28,7 @@ pub(crate) struct Links(Arc<Shared>);
 
 impl Links {
     /// Starts a proxy for a member's peer port, and returns the proxy's port.
-    pub(crate) fn door(&self, to: usize, peer_port: u16) -> u16 {
+    pub(crate) fn start_proxy(&self, to: usize, peer_port: u16) -> u16 {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -38,14 +38,14 @@ impl Links {
             while let Ok((inside, address)) = listener.accept().await {
                 let links = links.clone();
                 tokio::spawn(async move {
-                    let Some(from) = links.owner(address.port(), port).await else { return };
+                    let Some(from) = links.find_calling_member(address.port(), port).await else { return };
                     let Ok(outside) = TcpStream::connect(("127.0.0.1", peer_port)).await else { return };
                     inside.set_nodelay(true).ok();
                     outside.set_nodelay(true).ok();
                     let ((a_read, a_write), (b_read, b_write)) = (inside.into_split(), outside.into_split());
                     tokio::select! {
-                        () = links.carry((from, to), a_read, b_write) => {}
-                        () = links.carry((to, from), b_read, a_write) => {}
+                        () = links.forward_bytes((from, to), a_read, b_write) => {}
+                        () = links.forward_bytes((to, from), b_read, a_write) => {}
                     }
                 });
             }
@@ -58,7 +58,7 @@ impl Links {
         Arc::clone(&self.0.pids)
     }
 
-    pub(crate) fn runs(&self, member: usize, pid: Option<u32>) {
+    pub(crate) fn set_pid(&self, member: usize, pid: Option<u32>) {
         let mut pids = self.0.pids.lock().unwrap();
         if pids.len() <= member {
             pids.resize(member + 1, None);
@@ -87,11 +87,11 @@ impl Links {
         self.0.cut.lock().unwrap().contains(&link)
     }
 
-    async fn carry(&self, link: (usize, usize), mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
+    async fn forward_bytes(&self, link: (usize, usize), mut from: OwnedReadHalf, mut to: OwnedWriteHalf) {
         let mut bytes = vec![0; 64 << 10];
         while let Ok(count @ 1..) = from.read(&mut bytes).await {
             while self.is_cut(link) {
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             if to.write_all(&bytes[..count]).await.is_err() {
                 return;
@@ -99,13 +99,13 @@ impl Links {
         }
     }
 
-    async fn owner(&self, port: u16, door: u16) -> Option<usize> {
-        for _ in 0..LOOKS_FOR_OWNER {
+    async fn find_calling_member(&self, port: u16, door: u16) -> Option<usize> {
+        for _ in 0..OWNER_LOOKUPS_MAX {
             let pids = self.0.pids.lock().unwrap().clone();
-            if let Some(member) = sockets::owner(port, door, &pids) {
+            if let Some(member) = sockets::find_owner(port, door, &pids) {
                 return Some(member);
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         None
     }

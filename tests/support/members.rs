@@ -3,7 +3,7 @@
 use super::links::Links;
 use super::ports::free_port;
 use super::spawn::spawn;
-use super::{eventually, provide_tls, stands_still};
+use super::{eventually, install_tls_provider, wait_until_paused};
 use reqwest::{Method, Response, StatusCode};
 use serde_json::Value;
 use std::fs::File;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-const LONG: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 /// Lines of each member's log in a failure's report.
 const LOG_LINES: usize = 25;
 
@@ -36,25 +36,25 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn of(url: &str) -> Self {
-        super::provide_tls();
+    pub(crate) fn new(url: &str) -> Self {
+        super::install_tls_provider();
         Self { http: reqwest::Client::new(), url: url.to_owned() }
     }
 
-    pub(crate) async fn try_answer(&self, method: &str, target: &str, body: &str) -> reqwest::Result<Response> {
+    pub(crate) async fn try_request(&self, method: &str, target: &str, body: &str) -> reqwest::Result<Response> {
         let method = Method::from_bytes(method.as_bytes()).unwrap();
-        let request = self.http.request(method, format!("{}{target}", self.url)).timeout(LONG);
+        let request = self.http.request(method, format!("{}{target}", self.url)).timeout(LONG_TIMEOUT);
         let json = if body.starts_with('{') { "application/json" } else { "text/plain" };
         let request = if body.is_empty() { request } else { request.header("content-type", json) };
         request.body(body.to_owned()).send().await
     }
 
-    pub(crate) async fn answer(&self, method: &str, target: &str, body: &str) -> Response {
-        self.try_answer(method, target, body).await.unwrap()
+    pub(crate) async fn request(&self, method: &str, target: &str, body: &str) -> Response {
+        self.try_request(method, target, body).await.unwrap()
     }
 
     pub(crate) async fn put(&self, key: &str, value: &str) -> Outcome {
-        let answer = match self.try_answer("PUT", &format!("/v1/kv/{key}"), value).await {
+        let answer = match self.try_request("PUT", &format!("/v1/kv/{key}"), value).await {
             Ok(answer) => answer,
             Err(error) if error.is_connect() => return Outcome::NotDone(error.to_string()),
             Err(error) => return Outcome::Unknown(format!("{NO_ANSWER}: {error:?}")),
@@ -70,25 +70,25 @@ impl Client {
         }
     }
 
-    pub(crate) async fn bytes(&self, target: &str) -> Vec<u8> {
-        self.answer("GET", target, "").await.bytes().await.unwrap().to_vec()
+    pub(crate) async fn get_bytes(&self, target: &str) -> Vec<u8> {
+        self.request("GET", target, "").await.bytes().await.unwrap().to_vec()
     }
 
-    pub(crate) async fn send(&self, target: &str, body: Vec<u8>) -> Response {
-        let request = self.http.post(format!("{}{target}", self.url)).timeout(LONG);
+    pub(crate) async fn post_bytes(&self, target: &str, body: Vec<u8>) -> Response {
+        let request = self.http.post(format!("{}{target}", self.url)).timeout(LONG_TIMEOUT);
         request.header("content-type", "application/octet-stream").body(body).send().await.unwrap()
     }
 
     /// Does a linearizable read. Returns `None` if the key is missing or the request fails.
     pub(crate) async fn get(&self, key: &str) -> Option<String> {
-        let answer = self.try_answer("GET", &format!("/v1/kv/{key}"), "").await.ok()?;
+        let answer = self.try_request("GET", &format!("/v1/kv/{key}"), "").await.ok()?;
         match answer.status() {
             StatusCode::OK => answer.text().await.ok(),
             _ => None,
         }
     }
 
-    pub(crate) async fn add_once(&self, target: &str, key: &str) -> Value {
+    pub(crate) async fn post_with_idempotency_key(&self, target: &str, key: &str) -> Value {
         let request = self.http.post(format!("{}{target}", self.url)).header("idempotency-key", key);
         request.send().await.unwrap().json().await.unwrap()
     }
@@ -101,7 +101,7 @@ struct Process {
     client_port: u16,
     peer_port: u16,
     arguments: Vec<String>,
-    set: Vec<String>,
+    extra_arguments: Vec<String>,
 }
 
 /// Members named `n1`, `n2`… by position. They are killed when this is dropped.
@@ -117,7 +117,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     fn empty(settings: &[&str]) -> Self {
-        provide_tls();
+        install_tls_provider();
         let settings = settings.iter().map(|&text| text.to_owned()).collect();
         let root = TempDir::new().expect("a temporary directory");
         Self {
@@ -135,26 +135,27 @@ impl Cluster {
     pub(crate) async fn start(count: usize, settings: &[&str]) -> Self {
         let mut cluster = Self::empty(settings);
         for _ in 0..count {
-            cluster.prepare();
+            cluster.allocate_member();
         }
         let named = |at: usize| format!("n{}={}", at + 1, cluster.peer_url(at));
         let all: Vec<String> = (0..count).map(named).collect();
         for member in &mut cluster.members {
             member.arguments = vec!["--initial-cluster".to_owned(), all.join(",")];
         }
-        (0..count).for_each(|member| cluster.relaunch(member));
-        cluster.ready(&(0..count).collect::<Vec<_>>()).await;
+        (0..count).for_each(|member| cluster.launch(member));
+        cluster.wait_until_ready(&(0..count).collect::<Vec<_>>()).await;
         cluster
     }
 
     /// Starts `count` members that reach each other only through links that can be cut.
-    pub(crate) async fn linked(count: usize, settings: &[&str]) -> Self {
+    pub(crate) async fn start_with_proxies(count: usize, settings: &[&str]) -> Self {
         let mut cluster = Self::empty(settings);
         for _ in 0..count {
-            cluster.prepare();
+            cluster.allocate_member();
         }
-        let door =
-            |(at, member): (usize, &Process)| format!("http://127.0.0.1:{}", cluster.links.door(at, member.peer_port));
+        let door = |(at, member): (usize, &Process)| {
+            format!("http://127.0.0.1:{}", cluster.links.start_proxy(at, member.peer_port))
+        };
         let doors: Vec<String> = cluster.members.iter().enumerate().map(door).collect();
         let named = |(at, url): (usize, &String)| format!("n{}={url}", at + 1);
         let all: Vec<String> = doors.iter().enumerate().map(named).collect();
@@ -162,8 +163,8 @@ impl Cluster {
             member.arguments =
                 ["--initial-cluster".to_owned(), all.join(","), "--advertise-peer".to_owned(), door].into();
         }
-        (0..count).for_each(|member| cluster.relaunch(member));
-        cluster.ready(&(0..count).collect::<Vec<_>>()).await;
+        (0..count).for_each(|member| cluster.launch(member));
+        cluster.wait_until_ready(&(0..count).collect::<Vec<_>>()).await;
         cluster
     }
 
@@ -176,64 +177,71 @@ impl Cluster {
     }
 
     /// Starts `count` members with `--bootstrap-expect`. They find each other through the first.
-    pub(crate) async fn expecting(count: usize) -> Self {
+    pub(crate) async fn start_with_bootstrap_expect(count: usize) -> Self {
         let mut cluster = Self::empty(&[]);
         for _ in 0..count {
-            cluster.prepare();
+            cluster.allocate_member();
         }
         let seed = cluster.peer_url(0);
         for member in &mut cluster.members {
             let expect = ["--bootstrap-expect".to_owned(), count.to_string(), "--join".to_owned(), seed.clone()];
             member.arguments = expect.to_vec();
         }
-        (0..count).rev().for_each(|member| cluster.relaunch(member));
-        cluster.ready(&(0..count).collect::<Vec<_>>()).await;
+        (0..count).rev().for_each(|member| cluster.launch(member));
+        cluster.wait_until_ready(&(0..count).collect::<Vec<_>>()).await;
         cluster
     }
 
     /// Allocates a directory and ports for one more member, without starting it.
-    pub(crate) fn prepare(&mut self) -> usize {
+    pub(crate) fn allocate_member(&mut self) -> usize {
         let dir = self.root.path().join(format!("n{}", self.members.len() + 1));
         std::fs::create_dir(&dir).unwrap();
         let (client_port, peer_port) = (free_port(), free_port());
-        self.members.push(Process { child: None, dir, client_port, peer_port, arguments: Vec::new(), set: Vec::new() });
+        self.members.push(Process {
+            child: None,
+            dir,
+            client_port,
+            peer_port,
+            arguments: Vec::new(),
+            extra_arguments: Vec::new(),
+        });
         self.members.len() - 1
     }
 
     /// Starts one more member with `--join`, and waits until it is ready as a learner.
-    pub(crate) async fn join(&mut self) -> usize {
-        let seed = self.running().map(|member| self.peer_url(member)).collect::<Vec<_>>().join(",");
-        let member = self.prepare();
+    pub(crate) async fn join_new_member(&mut self) -> usize {
+        let seed = self.running_members().map(|member| self.peer_url(member)).collect::<Vec<_>>().join(",");
+        let member = self.allocate_member();
         self.members[member].arguments = vec!["--join".to_owned(), seed];
-        self.relaunch(member);
-        self.ready(&[member]).await;
+        self.launch(member);
+        self.wait_until_ready(&[member]).await;
         member
     }
 
     /// Starts one more process, and does not wait for it.
-    pub(crate) fn come(&mut self, arguments: &[&str]) -> usize {
-        let member = self.prepare();
+    pub(crate) fn launch_new_member(&mut self, arguments: &[&str]) -> usize {
+        let member = self.allocate_member();
         self.members[member].arguments = arguments.iter().map(|&text| text.to_owned()).collect();
-        self.relaunch(member);
+        self.launch(member);
         member
     }
 
     /// Restarts the first member with `--join` for another cluster. Returns `Ok` if its cluster id changed.
-    pub(crate) async fn join_url(&mut self, url: &str) -> Result<(), String> {
+    pub(crate) async fn restart_first_with_join(&mut self, url: &str) -> Result<(), String> {
         let before = self.status(0).await["cluster_id"].clone();
         self.terminate(0).await;
         self.members[0].arguments = vec!["--join".to_owned(), url.to_owned()];
-        self.relaunch(0);
-        self.ready(&[0]).await;
+        self.launch(0);
+        self.wait_until_ready(&[0]).await;
         let after = self.status(0).await["cluster_id"].clone();
         if before == after { Err(format!("still of {after}")) } else { Ok(()) }
     }
 
-    fn running(&self) -> impl Iterator<Item = usize> {
+    fn running_members(&self) -> impl Iterator<Item = usize> {
         (0..self.members.len()).filter(|member| self.members[*member].child.is_some())
     }
 
-    pub(crate) fn relaunch(&mut self, at: usize) {
+    pub(crate) fn launch(&mut self, at: usize) {
         let settings = self.settings.clone();
         let member = &mut self.members[at];
         let log = File::options().create(true).append(true).open(member.dir.join("log")).unwrap();
@@ -245,18 +253,18 @@ impl Cluster {
             .arg("--data-dir")
             .arg(member.dir.join("data"))
             .args(&member.arguments)
-            .args(&member.set)
+            .args(&member.extra_arguments)
             .args(settings)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log);
         let child = spawn(command).expect("the binary starts");
-        self.links.runs(at, Some(child.id()));
+        self.links.set_pid(at, Some(child.id()));
         member.child = Some(child);
     }
 
     /// Starts a member with a shell command line. Its settings file holds its name, ports, data directory and `more`.
-    pub(crate) fn launch_typed(&mut self, at: usize, line: &str, more: &str) {
+    pub(crate) fn launch_in_shell(&mut self, at: usize, line: &str, more: &str) {
         let member = &mut self.members[at];
         let (client, peer) = (member.client_port, member.peer_port);
         let settings = format!(
@@ -272,11 +280,11 @@ impl Cluster {
     }
 
     /// Waits until these members answer linearizable reads.
-    pub(crate) async fn ready(&self, members: &[usize]) {
+    pub(crate) async fn wait_until_ready(&self, members: &[usize]) {
         for &member in members {
             let client = self.client(member);
-            eventually(&format!("n{} is ready", member + 1), LONG, async || {
-                let answer = client.try_answer("GET", "/readyz", "").await;
+            eventually(&format!("n{} is ready", member + 1), LONG_TIMEOUT, async || {
+                let answer = client.try_request("GET", "/readyz", "").await;
                 answer.is_ok_and(|answer| answer.status() == StatusCode::OK)
             })
             .await;
@@ -289,23 +297,23 @@ impl Cluster {
     }
 
     /// Uses this HTTP client, over TLS, for all later requests.
-    pub(crate) fn speak_tls(&mut self, http: reqwest::Client) {
+    pub(crate) fn use_tls_client(&mut self, http: reqwest::Client) {
         (self.http, self.scheme) = (http, "https");
     }
 
     /// Uses this HTTP client for all later requests.
-    pub(crate) fn speak_as(&mut self, http: reqwest::Client) {
+    pub(crate) fn use_http_client(&mut self, http: reqwest::Client) {
         self.http = http;
     }
 
     /// Replaces the extra arguments of all members. Takes effect at each member's next start.
-    pub(crate) fn set_all(&mut self, settings: &[&str]) {
+    pub(crate) fn set_common_arguments(&mut self, settings: &[&str]) {
         self.settings = settings.iter().map(|&text| text.to_owned()).collect();
     }
 
     /// Replaces the extra arguments of one member. Takes effect at its next start.
-    pub(crate) fn set(&mut self, member: usize, settings: &[String]) {
-        self.members[member].set = settings.to_vec();
+    pub(crate) fn set_member_arguments(&mut self, member: usize, settings: &[String]) {
+        self.members[member].extra_arguments = settings.to_vec();
     }
 
     pub(crate) fn peer_url(&self, member: usize) -> String {
@@ -313,15 +321,15 @@ impl Cluster {
     }
 
     pub(crate) async fn status(&self, member: usize) -> Value {
-        self.client(member).answer("GET", "/v1/status", "").await.json().await.unwrap()
+        self.client(member).request("GET", "/v1/status", "").await.json().await.unwrap()
     }
 
     /// Waits until all running members agree on a leader, and returns it.
-    pub(crate) async fn leader(&self) -> usize {
+    pub(crate) async fn wait_for_leader(&self) -> usize {
         let mut leader = None;
-        eventually("one leader is known to all", LONG, async || {
+        eventually("one leader is known to all", LONG_TIMEOUT, async || {
             let mut names = Vec::new();
-            for member in self.running() {
+            for member in self.running_members() {
                 names.push(self.status(member).await["leader"].clone());
             }
             let first = names.first().and_then(Value::as_str).map(str::to_owned);
@@ -333,12 +341,12 @@ impl Cluster {
     }
 
     /// Waits until these members have the same applied index, and asserts that their hashes match.
-    pub(crate) async fn one_hash(&self, members: &[usize]) {
+    pub(crate) async fn assert_same_state_hash(&self, members: &[usize]) {
         let mut hashes = Vec::new();
-        eventually("one hash", LONG, async || {
+        eventually("one hash", LONG_TIMEOUT, async || {
             hashes.clear();
             for &member in members {
-                let answer = self.client(member).answer("GET", "/v1/hash", "").await;
+                let answer = self.client(member).request("GET", "/v1/hash", "").await;
                 hashes.push(answer.json::<Value>().await.unwrap());
             }
             hashes.iter().all(|hash| hash["applied_index"] == hashes[0]["applied_index"])
@@ -354,7 +362,7 @@ impl Cluster {
 
     pub(crate) fn pause(&self, member: usize) {
         self.signal(member, rustix::process::Signal::STOP);
-        stands_still(self.members[member].child.as_ref().expect("it runs").id());
+        wait_until_paused(self.members[member].child.as_ref().expect("it runs").id());
     }
 
     pub(crate) fn resume(&self, member: usize) {
@@ -372,14 +380,14 @@ impl Cluster {
     /// Sends SIGTERM and waits for the process to exit.
     pub(crate) async fn terminate(&mut self, member: usize) {
         self.signal(member, rustix::process::Signal::TERM);
-        let _code = self.ended(member).await;
+        let _code = self.wait_for_exit(member).await;
     }
 
     /// Waits until a member exits by itself, and returns its exit code if it has one.
-    pub(crate) async fn ended(&mut self, member: usize) -> Option<i32> {
+    pub(crate) async fn wait_for_exit(&mut self, member: usize) -> Option<i32> {
         let child = self.members[member].child.as_mut().expect("it runs");
         let mut status = None;
-        eventually("the member ends", LONG, async || {
+        eventually("the member ends", LONG_TIMEOUT, async || {
             status = child.try_wait().expect("the child can be asked");
             status.is_some()
         })
@@ -389,13 +397,13 @@ impl Cluster {
     }
 
     /// Waits until a member exits by itself, and returns its log.
-    pub(crate) async fn ended_with(&mut self, member: usize) -> String {
-        let _code = self.ended(member).await;
+    pub(crate) async fn wait_for_exit_and_read_log(&mut self, member: usize) -> String {
+        let _code = self.wait_for_exit(member).await;
         self.log(member)
     }
 
     /// Gives a stopped member new ports and URLs for its next start.
-    pub(crate) fn readdress(&mut self, member: usize) {
+    pub(crate) fn assign_new_ports(&mut self, member: usize) {
         let member = &mut self.members[member];
         (member.client_port, member.peer_port) = (free_port(), free_port());
         for (flag, port) in [("--advertise-peer", member.peer_port), ("--advertise-client", member.client_port)] {
@@ -404,11 +412,11 @@ impl Cluster {
     }
 
     pub(crate) async fn restart(&mut self, member: usize) {
-        self.relaunch(member);
-        self.ready(&[member]).await;
+        self.launch(member);
+        self.wait_until_ready(&[member]).await;
     }
 
-    pub(crate) fn wipe(&self, member: usize) {
+    pub(crate) fn delete_data_dir(&self, member: usize) {
         std::fs::remove_dir_all(self.members[member].dir.join("data")).unwrap();
     }
 
@@ -417,28 +425,28 @@ impl Cluster {
     }
 
     pub(crate) fn log(&self, member: usize) -> String {
-        log_of(&self.members[member].dir)
+        read_log(&self.members[member].dir)
     }
 
     /// Writes bytes to a peer port, and reads until the connection closes.
-    pub(crate) async fn send_raw(&self, member: usize, bytes: &[u8]) {
+    pub(crate) async fn send_raw_to_peer_port(&self, member: usize, bytes: &[u8]) {
         let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", self.members[member].peer_port)).await.unwrap();
         stream.write_all(bytes).await.unwrap();
         let mut answer = Vec::new();
-        let closed = tokio::time::timeout(LONG, stream.read_to_end(&mut answer)).await;
+        let closed = tokio::time::timeout(LONG_TIMEOUT, stream.read_to_end(&mut answer)).await;
         assert!(closed.is_ok(), "the connection stays open");
     }
 
     /// Stops all running members gracefully.
     pub(crate) async fn stop(&mut self) {
-        let running: Vec<usize> = self.running().collect();
+        let running: Vec<usize> = self.running_members().collect();
         for member in running {
             self.terminate(member).await;
         }
     }
 }
 
-fn log_of(dir: &Path) -> String {
+fn read_log(dir: &Path) -> String {
     std::fs::read_to_string(dir.join("log")).unwrap_or_default()
 }
 
@@ -450,7 +458,7 @@ impl Drop for Cluster {
                 drop(child.wait());
             }
             if std::thread::panicking() {
-                let log = log_of(&member.dir);
+                let log = read_log(&member.dir);
                 let lines: Vec<&str> = log.lines().collect();
                 let end = lines.len().saturating_sub(LOG_LINES);
                 println!("--- the end of the log of {}\n{}", member.dir.display(), lines[end..].join("\n"));

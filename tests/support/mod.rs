@@ -20,37 +20,37 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// Timeout from the start of the process until it is ready.
-const START: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout from SIGTERM until the process exits. The server allows itself 15 s.
-const STOP: Duration = Duration::from_secs(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Lines of the server's log that are kept for a failure's report.
 const LOG_LINES: usize = 60;
 
 /// The program under test.
-pub(crate) fn binary() -> PathBuf {
+pub(crate) fn binary_path() -> PathBuf {
     std::env::var_os("TENURE_TEST_BINARY").map_or_else(|| env!("CARGO_BIN_EXE_tenure").into(), PathBuf::from)
 }
 
-/// One server, killed when dropped. Its data is deleted with the last `Data` handle.
+/// One server, killed when dropped. Its data is deleted with the last `TempDataDir` handle.
 #[derive(Debug)]
 pub(crate) struct Node {
     child: Child,
     address: String,
     log: Arc<Mutex<Vec<String>>>,
-    data: Data,
+    data: TempDataDir,
 }
 
 /// Starts a server with fresh data, for synchronous tests.
-pub(crate) fn server() -> Node {
-    Node::launch(&Data::fresh(), &[])
+pub(crate) fn start_server() -> Node {
+    Node::launch(&TempDataDir::new(), &[])
 }
 
 /// A data directory that outlives its servers.
 #[derive(Debug, Clone)]
-pub(crate) struct Data(Arc<TempDir>);
+pub(crate) struct TempDataDir(Arc<TempDir>);
 
-impl Data {
-    pub(crate) fn fresh() -> Self {
+impl TempDataDir {
+    pub(crate) fn new() -> Self {
         Self(Arc::new(TempDir::new().expect("a temporary directory")))
     }
 
@@ -63,43 +63,46 @@ impl Data {
 /// Installs the default TLS provider. A reqwest client without its own TLS settings needs one, even if it never uses
 /// TLS.
 #[expect(deprecated, reason = "as in the product")]
-pub(crate) fn provide_tls() {
+pub(crate) fn install_tls_provider() {
     // This fails if a provider is installed already, which is fine.
     rustls::crypto::ring::default_provider().install_default().ok();
 }
 
 impl Node {
     pub(crate) async fn start() -> Self {
-        Self::start_with(&Data::fresh(), &[]).await
+        Self::start_with(&TempDataDir::new(), &[]).await
     }
 
     /// Starts a server on `data`, with extra arguments for `tenure serve`.
-    pub(crate) async fn start_with(data: &Data, arguments: &[&str]) -> Self {
+    pub(crate) async fn start_with(data: &TempDataDir, arguments: &[&str]) -> Self {
         let (data, arguments) = (data.clone(), arguments.iter().map(|&text| text.to_owned()).collect::<Vec<_>>());
         tokio::task::spawn_blocking(move || Self::launch(&data, &arguments)).await.expect("the node starts")
     }
 
     /// Like `start_with`, for a TLS-only server. It waits only for the banner, not for `/readyz`.
-    pub(crate) async fn start_secured(data: &Data, arguments: &[&str]) -> Self {
+    pub(crate) async fn start_with_tls(data: &TempDataDir, arguments: &[&str]) -> Self {
         let (data, arguments) = (data.clone(), arguments.iter().map(|&text| text.to_owned()).collect::<Vec<_>>());
-        let launched =
-            tokio::task::spawn_blocking(move || Self::launch_by(Command::new(binary()), &data, &arguments, false));
+        let launched = tokio::task::spawn_blocking(move || {
+            Self::launch_command(Command::new(binary_path()), &data, &arguments, false)
+        });
         launched.await.expect("the node starts")
     }
 
     /// Starts the server through a shell. `setup` must execute the command appended to it, for example with other
     /// limits or as another user.
-    pub(crate) async fn start_in_shell(data: &Data, setup: &str) -> Self {
+    pub(crate) async fn start_in_shell(data: &TempDataDir, setup: &str) -> Self {
         let (data, mut shell) = (data.clone(), Command::new("sh"));
         shell.args(["-c", &format!("{setup} \"$0\" \"$@\""), env!("CARGO_BIN_EXE_tenure")]);
-        tokio::task::spawn_blocking(move || Self::launch_by(shell, &data, &[], true)).await.expect("the node starts")
+        tokio::task::spawn_blocking(move || Self::launch_command(shell, &data, &[], true))
+            .await
+            .expect("the node starts")
     }
 
-    fn launch(data: &Data, arguments: &[String]) -> Self {
-        Self::launch_by(Command::new(binary()), data, arguments, true)
+    fn launch(data: &TempDataDir, arguments: &[String]) -> Self {
+        Self::launch_command(Command::new(binary_path()), data, arguments, true)
     }
 
-    fn launch_by(mut command: Command, data: &Data, arguments: &[String], asks: bool) -> Self {
+    fn launch_command(mut command: Command, data: &TempDataDir, arguments: &[String], asks: bool) -> Self {
         command
             .args(["serve", "--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0", "--data-dir"])
             .arg(data.0.path().join("data"))
@@ -108,14 +111,14 @@ impl Node {
             .stdout(Stdio::null())
             .stderr(Stdio::piped());
         let mut child = spawn::spawn(command).expect("the binary starts");
-        provide_tls();
+        install_tls_provider();
         let log = Arc::new(Mutex::new(Vec::new()));
-        let banner = follow(&mut child, Arc::clone(&log));
+        let banner = capture_log(&mut child, Arc::clone(&log));
         let mut node = Self { child, address: String::new(), log, data: data.clone() };
-        node.address = banner.recv_timeout(START).expect("an address in the banner");
+        node.address = banner.recv_timeout(START_TIMEOUT).expect("an address in the banner");
         let began = Instant::now();
         while asks && !node.is_ready() {
-            assert!(began.elapsed() < START, "the node is not ready");
+            assert!(began.elapsed() < START_TIMEOUT, "the node is not ready");
             std::thread::sleep(Duration::from_millis(20));
         }
         node
@@ -152,7 +155,7 @@ impl Node {
     pub(crate) async fn stop(&mut self) -> ExitStatus {
         self.signal_terminate();
         let mut ended = None;
-        eventually("the node ends", STOP, async || {
+        eventually("the node ends", STOP_TIMEOUT, async || {
             ended = self.child.try_wait().expect("the child can be asked");
             ended.is_some()
         })
@@ -171,7 +174,7 @@ impl Node {
     /// Pauses the process with SIGSTOP until `resume`.
     pub(crate) fn pause(&self) {
         self.signal(rustix::process::Signal::STOP);
-        stands_still(self.child.id());
+        wait_until_paused(self.child.id());
     }
 
     pub(crate) fn resume(&self) {
@@ -213,7 +216,7 @@ impl Drop for Node {
 
 /// Drains the server's log, so that the server never blocks on the pipe. The channel receives the address from the
 /// banner.
-fn follow(child: &mut Child, log: Arc<Mutex<Vec<String>>>) -> mpsc::Receiver<String> {
+fn capture_log(child: &mut Child, log: Arc<Mutex<Vec<String>>>) -> mpsc::Receiver<String> {
     let lines = BufReader::new(child.stderr.take().expect("a pipe"));
     let (found, banner) = mpsc::channel();
     std::thread::spawn(move || {
@@ -234,7 +237,7 @@ fn follow(child: &mut Child, log: Arc<Mutex<Vec<String>>>) -> mpsc::Receiver<Str
 }
 
 /// Waits until every thread of a process has stopped after SIGSTOP. That can take a while on a busy machine.
-fn stands_still(process: u32) {
+fn wait_until_paused(process: u32) {
     let began = Instant::now();
     let is_stopped = |task: std::fs::DirEntry| {
         let Ok(stat) = std::fs::read_to_string(task.path().join("stat")) else { return true };

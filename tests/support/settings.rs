@@ -18,13 +18,13 @@ pub(crate) fn short_or_long<T>(short: T, long: T) -> T {
 }
 
 /// Like [`short_or_long`], but the environment variable `name` overrides both values.
-pub(crate) fn size<T: FromStr>(name: &str, short: T, long: T) -> T {
+pub(crate) fn size_for_run<T: FromStr>(name: &str, short: T, long: T) -> T {
     env_number(name).unwrap_or_else(|| short_or_long(short, long))
 }
 
 /// The run's seed: `TENURE_SEED`, else a random one. It is printed, so that a failure can be repeated.
 #[allow(clippy::print_stderr, reason = "shown if the test fails")]
-pub(crate) fn seed(test: &str) -> u64 {
+pub(crate) fn choose_seed(test: &str) -> u64 {
     let seed = env_number("TENURE_SEED").unwrap_or_else(|| rand::random::<u32>().into());
     eprintln!("{test}: TENURE_SEED={seed}");
     seed

@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 /// Reports that `what` is not tested. With `TENURE_FAULTS_REQUIRED` set, the test fails instead.
-pub(crate) fn skipped(what: &str, why: &str) {
+pub(crate) fn report_skipped(what: &str, why: &str) {
     let line = format!("SKIPPED {what}: {why} ({})\n", std::thread::current().name().unwrap_or("a test"));
     // The test runner hides what a passing test prints with `eprintln!`, but not what it writes to the handle.
     std::io::stderr().write_all(line.as_bytes()).expect("standard error is open");
@@ -23,7 +23,7 @@ pub(crate) fn is_installed(program: &str) -> bool {
 pub(crate) fn is_skipped_without(program: &str, what: &str) -> bool {
     let is_missing = !is_installed(program);
     if is_missing {
-        skipped(what, &format!("{program} is not installed"));
+        report_skipped(what, &format!("{program} is not installed"));
     }
     is_missing
 }

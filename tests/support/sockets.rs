@@ -3,14 +3,14 @@
 
 /// Returns the index of the process that owns the socket from `port` to `peer_port`. The table is read in pieces, so a
 /// socket can be missed while others open and close. Retry if you need an answer.
-pub(crate) fn owner(port: u16, peer_port: u16, processes: &[Option<u32>]) -> Option<usize> {
-    let socket = socket_of(port, peer_port)?;
-    processes.iter().position(|process| process.is_some_and(|process| owns(process, &socket)))
+pub(crate) fn find_owner(port: u16, peer_port: u16, processes: &[Option<u32>]) -> Option<usize> {
+    let socket = find_socket_name(port, peer_port)?;
+    processes.iter().position(|process| process.is_some_and(|process| has_socket_open(process, &socket)))
 }
 
 /// Returns the socket's name as `/proc/<pid>/fd` shows it. Matches both ports, because several connections, including
 /// old ones, can share one.
-fn socket_of(port: u16, peer_port: u16) -> Option<String> {
+fn find_socket_name(port: u16, peer_port: u16) -> Option<String> {
     let at = |port: u16| format!("0100007F:{port:04X}");
     let ends = (at(port), at(peer_port));
     let table = std::fs::read_to_string("/proc/net/tcp").ok()?;
@@ -22,7 +22,7 @@ fn socket_of(port: u16, peer_port: u16) -> Option<String> {
     Some(format!("socket:[{inode}]"))
 }
 
-fn owns(process: u32, socket: &str) -> bool {
+fn has_socket_open(process: u32, socket: &str) -> bool {
     let Ok(open) = std::fs::read_dir(format!("/proc/{process}/fd")) else { return false };
     open.flatten().any(|entry| std::fs::read_link(entry.path()).is_ok_and(|link| link.as_os_str() == socket))
 }

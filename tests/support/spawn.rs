@@ -5,12 +5,12 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command};
 use std::sync::{LazyLock, mpsc};
 
-type Order = (Command, mpsc::Sender<io::Result<Child>>);
+type SpawnRequest = (Command, mpsc::Sender<io::Result<Child>>);
 
 /// A thread that spawns all servers and lives as long as the tests. The kernel treats the spawning thread as a
 /// process's parent.
-static STARTER: LazyLock<mpsc::Sender<Order>> = LazyLock::new(|| {
-    let (sender, orders) = mpsc::channel::<Order>();
+static SPAWNER_THREAD: LazyLock<mpsc::Sender<SpawnRequest>> = LazyLock::new(|| {
+    let (sender, orders) = mpsc::channel::<SpawnRequest>();
     std::thread::spawn(move || {
         for (mut command, started) in orders {
             started.send(command.spawn()).ok();
@@ -26,6 +26,6 @@ pub(super) fn spawn(mut command: Command) -> io::Result<Child> {
     // Ctrl-C does not reach another process group, so the server has to exit with this process.
     command.process_group(0).args(["--end-with", &std::process::id().to_string()]);
     let (started, child) = mpsc::channel();
-    STARTER.send((command, started)).map_err(io::Error::other)?;
+    SPAWNER_THREAD.send((command, started)).map_err(io::Error::other)?;
     child.recv().map_err(io::Error::other)?
 }

@@ -2,7 +2,7 @@
 //! its own line.
 
 use super::methods::MethodDef;
-use crate::api::credentials::client;
+use crate::api::credentials::client_ip;
 use crate::api::request_id;
 use crate::service::audit::{Ending, Request as Told, Trail};
 use crate::service::{Admits, Service};
@@ -16,34 +16,34 @@ use tonic::Code;
 pub(super) struct ByGateway;
 
 /// Begins the audit trail of a call. Returns `None` if nothing is audited.
-pub(super) fn begin(service: &Service, method: &MethodDef, request: &mut Request) -> Option<Arc<Trail>> {
-    let trail = service.audit().begin(|| Told {
+pub(super) fn begin_audit_trail(service: &Service, method: &MethodDef, request: &mut Request) -> Option<Arc<Trail>> {
+    let trail = service.audit().start_trail(|| Told {
         api: if request.extensions().get::<ByGateway>().is_some() { "gateway" } else { "grpc" },
         operation: method.name(),
-        address: client(request.extensions()),
-        request_id: request_id::find(request.headers()).unwrap_or_default(),
-        administers: method.administers,
-        is_public: method.right.admits == Admits::Anybody,
+        address: client_ip(request.extensions()),
+        request_id: request_id::find_in_headers(request.headers()).unwrap_or_default(),
+        administers: method.is_always_audited,
+        is_public: method.required_access.admits == Admits::Anybody,
     })?;
     if let Some(name) = method.audit_name {
-        trail.note_action(name);
+        trail.record_action(name);
     }
     request.extensions_mut().insert(Arc::clone(&trail));
     Some(trail)
 }
 
 /// Ends the trail with the `grpc-status` of the response headers, which is where a failed call reports it.
-pub(super) fn ended(trail: &Trail, headers: &HeaderMap) {
+pub(super) fn end_trail_from_headers(trail: &Trail, headers: &HeaderMap) {
     let code = headers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse::<i32>().ok());
-    ended_with(trail, code.map_or(Code::Ok, Code::from));
+    end_trail_with_code(trail, code.map_or(Code::Ok, Code::from));
 }
 
-pub(super) fn ended_with(trail: &Trail, code: Code) {
+pub(super) fn end_trail_with_code(trail: &Trail, code: Code) {
     let ending = match code {
         Code::Ok => Ending::Done,
         Code::PermissionDenied | Code::Unauthenticated => Ending::Refused,
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown => Ending::Unknown,
         _ => Ending::Failed,
     };
-    trail.ended(ending, &format!("{code:?}"));
+    trail.finish(ending, &format!("{code:?}"));
 }

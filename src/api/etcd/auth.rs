@@ -3,13 +3,13 @@
 //! Invariant: this module checks only that a request is well formed. `service` decides who may do what. A password goes
 //! from the request to `service` and nowhere else.
 
-use super::Door;
-use super::convert::{header, range_of};
-use super::errors::{INVALID_AUTH_MGMT, PERMISSION_NOT_GIVEN, known};
+use super::GrpcHandler;
+use super::convert::{header_to_proto, to_key_range};
+use super::errors::{INVALID_AUTH_MGMT, PERMISSION_NOT_GIVEN, etcd_error_to_status};
 use super::pb::authpb;
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::auth_server::Auth;
-use crate::api::credentials::client;
+use crate::api::credentials::client_ip;
 use crate::model::{Access, KeyRange, Permission};
 use crate::service::Password;
 use authpb::permission::Type;
@@ -22,12 +22,12 @@ macro_rules! changes {
     (others { $($other:tt)* }
      $($method:ident $request:ident $response:ident |$service:ident, $context:ident, $asked:ident| $call:expr;)+) => {
         #[tonic::async_trait]
-        impl Auth for Door {
+        impl Auth for GrpcHandler {
             $(async fn $method(&self, request: Request<pb::$request>) -> Result<Response<pb::$response>, Status> {
-                let $context = &self.context(&request)?;
+                let $context = &self.unary_context(&request)?;
                 let ($service, $asked) = (self.service(), request.into_inner());
-                let answer = $call.await.map_err(|failure| self.failed(&failure))?;
-                Ok(Response::new(pb::$response { header: Some(header(&answer.header)) }))
+                let answer = $call.await.map_err(|failure| self.audit_failure_to_status(&failure))?;
+                Ok(Response::new(pb::$response { header: Some(header_to_proto(&answer.header)) }))
             })+
 
             $($other)*
@@ -41,10 +41,10 @@ changes! {
             &self,
             request: Request<pb::AuthStatusRequest>,
         ) -> Result<Response<pb::AuthStatusResponse>, Status> {
-            let context = self.context(&request)?;
-            let answer = self.service().auth().read_status(&context).await.map_err(|failure| self.failed(&failure))?;
+            let context = self.unary_context(&request)?;
+            let answer = self.service().auth().read_status(&context).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
             Ok(Response::new(pb::AuthStatusResponse {
-                header: Some(header(&answer.header)),
+                header: Some(header_to_proto(&answer.header)),
                 enabled: answer.body.enabled,
                 auth_revision: answer.body.auth_revision.unsigned_abs(),
             }))
@@ -54,12 +54,12 @@ changes! {
             &self,
             request: Request<pb::AuthenticateRequest>,
         ) -> Result<Response<pb::AuthenticateResponse>, Status> {
-            let context = self.context(&request)?;
-            let from = client(request.extensions());
+            let context = self.unary_context(&request)?;
+            let from = client_ip(request.extensions());
             let pb::AuthenticateRequest { name, password } = request.into_inner();
             let answer = self.service().login().authenticate(&context, from, name, Password::new(password), None).await;
-            let answer = answer.map_err(|failure| self.failed(&failure))?;
-            let header = Some(header(&answer.header));
+            let answer = answer.map_err(|failure| self.audit_failure_to_status(&failure))?;
+            let header = Some(header_to_proto(&answer.header));
             Ok(Response::new(pb::AuthenticateResponse { header, token: answer.body.into_text() }))
         }
 
@@ -67,42 +67,42 @@ changes! {
             &self,
             request: Request<pb::AuthUserGetRequest>,
         ) -> Result<Response<pb::AuthUserGetResponse>, Status> {
-            let context = self.context(&request)?;
+            let context = self.unary_context(&request)?;
             let name = request.into_inner().name;
-            let answer = self.service().accounts().list_user_roles(&context, &name).await.map_err(|failure| self.failed(&failure))?;
-            Ok(Response::new(pb::AuthUserGetResponse { header: Some(header(&answer.header)), roles: answer.body }))
+            let answer = self.service().accounts().list_user_roles(&context, &name).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
+            Ok(Response::new(pb::AuthUserGetResponse { header: Some(header_to_proto(&answer.header)), roles: answer.body }))
         }
 
         async fn user_list(
             &self,
             request: Request<pb::AuthUserListRequest>,
         ) -> Result<Response<pb::AuthUserListResponse>, Status> {
-            let context = self.context(&request)?;
-            let answer = self.service().accounts().list_names(&context).await.map_err(|failure| self.failed(&failure))?;
-            Ok(Response::new(pb::AuthUserListResponse { header: Some(header(&answer.header)), users: answer.body }))
+            let context = self.unary_context(&request)?;
+            let answer = self.service().accounts().list_names(&context).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
+            Ok(Response::new(pb::AuthUserListResponse { header: Some(header_to_proto(&answer.header)), users: answer.body }))
         }
 
         async fn role_get(
             &self,
             request: Request<pb::AuthRoleGetRequest>,
         ) -> Result<Response<pb::AuthRoleGetResponse>, Status> {
-            let context = self.context(&request)?;
+            let context = self.unary_context(&request)?;
             let role = request.into_inner().role;
-            let answer = self.service().rbac().list_permissions(&context, &role).await.map_err(|failure| self.failed(&failure))?;
+            let answer = self.service().rbac().list_permissions(&context, &role).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
             // etcd shows the root role as access to everything from the empty key on.
             let everything = || vec![Permission { range: KeyRange::all(), access: Access::ReadWrite }];
             let permissions = answer.body.unwrap_or_else(everything);
-            let perm = permissions.into_iter().map(permission).collect();
-            Ok(Response::new(pb::AuthRoleGetResponse { header: Some(header(&answer.header)), perm }))
+            let perm = permissions.into_iter().map(permission_to_proto).collect();
+            Ok(Response::new(pb::AuthRoleGetResponse { header: Some(header_to_proto(&answer.header)), perm }))
         }
 
         async fn role_list(
             &self,
             request: Request<pb::AuthRoleListRequest>,
         ) -> Result<Response<pb::AuthRoleListResponse>, Status> {
-            let context = self.context(&request)?;
-            let answer = self.service().rbac().list_names(&context).await.map_err(|failure| self.failed(&failure))?;
-            Ok(Response::new(pb::AuthRoleListResponse { header: Some(header(&answer.header)), roles: answer.body }))
+            let context = self.unary_context(&request)?;
+            let answer = self.service().rbac().list_names(&context).await.map_err(|failure| self.audit_failure_to_status(&failure))?;
+            Ok(Response::new(pb::AuthRoleListResponse { header: Some(header_to_proto(&answer.header)), roles: answer.body }))
         }
     }
     auth_enable AuthEnableRequest AuthEnableResponse |service, context, _asked| service.accounts().enable_auth(context);
@@ -123,22 +123,23 @@ changes! {
     role_delete AuthRoleDeleteRequest AuthRoleDeleteResponse |service, context, asked|
         service.rbac().delete(context, asked.role);
     role_grant_permission AuthRoleGrantPermissionRequest AuthRoleGrantPermissionResponse |service, context, asked|
-        service.rbac().grant(context, asked.name, permission_of(asked.perm)?);
+        service.rbac().grant(context, asked.name, permission_from_proto(asked.perm)?);
     role_revoke_permission AuthRoleRevokePermissionRequest AuthRoleRevokePermissionResponse |service, context, asked|
-        service.rbac().revoke(context, asked.role, range_of(asked.key, asked.range_end));
+        service.rbac().revoke(context, asked.role, to_key_range(asked.key, asked.range_end));
 }
 
-fn permission_of(given: Option<authpb::Permission>) -> Result<Permission, Status> {
-    let authpb::Permission { perm_type, key, range_end } = given.ok_or_else(|| known(PERMISSION_NOT_GIVEN))?;
-    let access = match Type::try_from(perm_type).map_err(|_| known(INVALID_AUTH_MGMT))? {
+fn permission_from_proto(given: Option<authpb::Permission>) -> Result<Permission, Status> {
+    let authpb::Permission { perm_type, key, range_end } =
+        given.ok_or_else(|| etcd_error_to_status(PERMISSION_NOT_GIVEN))?;
+    let access = match Type::try_from(perm_type).map_err(|_| etcd_error_to_status(INVALID_AUTH_MGMT))? {
         Type::Read => Access::Read,
         Type::Write => Access::Write,
         Type::Readwrite => Access::ReadWrite,
     };
-    Ok(Permission { range: range_of(key, range_end), access })
+    Ok(Permission { range: to_key_range(key, range_end), access })
 }
 
-fn permission(Permission { range, access }: Permission) -> authpb::Permission {
+fn permission_to_proto(Permission { range, access }: Permission) -> authpb::Permission {
     let perm_type = i32::from(match access {
         Access::Read => Type::Read,
         Access::Write => Type::Write,
@@ -157,13 +158,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn permissions_come_back_as_they_were_given() {
+    fn permissions_round_trip_through_protobuf() {
         for (key, range_end) in [("a", ""), ("a", "b"), ("a", "\0"), ("\0", "\0")] {
             let given = authpb::Permission { perm_type: 2, key: key.into(), range_end: range_end.into() };
-            assert_eq!(permission(permission_of(Some(given.clone())).unwrap()), given);
+            assert_eq!(permission_to_proto(permission_from_proto(Some(given.clone())).unwrap()), given);
         }
-        assert_eq!(permission_of(None).unwrap_err().message(), "etcdserver: permission not given");
+        assert_eq!(permission_from_proto(None).unwrap_err().message(), "etcdserver: permission not given");
         let odd = authpb::Permission { perm_type: 9, ..Default::default() };
-        assert_eq!(permission_of(Some(odd)).unwrap_err().message(), "etcdserver: invalid auth management");
+        assert_eq!(permission_from_proto(Some(odd)).unwrap_err().message(), "etcdserver: invalid auth management");
     }
 }

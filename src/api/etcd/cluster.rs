@@ -1,9 +1,9 @@
 //! etcd's `Cluster` service. New members always join as learners. One that is requested as a voter is promoted
 //! automatically once it has caught up.
 
-use super::Door;
-use super::convert::header;
-use super::errors::{MEMBER_BAD_URLS, MEMBER_NOT_FOUND, MEMBER_NOT_LEARNER, PEER_URL_EXISTS, known};
+use super::GrpcHandler;
+use super::convert::header_to_proto;
+use super::errors::{MEMBER_BAD_URLS, MEMBER_NOT_FOUND, MEMBER_NOT_LEARNER, PEER_URL_EXISTS, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::cluster_server::Cluster;
 use crate::api::address::is_host_and_port;
@@ -14,103 +14,110 @@ use tonic::{Request, Response, Status};
 
 /// How many times a membership change is tried while another is in progress. etcd queues changes, but the service
 /// refuses concurrent ones.
-const TRIES: usize = 100;
-const TURN: Duration = Duration::from_millis(50);
+const CHANGE_ATTEMPTS_MAX: usize = 100;
+const CHANGE_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How many entries a learner may lag when it is promoted. This is also REST's default.
 const LAG_MAX: u64 = 1_000;
 
 #[tonic::async_trait]
-impl Cluster for Door {
+impl Cluster for GrpcHandler {
     async fn member_add(
         &self,
         request: Request<pb::MemberAddRequest>,
     ) -> Result<Response<pb::MemberAddResponse>, Status> {
-        let context = self.context(&request)?;
+        let context = self.unary_context(&request)?;
         let pb::MemberAddRequest { peer_ur_ls, is_learner } = request.into_inner();
-        let peer_url = one_url(peer_ur_ls)?;
+        let peer_url = require_single_peer_url(peer_ur_ls)?;
         if self.service().membership().list().iter().any(|member| member.peer_url == peer_url) {
-            return Err(known(PEER_URL_EXISTS));
+            return Err(etcd_error_to_status(PEER_URL_EXISTS));
         }
         // etcd learns a member's name when the member starts. Until then, name it after its address.
         let name = peer_url.split_once("://").map_or(peer_url.as_str(), |(_, address)| address).replace(':', "-");
         let id = self.state.entropy.positive_id().unsigned_abs() >> 10 | 1;
         let new = NewMember { id, name, peer_url, client_url: String::new(), to_vote: !is_learner };
-        let answer = in_turn(|| self.service().membership().add(&context, new.clone())).await;
-        let answer = answer.map_err(|failure| self.failed(&failure))?;
-        let members = self.all();
+        let answer = retry_while_change_in_progress(|| self.service().membership().add(&context, new.clone())).await;
+        let answer = answer.map_err(|failure| self.audit_failure_to_status(&failure))?;
+        let members = self.list_members();
         let member = members.iter().find(|member| member.id == answer.body.id).cloned();
-        Ok(Response::new(pb::MemberAddResponse { header: Some(header(&answer.header)), member, members }))
+        Ok(Response::new(pb::MemberAddResponse { header: Some(header_to_proto(&answer.header)), member, members }))
     }
 
     async fn member_remove(
         &self,
         request: Request<pb::MemberRemoveRequest>,
     ) -> Result<Response<pb::MemberRemoveResponse>, Status> {
-        let context = self.context(&request)?;
-        let member = self.known(request.into_inner().id)?;
-        let name = named(member.id);
-        let answer = in_turn(|| self.service().membership().remove(&context, &name, false)).await;
-        let header = self.changed(answer.map(|answer| answer.header))?;
-        Ok(Response::new(pb::MemberRemoveResponse { header, members: self.all() }))
+        let context = self.unary_context(&request)?;
+        let member = self.require_member(request.into_inner().id)?;
+        let name = format_member_id(member.id);
+        let answer =
+            retry_while_change_in_progress(|| self.service().membership().remove(&context, &name, false)).await;
+        let header = self.change_result_to_header(answer.map(|answer| answer.header))?;
+        Ok(Response::new(pb::MemberRemoveResponse { header, members: self.list_members() }))
     }
 
     async fn member_update(
         &self,
         request: Request<pb::MemberUpdateRequest>,
     ) -> Result<Response<pb::MemberUpdateResponse>, Status> {
-        let context = self.context(&request)?;
+        let context = self.unary_context(&request)?;
         let pb::MemberUpdateRequest { id, peer_ur_ls } = request.into_inner();
-        let peer_url = one_url(peer_ur_ls)?;
-        let member = self.known(id)?;
+        let peer_url = require_single_peer_url(peer_ur_ls)?;
+        let member = self.require_member(id)?;
         let patch = MemberPatch { peer_url: Some(peer_url), ..MemberPatch::default() };
-        let name = named(member.id);
-        let answer = in_turn(|| self.service().membership().update(&context, &name, patch.clone())).await;
-        let header = self.changed(answer.map(|answer| answer.header))?;
-        Ok(Response::new(pb::MemberUpdateResponse { header, members: self.all() }))
+        let name = format_member_id(member.id);
+        let answer =
+            retry_while_change_in_progress(|| self.service().membership().update(&context, &name, patch.clone())).await;
+        let header = self.change_result_to_header(answer.map(|answer| answer.header))?;
+        Ok(Response::new(pb::MemberUpdateResponse { header, members: self.list_members() }))
     }
 
     async fn member_list(
         &self,
         request: Request<pb::MemberListRequest>,
     ) -> Result<Response<pb::MemberListResponse>, Status> {
-        let context = self.context(&request)?;
+        let context = self.unary_context(&request)?;
         if request.into_inner().linearizable {
-            self.confirmed(&context).await?;
+            self.confirm_linearizable(&context).await?;
         }
-        let mut members = self.all();
+        let mut members = self.list_members();
         if let Some(url) = &self.url
             && let Some((scheme, _)) = url.split_once("://")
         {
-            let addresses = self.service().ports().find_addresses(url).await;
+            let addresses = self.service().ports().find_peer_addresses(url).await;
             for member in &mut members {
                 if let Some(address) = addresses.get(&member.id) {
                     member.client_ur_ls = vec![format!("{scheme}://{address}")];
                 }
             }
         }
-        Ok(Response::new(pb::MemberListResponse { header: Some(self.now()), members }))
+        Ok(Response::new(pb::MemberListResponse { header: Some(self.current_header()), members }))
     }
 
     async fn member_promote(
         &self,
         request: Request<pb::MemberPromoteRequest>,
     ) -> Result<Response<pb::MemberPromoteResponse>, Status> {
-        let context = self.context(&request)?;
-        let member = self.known(request.into_inner().id)?;
+        let context = self.unary_context(&request)?;
+        let member = self.require_member(request.into_inner().id)?;
         if member.role == MemberRole::Voter {
-            return Err(known(MEMBER_NOT_LEARNER));
+            return Err(etcd_error_to_status(MEMBER_NOT_LEARNER));
         }
-        let name = named(member.id);
-        let answer = in_turn(|| self.service().membership().promote(&context, &name, Duration::ZERO, LAG_MAX)).await;
-        let header = self.changed(answer.map(|answer| answer.header))?;
-        Ok(Response::new(pb::MemberPromoteResponse { header, members: self.all() }))
+        let name = format_member_id(member.id);
+        let answer = retry_while_change_in_progress(|| {
+            self.service().membership().promote(&context, &name, Duration::ZERO, LAG_MAX)
+        })
+        .await;
+        let header = self.change_result_to_header(answer.map(|answer| answer.header))?;
+        Ok(Response::new(pb::MemberPromoteResponse { header, members: self.list_members() }))
     }
 }
 
-async fn in_turn<T, F: Future<Output = Result<T, Failure>>>(change: impl Fn() -> F) -> Result<T, Failure> {
-    for _ in 1..TRIES {
+async fn retry_while_change_in_progress<T, F: Future<Output = Result<T, Failure>>>(
+    change: impl Fn() -> F,
+) -> Result<T, Failure> {
+    for _ in 1..CHANGE_ATTEMPTS_MAX {
         match change().await {
-            Err(Failure::Rejected(Rejection::ChangeInProgress)) => tokio::time::sleep(TURN).await,
+            Err(Failure::Rejected(Rejection::ChangeInProgress)) => tokio::time::sleep(CHANGE_RETRY_DELAY).await,
             made => return made,
         }
     }
@@ -118,19 +125,19 @@ async fn in_turn<T, F: Future<Output = Result<T, Failure>>>(change: impl Fn() ->
 }
 
 /// Formats a member id in hexadecimal, which is how the service looks members up.
-fn named(id: u64) -> String {
+fn format_member_id(id: u64) -> String {
     format!("{id:x}")
 }
 
 /// Checks that there is exactly one valid peer URL, and returns it.
-fn one_url(urls: Vec<String>) -> Result<String, Status> {
-    let [url] = <[String; 1]>::try_from(urls).map_err(|_| known(MEMBER_BAD_URLS))?;
+fn require_single_peer_url(urls: Vec<String>) -> Result<String, Status> {
+    let [url] = <[String; 1]>::try_from(urls).map_err(|_| etcd_error_to_status(MEMBER_BAD_URLS))?;
     let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
     let good = address.is_some_and(is_host_and_port);
-    if good { Ok(url) } else { Err(known(MEMBER_BAD_URLS)) }
+    if good { Ok(url) } else { Err(etcd_error_to_status(MEMBER_BAD_URLS)) }
 }
 
-fn member(known: KnownMember) -> pb::Member {
+fn member_to_proto(known: KnownMember) -> pb::Member {
     let urls = |url: String| if url.is_empty() { Vec::new() } else { vec![url] };
     // A member that has not started has no client URL. Report it as etcd's clients expect, without the name that we
     // gave it.
@@ -144,19 +151,19 @@ fn member(known: KnownMember) -> pb::Member {
     }
 }
 
-impl Door {
-    pub(super) fn now(&self) -> pb::ResponseHeader {
-        header(&self.service().header())
+impl GrpcHandler {
+    pub(super) fn current_header(&self) -> pb::ResponseHeader {
+        header_to_proto(&self.service().header())
     }
 
-    pub(super) async fn confirmed(&self, context: &Context) -> Result<(), Status> {
-        self.service().confirm(context).await.map_err(|failure| self.failed(&failure))
+    pub(super) async fn confirm_linearizable(&self, context: &Context) -> Result<(), Status> {
+        self.service().read_barrier(context).await.map_err(|failure| self.audit_failure_to_status(&failure))
     }
 
     /// Lists the members. Clients connect to the returned addresses, so a namespace's clients get only the namespace's
     /// URL.
-    fn all(&self) -> Vec<pb::Member> {
-        let members = self.service().membership().list().into_iter().map(member);
+    fn list_members(&self) -> Vec<pb::Member> {
+        let members = self.service().membership().list().into_iter().map(member_to_proto);
         if self.service().namespace().is_none() {
             return members.collect();
         }
@@ -164,13 +171,13 @@ impl Door {
         members.map(|member| pb::Member { client_ur_ls: urls.clone(), peer_ur_ls: Vec::new(), ..member }).collect()
     }
 
-    fn known(&self, id: u64) -> Result<KnownMember, Status> {
+    fn require_member(&self, id: u64) -> Result<KnownMember, Status> {
         let found = self.service().membership().list().into_iter().find(|member| member.id == id);
-        found.ok_or_else(|| known(MEMBER_NOT_FOUND))
+        found.ok_or_else(|| etcd_error_to_status(MEMBER_NOT_FOUND))
     }
 
-    fn changed(&self, changed: Result<Header, Failure>) -> Result<Option<pb::ResponseHeader>, Status> {
-        changed.map(|at| Some(header(&at))).map_err(|failure| self.failed(&failure))
+    fn change_result_to_header(&self, changed: Result<Header, Failure>) -> Result<Option<pb::ResponseHeader>, Status> {
+        changed.map(|at| Some(header_to_proto(&at))).map_err(|failure| self.audit_failure_to_status(&failure))
     }
 }
 
@@ -179,8 +186,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_has_one_peer_url_with_a_port() {
-        let urls = |urls: &[&str]| one_url(urls.iter().map(|&url| url.to_owned()).collect()).is_ok();
+    fn member_needs_exactly_one_peer_url_with_a_port() {
+        let urls = |urls: &[&str]| require_single_peer_url(urls.iter().map(|&url| url.to_owned()).collect()).is_ok();
         assert!(urls(&["http://10.0.0.1:2380"]) && urls(&["https://a.example:2380"]));
         for bad in [&[][..], &["http://a:1", "http://b:1"], &["a:1"], &["http://a"], &["http://:1"], &["http://a:x"]] {
             assert!(!urls(bad), "{bad:?}");

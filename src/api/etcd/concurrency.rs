@@ -4,13 +4,13 @@
 //! In etcd these services are clients of the store, so a store error comes out as `Unknown` with the error's text. This
 //! module does the same.
 
-use super::convert::{header, key_value};
+use super::convert::{header_to_proto, key_value_into_proto};
 use super::pb::etcdserverpb as pb;
 use super::pb::v3electionpb as election;
 use super::pb::v3electionpb::election_server::Election;
 use super::pb::v3lockpb as lock;
 use super::pb::v3lockpb::lock_server::Lock;
-use super::{Answers, Door, deadline};
+use super::{GrpcHandler, ResponseStream, parse_grpc_timeout};
 use crate::model::{Failure, LeaseId};
 use crate::service::{Context, QueueEntry, QueueObserver, QueueRequest};
 use bytes::Bytes;
@@ -20,48 +20,52 @@ use tonic::{Code, Request, Response, Status};
 
 const NO_LEADER: &str = "election: no leader";
 const NOT_LEADER: &str = "election: not leader";
-const LEADER_FIELD: &str = "\"leader\" field must be provided";
-const OVER: &str = "context deadline exceeded";
+const LEADER_FIELD_MISSING: &str = "\"leader\" field must be provided";
+const DEADLINE_EXCEEDED: &str = "context deadline exceeded";
 /// The TTL of the lease that is created for a call without one.
 const SESSION_TTL_MS: u64 = 60_000;
 
-fn unknown(text: impl Into<String>) -> Status {
+fn unknown_status(text: impl Into<String>) -> Status {
     Status::new(Code::Unknown, text)
 }
 
 #[tonic::async_trait]
-impl Lock for Door {
+impl Lock for GrpcHandler {
     async fn lock(&self, request: Request<lock::LockRequest>) -> Result<Response<lock::LockResponse>, Status> {
-        let (context, wait) = (self.context(&request)?, deadline(request.metadata()));
+        let (context, wait) = (self.unary_context(&request)?, parse_grpc_timeout(request.metadata()));
         let lock::LockRequest { name, lease } = request.into_inner();
-        let (at, entry) = self.enter(&context, name, lease, None, wait).await?;
+        let (at, entry) = self.enqueue_and_wait(&context, name, lease, None, wait).await?;
         Ok(Response::new(lock::LockResponse { header: Some(at), key: entry.key }))
     }
 
     async fn unlock(&self, request: Request<lock::UnlockRequest>) -> Result<Response<lock::UnlockResponse>, Status> {
-        let context = self.context(&request)?;
-        let op = super::convert::delete(pb::DeleteRangeRequest {
+        let context = self.unary_context(&request)?;
+        let op = super::convert::parse_delete_request(pb::DeleteRangeRequest {
             key: request.into_inner().key,
             ..pb::DeleteRangeRequest::default()
         });
-        let op = op.map_err(|status| unknown(status.message()))?;
-        let answer =
-            self.service().kv().run_op(&context, op, None).await.map_err(|failure| self.passed_on(&failure))?;
-        Ok(Response::new(lock::UnlockResponse { header: Some(header(&answer.header)) }))
+        let op = op.map_err(|status| unknown_status(status.message()))?;
+        let answer = self
+            .service()
+            .kv()
+            .run_op(&context, op, None)
+            .await
+            .map_err(|failure| self.failure_to_unknown_status(&failure))?;
+        Ok(Response::new(lock::UnlockResponse { header: Some(header_to_proto(&answer.header)) }))
     }
 }
 
 #[tonic::async_trait]
-impl Election for Door {
-    type ObserveStream = Answers<election::LeaderResponse>;
+impl Election for GrpcHandler {
+    type ObserveStream = ResponseStream<election::LeaderResponse>;
 
     async fn campaign(
         &self,
         request: Request<election::CampaignRequest>,
     ) -> Result<Response<election::CampaignResponse>, Status> {
-        let (context, wait) = (self.context(&request)?, deadline(request.metadata()));
+        let (context, wait) = (self.unary_context(&request)?, parse_grpc_timeout(request.metadata()));
         let election::CampaignRequest { name, lease, value } = request.into_inner();
-        let (at, entry) = self.enter(&context, name.clone(), lease, Some(value), wait).await?;
+        let (at, entry) = self.enqueue_and_wait(&context, name.clone(), lease, Some(value), wait).await?;
         let leader = election::LeaderKey { name, key: entry.key, rev: entry.token, lease: entry.lease };
         Ok(Response::new(election::CampaignResponse { header: Some(at), leader: Some(leader) }))
     }
@@ -70,79 +74,93 @@ impl Election for Door {
         &self,
         request: Request<election::ProclaimRequest>,
     ) -> Result<Response<election::ProclaimResponse>, Status> {
-        let context = self.context(&request)?;
+        let context = self.unary_context(&request)?;
         let election::ProclaimRequest { leader, value } = request.into_inner();
-        let entry = entry_of(leader)?;
+        let entry = leader_key_to_queue_entry(leader)?;
         let answer = self.service().queue().set_value(&context, &entry, value).await;
-        let answer = answer.map_err(|failure| self.passed_on(&failure))?;
+        let answer = answer.map_err(|failure| self.failure_to_unknown_status(&failure))?;
         if !answer.body {
-            return Err(unknown(NOT_LEADER));
+            return Err(unknown_status(NOT_LEADER));
         }
-        Ok(Response::new(election::ProclaimResponse { header: Some(header(&answer.header)) }))
+        Ok(Response::new(election::ProclaimResponse { header: Some(header_to_proto(&answer.header)) }))
     }
 
     async fn leader(
         &self,
         request: Request<election::LeaderRequest>,
     ) -> Result<Response<election::LeaderResponse>, Status> {
-        let context = self.context(&request)?;
+        let context = self.unary_context(&request)?;
         let answer = self.service().queue().get_first(&context, request.into_inner().name).await;
-        let answer = answer.map_err(|failure| self.passed_on(&failure))?;
-        let kv = answer.body.ok_or_else(|| unknown(NO_LEADER))?;
-        Ok(Response::new(election::LeaderResponse { header: Some(header(&answer.header)), kv: Some(key_value(kv)) }))
+        let answer = answer.map_err(|failure| self.failure_to_unknown_status(&failure))?;
+        let kv = answer.body.ok_or_else(|| unknown_status(NO_LEADER))?;
+        Ok(Response::new(election::LeaderResponse {
+            header: Some(header_to_proto(&answer.header)),
+            kv: Some(key_value_into_proto(kv)),
+        }))
     }
 
     async fn observe(
         &self,
         request: Request<election::LeaderRequest>,
-    ) -> Result<Response<Answers<election::LeaderResponse>>, Status> {
+    ) -> Result<Response<ResponseStream<election::LeaderResponse>>, Status> {
         let context = self.stream_context(&request)?;
         let name = request.into_inner().name;
-        let observer = self.service().queue().observe(&context, name).map_err(|failure| self.passed_on(&failure))?;
-        Ok(Response::new(leaders(self.clone(), observer)))
+        let observer = self
+            .service()
+            .queue()
+            .observe(&context, name)
+            .map_err(|failure| self.failure_to_unknown_status(&failure))?;
+        Ok(Response::new(stream_leader_changes(self.clone(), observer)))
     }
 
     async fn resign(
         &self,
         request: Request<election::ResignRequest>,
     ) -> Result<Response<election::ResignResponse>, Status> {
-        let context = self.context(&request)?;
-        let entry = entry_of(request.into_inner().leader)?;
-        let answer =
-            self.service().queue().leave(&context, &entry).await.map_err(|failure| self.passed_on(&failure))?;
-        Ok(Response::new(election::ResignResponse { header: Some(header(&answer.header)) }))
+        let context = self.unary_context(&request)?;
+        let entry = leader_key_to_queue_entry(request.into_inner().leader)?;
+        let answer = self
+            .service()
+            .queue()
+            .leave(&context, &entry)
+            .await
+            .map_err(|failure| self.failure_to_unknown_status(&failure))?;
+        Ok(Response::new(election::ResignResponse { header: Some(header_to_proto(&answer.header)) }))
     }
 }
 
-fn leaders(door: Door, observer: QueueObserver) -> Answers<election::LeaderResponse> {
+fn stream_leader_changes(door: GrpcHandler, observer: QueueObserver) -> ResponseStream<election::LeaderResponse> {
     let leaders = stream::unfold(Some(observer), move |observer| {
         let door = door.clone();
         async move {
             let mut observer = observer?;
             match observer.next().await {
                 Ok((at, kv)) => {
-                    let leader = election::LeaderResponse { header: Some(header(&at)), kv: Some(key_value(kv)) };
+                    let leader = election::LeaderResponse {
+                        header: Some(header_to_proto(&at)),
+                        kv: Some(key_value_into_proto(kv)),
+                    };
                     Some((Ok(leader), Some(observer)))
                 }
-                Err(failure) => Some((Err(door.failed(&failure)), None)),
+                Err(failure) => Some((Err(door.audit_failure_to_status(&failure)), None)),
             }
         }
     });
     leaders.boxed()
 }
 
-fn entry_of(leader: Option<election::LeaderKey>) -> Result<QueueEntry, Status> {
-    let election::LeaderKey { key, rev, lease, .. } = leader.ok_or_else(|| unknown(LEADER_FIELD))?;
+fn leader_key_to_queue_entry(leader: Option<election::LeaderKey>) -> Result<QueueEntry, Status> {
+    let election::LeaderKey { key, rev, lease, .. } = leader.ok_or_else(|| unknown_status(LEADER_FIELD_MISSING))?;
     Ok(QueueEntry { key, token: rev, lease })
 }
 
-impl Door {
-    fn passed_on(&self, failure: &Failure) -> Status {
-        unknown(self.failed(failure).message())
+impl GrpcHandler {
+    fn failure_to_unknown_status(&self, failure: &Failure) -> Status {
+        unknown_status(self.audit_failure_to_status(failure).message())
     }
 
     /// Joins the queue and waits to reach its front. A cancelled call leaves the queue.
-    async fn enter(
+    async fn enqueue_and_wait(
         &self,
         context: &Context,
         name: Bytes,
@@ -153,10 +171,10 @@ impl Door {
         let request = QueueRequest { name, lease: Some(lease).filter(|id| *id != 0), ttl_ms: SESSION_TTL_MS, value };
         let entered = self.service().queue().enter(context, request);
         let entered = match wait {
-            Some(wait) => tokio::time::timeout(wait, entered).await.map_err(|_| unknown(OVER))?,
+            Some(wait) => tokio::time::timeout(wait, entered).await.map_err(|_| unknown_status(DEADLINE_EXCEEDED))?,
             None => entered.await,
         };
-        let answer = entered.map_err(|failure| self.passed_on(&failure))?;
-        Ok((header(&answer.header), answer.body))
+        let answer = entered.map_err(|failure| self.failure_to_unknown_status(&failure))?;
+        Ok((header_to_proto(&answer.header), answer.body))
     }
 }

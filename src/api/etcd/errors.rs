@@ -5,73 +5,76 @@ use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
 use tonic::{Code, Status};
 
 /// A code and a message that etcd clients recognize.
-pub(super) type Known = (Code, &'static str);
+pub(super) type EtcdError = (Code, &'static str);
 
-pub(super) const EMPTY_KEY: Known = (Code::InvalidArgument, "etcdserver: key is not provided");
-pub(super) const KEY_NOT_FOUND: Known = (Code::InvalidArgument, "etcdserver: key not found");
-pub(super) const VALUE_PROVIDED: Known = (Code::InvalidArgument, "etcdserver: value is provided");
-pub(super) const LEASE_PROVIDED: Known = (Code::InvalidArgument, "etcdserver: lease is provided");
-pub(super) const TOO_MANY_OPS: Known = (Code::InvalidArgument, "etcdserver: too many operations in txn request");
-pub(super) const DUPLICATE_KEY: Known = (Code::InvalidArgument, "etcdserver: duplicate key given in txn request");
-pub(super) const INVALID_SORT: Known = (Code::InvalidArgument, "etcdserver: invalid sort option");
-pub(super) const INVALID_COMPARE: Known = (Code::InvalidArgument, "etcdserver: invalid compare target or result");
-pub(super) const COMPACTED: Known = (Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted");
-pub(super) const FUTURE_REVISION: Known =
+pub(super) const EMPTY_KEY: EtcdError = (Code::InvalidArgument, "etcdserver: key is not provided");
+pub(super) const KEY_NOT_FOUND: EtcdError = (Code::InvalidArgument, "etcdserver: key not found");
+pub(super) const VALUE_PROVIDED: EtcdError = (Code::InvalidArgument, "etcdserver: value is provided");
+pub(super) const LEASE_PROVIDED: EtcdError = (Code::InvalidArgument, "etcdserver: lease is provided");
+pub(super) const TOO_MANY_OPS: EtcdError = (Code::InvalidArgument, "etcdserver: too many operations in txn request");
+pub(super) const DUPLICATE_KEY: EtcdError = (Code::InvalidArgument, "etcdserver: duplicate key given in txn request");
+pub(super) const INVALID_SORT: EtcdError = (Code::InvalidArgument, "etcdserver: invalid sort option");
+pub(super) const INVALID_COMPARE: EtcdError = (Code::InvalidArgument, "etcdserver: invalid compare target or result");
+pub(super) const COMPACTED: EtcdError = (Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted");
+pub(super) const FUTURE_REVISION: EtcdError =
     (Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision");
-pub(super) const NO_SPACE: Known = (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
-pub(super) const LEASE_NOT_FOUND: Known = (Code::NotFound, "etcdserver: requested lease not found");
-pub(super) const LEASE_EXISTS: Known = (Code::FailedPrecondition, "etcdserver: lease already exists");
-pub(super) const LEASE_TTL_TOO_LARGE: Known = (Code::OutOfRange, "etcdserver: too large lease TTL");
-pub(super) const MEMBER_EXISTS: Known = (Code::FailedPrecondition, "etcdserver: member ID already exist");
-pub(super) const MEMBER_NOT_FOUND: Known = (Code::NotFound, "etcdserver: member not found");
-pub(super) const MEMBER_BAD_URLS: Known = (Code::InvalidArgument, "etcdserver: given member URLs are invalid");
-pub(super) const MEMBER_NOT_LEARNER: Known =
+pub(super) const NO_SPACE: EtcdError = (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
+pub(super) const LEASE_NOT_FOUND: EtcdError = (Code::NotFound, "etcdserver: requested lease not found");
+pub(super) const LEASE_EXISTS: EtcdError = (Code::FailedPrecondition, "etcdserver: lease already exists");
+pub(super) const LEASE_TTL_TOO_LARGE: EtcdError = (Code::OutOfRange, "etcdserver: too large lease TTL");
+pub(super) const MEMBER_EXISTS: EtcdError = (Code::FailedPrecondition, "etcdserver: member ID already exist");
+pub(super) const MEMBER_NOT_FOUND: EtcdError = (Code::NotFound, "etcdserver: member not found");
+pub(super) const MEMBER_BAD_URLS: EtcdError = (Code::InvalidArgument, "etcdserver: given member URLs are invalid");
+pub(super) const MEMBER_NOT_LEARNER: EtcdError =
     (Code::FailedPrecondition, "etcdserver: can only promote a learner member");
-pub(super) const LEARNER_NOT_READY: Known =
+pub(super) const LEARNER_NOT_READY: EtcdError =
     (Code::FailedPrecondition, "etcdserver: can only promote a learner member which is in sync with leader");
-pub(super) const NOT_ENOUGH_STARTED: Known =
+pub(super) const NOT_ENOUGH_STARTED: EtcdError =
     (Code::FailedPrecondition, "etcdserver: re-configuration failed due to not enough started members");
-pub(super) const PEER_URL_EXISTS: Known = (Code::FailedPrecondition, "etcdserver: Peer URLs already exists");
-pub(super) const BAD_TRANSFEREE: Known = (Code::FailedPrecondition, "etcdserver: bad leader transferee");
-pub(super) const TOO_LARGE: Known = (Code::InvalidArgument, "etcdserver: request is too large");
-pub(super) const TOO_MANY_REQUESTS: Known = (Code::ResourceExhausted, "etcdserver: too many requests");
-pub(super) const ROOT_USER_MISSING: Known = (Code::FailedPrecondition, "etcdserver: root user does not exist");
-pub(super) const AUTH_NOT_ENABLED: Known = (Code::FailedPrecondition, "etcdserver: authentication is not enabled");
-pub(super) const USER_NOT_FOUND: Known = (Code::FailedPrecondition, "etcdserver: user name not found");
-pub(super) const ROLE_NOT_FOUND: Known = (Code::FailedPrecondition, "etcdserver: role name not found");
-pub(super) const ROOT_ROLE_MISSING: Known = (Code::FailedPrecondition, "etcdserver: root user does not have root role");
-pub(super) const USER_EXISTS: Known = (Code::FailedPrecondition, "etcdserver: user name already exists");
-pub(super) const USER_EMPTY: Known = (Code::InvalidArgument, "etcdserver: user name is empty");
-pub(super) const ROLE_EXISTS: Known = (Code::FailedPrecondition, "etcdserver: role name already exists");
-pub(super) const ROLE_EMPTY: Known = (Code::InvalidArgument, "etcdserver: role name is empty");
-pub(super) const AUTH_FAILED: Known =
+pub(super) const PEER_URL_EXISTS: EtcdError = (Code::FailedPrecondition, "etcdserver: Peer URLs already exists");
+pub(super) const BAD_TRANSFEREE: EtcdError = (Code::FailedPrecondition, "etcdserver: bad leader transferee");
+pub(super) const TOO_LARGE: EtcdError = (Code::InvalidArgument, "etcdserver: request is too large");
+pub(super) const TOO_MANY_REQUESTS: EtcdError = (Code::ResourceExhausted, "etcdserver: too many requests");
+pub(super) const ROOT_USER_MISSING: EtcdError = (Code::FailedPrecondition, "etcdserver: root user does not exist");
+pub(super) const AUTH_NOT_ENABLED: EtcdError = (Code::FailedPrecondition, "etcdserver: authentication is not enabled");
+pub(super) const USER_NOT_FOUND: EtcdError = (Code::FailedPrecondition, "etcdserver: user name not found");
+pub(super) const ROLE_NOT_FOUND: EtcdError = (Code::FailedPrecondition, "etcdserver: role name not found");
+pub(super) const ROOT_ROLE_MISSING: EtcdError =
+    (Code::FailedPrecondition, "etcdserver: root user does not have root role");
+pub(super) const USER_EXISTS: EtcdError = (Code::FailedPrecondition, "etcdserver: user name already exists");
+pub(super) const USER_EMPTY: EtcdError = (Code::InvalidArgument, "etcdserver: user name is empty");
+pub(super) const ROLE_EXISTS: EtcdError = (Code::FailedPrecondition, "etcdserver: role name already exists");
+pub(super) const ROLE_EMPTY: EtcdError = (Code::InvalidArgument, "etcdserver: role name is empty");
+pub(super) const AUTH_FAILED: EtcdError =
     (Code::InvalidArgument, "etcdserver: authentication failed, invalid user ID or password");
-pub(super) const PERMISSION_NOT_GIVEN: Known = (Code::InvalidArgument, "etcdserver: permission not given");
-pub(super) const ROLE_NOT_GRANTED: Known = (Code::FailedPrecondition, "etcdserver: role is not granted to the user");
-pub(super) const PERMISSION_NOT_GRANTED: Known =
+pub(super) const PERMISSION_NOT_GIVEN: EtcdError = (Code::InvalidArgument, "etcdserver: permission not given");
+pub(super) const ROLE_NOT_GRANTED: EtcdError =
+    (Code::FailedPrecondition, "etcdserver: role is not granted to the user");
+pub(super) const PERMISSION_NOT_GRANTED: EtcdError =
     (Code::FailedPrecondition, "etcdserver: permission is not granted to the role");
-pub(super) const INVALID_AUTH_TOKEN: Known = (Code::Unauthenticated, "etcdserver: invalid auth token");
-pub(super) const INVALID_AUTH_MGMT: Known = (Code::InvalidArgument, "etcdserver: invalid auth management");
-pub(super) const AUTH_OLD_REVISION: Known = (Code::InvalidArgument, "etcdserver: revision of auth store is old");
-pub(super) const PERMISSION_DENIED: Known = (Code::PermissionDenied, "etcdserver: permission denied");
-pub(super) const NO_LEADER: Known = (Code::Unavailable, "etcdserver: no leader");
-pub(super) const STOPPED: Known = (Code::Unavailable, "etcdserver: server stopped");
-pub(super) const TIMEOUT: Known = (Code::Unavailable, "etcdserver: request timed out");
-pub(super) const TIMEOUT_APPLY: Known =
+pub(super) const INVALID_AUTH_TOKEN: EtcdError = (Code::Unauthenticated, "etcdserver: invalid auth token");
+pub(super) const INVALID_AUTH_MGMT: EtcdError = (Code::InvalidArgument, "etcdserver: invalid auth management");
+pub(super) const AUTH_OLD_REVISION: EtcdError = (Code::InvalidArgument, "etcdserver: revision of auth store is old");
+pub(super) const PERMISSION_DENIED: EtcdError = (Code::PermissionDenied, "etcdserver: permission denied");
+pub(super) const NO_LEADER: EtcdError = (Code::Unavailable, "etcdserver: no leader");
+pub(super) const STOPPED: EtcdError = (Code::Unavailable, "etcdserver: server stopped");
+pub(super) const TIMEOUT: EtcdError = (Code::Unavailable, "etcdserver: request timed out");
+pub(super) const TIMEOUT_APPLY: EtcdError =
     (Code::Unavailable, "etcdserver: request timed out, waiting for the applied index took too long");
-pub(super) const UNHEALTHY: Known = (Code::Unavailable, "etcdserver: unhealthy cluster");
-pub(super) const DOWNGRADE_FORMAT: Known = (Code::InvalidArgument, "etcdserver: wrong downgrade target version format");
-pub(super) const DOWNGRADE_TARGET: Known = (Code::InvalidArgument, "etcdserver: invalid downgrade target version");
-pub(super) const NO_DOWNGRADE: Known = (Code::FailedPrecondition, "etcdserver: no inflight downgrade job");
+pub(super) const UNHEALTHY: EtcdError = (Code::Unavailable, "etcdserver: unhealthy cluster");
+pub(super) const DOWNGRADE_FORMAT: EtcdError =
+    (Code::InvalidArgument, "etcdserver: wrong downgrade target version format");
+pub(super) const DOWNGRADE_TARGET: EtcdError = (Code::InvalidArgument, "etcdserver: invalid downgrade target version");
+pub(super) const NO_DOWNGRADE: EtcdError = (Code::FailedPrecondition, "etcdserver: no inflight downgrade job");
 
-pub(super) fn known((code, text): Known) -> Status {
+pub(super) fn etcd_error_to_status((code, text): EtcdError) -> Status {
     Status::new(code, text)
 }
 
-pub(super) fn status(failure: &Failure) -> Status {
+pub(super) fn failure_to_status(failure: &Failure) -> Status {
     match failure {
-        Failure::Rejected(rejection) => rejected(rejection),
-        Failure::Unavailable { why, outcome } => known(unavailable(*why, *outcome)),
+        Failure::Rejected(rejection) => rejection_to_status(rejection),
+        Failure::Unavailable { why, outcome } => etcd_error_to_status(unavailable_to_etcd_error(*why, *outcome)),
         // Internal details belong in the log, not in the response.
         Failure::Fault(problem) => {
             tracing::error!(%problem, "a request failed with an internal error");
@@ -80,7 +83,7 @@ pub(super) fn status(failure: &Failure) -> Status {
     }
 }
 
-fn unavailable(why: Why, outcome: Outcome) -> Known {
+fn unavailable_to_etcd_error(why: Why, outcome: Outcome) -> EtcdError {
     match (why, outcome) {
         // The write may have been applied. This is the only message after which no client retries a write.
         (_, Outcome::Unknown) => TIMEOUT,
@@ -95,8 +98,8 @@ fn unavailable(why: Why, outcome: Outcome) -> Known {
     }
 }
 
-fn rejected(rejection: &Rejection) -> Status {
-    known(match rejection {
+fn rejection_to_status(rejection: &Rejection) -> Status {
+    etcd_error_to_status(match rejection {
         Rejection::Compacted { .. } => COMPACTED,
         Rejection::FutureRevision { .. } => FUTURE_REVISION,
         Rejection::EmptyKey => EMPTY_KEY,
@@ -111,7 +114,7 @@ fn rejected(rejection: &Rejection) -> Status {
         Rejection::Auth(refusal) if refusal.is_lasting_limit() => {
             return Status::failed_precondition(format!("etcdserver: limit reached: with this request, {refusal}"));
         }
-        Rejection::Auth(refusal) => unauthorized(refusal),
+        Rejection::Auth(refusal) => auth_error_to_etcd_error(refusal),
         Rejection::MemberNotFound(_) => MEMBER_NOT_FOUND,
         Rejection::MemberExists(_) => MEMBER_EXISTS,
         Rejection::LearnerBehind { .. } => LEARNER_NOT_READY,
@@ -142,7 +145,7 @@ fn rejected(rejection: &Rejection) -> Status {
     })
 }
 
-fn unauthorized(refusal: &AuthRefusal) -> Known {
+fn auth_error_to_etcd_error(refusal: &AuthRefusal) -> EtcdError {
     match refusal {
         AuthRefusal::NobodyGiven | AuthRefusal::UserNameEmpty => USER_EMPTY,
         AuthRefusal::InvalidToken | AuthRefusal::Unacceptable(_) => INVALID_AUTH_TOKEN,
@@ -169,9 +172,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_kubernetes_matches_by_text_is_exact() {
+    fn messages_that_kubernetes_matches_are_exact() {
         let of = |rejection: Rejection| {
-            let status = status(&rejection.into());
+            let status = failure_to_status(&rejection.into());
             (status.code(), status.message().to_owned())
         };
         let compacted = of(Rejection::Compacted { requested: 1, compacted: 2, current: 3 });
@@ -187,15 +190,15 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_may_have_happened_is_never_said_to_be_refused() {
+    fn unknown_write_outcome_is_reported_as_timeout() {
         for why in [Why::NoLeader, Why::Overloaded, Why::ShuttingDown, Why::NotReady] {
-            let status = status(&Failure::Unavailable { why, outcome: Outcome::Unknown });
+            let status = failure_to_status(&Failure::Unavailable { why, outcome: Outcome::Unknown });
             assert_eq!((status.code(), status.message()), TIMEOUT, "{why}");
         }
     }
 
     #[test]
-    fn a_fault_does_not_tell_its_inside() {
-        assert!(!status(&Failure::Fault("EIO".into())).message().contains("EIO"));
+    fn fault_status_hides_internal_details() {
+        assert!(!failure_to_status(&Failure::Fault("EIO".into())).message().contains("EIO"));
     }
 }

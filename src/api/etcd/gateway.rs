@@ -5,11 +5,11 @@
 //! services. A request body is limited in size and time, and a streaming body is read as it arrives.
 
 use super::audited::ByGateway;
-use super::given::{Given, to_message};
-use super::json::{Chunks, Transcript, to_json};
-use super::pieces::{FRAME_HEAD, PIECE_BYTES};
-use super::{Etcd, pb, plain};
-use crate::api::addressed::{self, Addressed};
+use super::given::{StrictJson, json_to_protobuf};
+use super::json::{Chunks, JsonTranscoder, protobuf_to_json};
+use super::pieces::{FRAME_HEADER_BYTES, PIECE_BYTES};
+use super::{Etcd, pb, plain_text_response};
+use crate::api::addressed::{self, ResolvedNamespace};
 use crate::api::request_id::X_REQUEST_ID;
 use crate::env::Clock;
 use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
@@ -111,55 +111,59 @@ impl Gateway {
         Self { methods: methods.collect() }
     }
 
-    pub(in crate::api) async fn answer(&self, etcd: &Etcd, request: Request) -> Response {
+    pub(in crate::api) async fn handle_request(&self, etcd: &Etcd, request: Request) -> Response {
         let path = request.uri().path();
         let path = path.strip_prefix("/v3beta").or_else(|| path.strip_prefix("/v3")).unwrap_or(path);
-        let Some(method) = self.methods.get(path) else { return refused(&Status::not_found("Not Found")) };
+        let Some(method) = self.methods.get(path) else { return error_response(&Status::not_found("Not Found")) };
         if request.method() != Method::POST {
-            let mut response = plain(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
+            let mut response = plain_text_response(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
             response.headers_mut().insert(ALLOW, HeaderValue::from_static("POST"));
             return response;
         }
         let (parts, body) = request.into_parts();
-        let reader = Reader::new(body, etcd);
-        let fault = Fault::default();
+        let reader = BodyReader::new(body, etcd);
+        let fault = RequestStreamError::default();
         let body = if method.is_client_streaming() {
-            Body::from_stream(messages(reader, method.input(), Arc::clone(&fault)))
+            Body::from_stream(json_stream_to_grpc_frames(reader, method.input(), Arc::clone(&fault)))
         } else {
             let announced = parts.headers.get(hyper::header::CONTENT_LENGTH);
             let announced = announced.and_then(|length| length.to_str().ok()?.parse().ok());
-            let admitted = etcd.door.admit(announced.unwrap_or(reader.most).min(reader.most));
+            let admitted =
+                etcd.handler.reserve_byte_budget(announced.unwrap_or(reader.bytes_max).min(reader.bytes_max));
             let read = match admitted {
-                Ok(admission) => reader.whole(&method.input()).await.map(|frame| (admission, frame)),
+                Ok(admission) => reader.read_single_message(&method.input()).await.map(|frame| (admission, frame)),
                 Err(status) => Err(status),
             };
             match read {
                 // This share covers only the frame. The gRPC handler charges for processing the message.
-                Ok((admission, frame)) => Body::from(admission.hold(frame)),
-                Err(status) => return refused(&status),
+                Ok((admission, frame)) => Body::from(admission.attach_to(frame)),
+                Err(status) => return error_response(&status),
             }
         };
-        let named = match addressed::namespace(&parts.uri, &parts.headers, &parts.extensions, &etcd.door.state) {
-            Ok(named) => named,
-            Err(problem) => return refused(&Status::invalid_argument(format!("etcdserver: {}", problem.detail()))),
-        };
-        let Ok(mut call) = call_of(method, &parts, body) else {
-            return refused(&Status::invalid_argument("a header cannot be passed on"));
+        let named =
+            match addressed::resolve_namespace(&parts.uri, &parts.headers, &parts.extensions, &etcd.handler.state) {
+                Ok(named) => named,
+                Err(problem) => {
+                    return error_response(&Status::invalid_argument(format!("etcdserver: {}", problem.detail())));
+                }
+            };
+        let Ok(mut call) = build_grpc_request(method, &parts, body) else {
+            return error_response(&Status::invalid_argument("a header cannot be passed on"));
         };
         if let Some(named) = named {
-            call.extensions_mut().insert(Addressed(named));
+            call.extensions_mut().insert(ResolvedNamespace(named));
         }
-        let answer = etcd.call(call).await;
-        let service = etcd.door.service().clone();
+        let answer = etcd.call_with_audit_and_metrics(call).await;
+        let service = etcd.handler.service().clone();
         match method.is_server_streaming() {
-            true => streamed(answer, method, service, fault).await,
-            false => unary(answer, method, service).await,
+            true => stream_response_to_json(answer, method, service, fault).await,
+            false => unary_response_to_json(answer, method, service).await,
         }
     }
 }
 
 /// Builds the request that a gRPC client would send.
-fn call_of(method: &MethodDescriptor, given: &Parts, body: Body) -> Result<Request, http::Error> {
+fn build_grpc_request(method: &MethodDescriptor, given: &Parts, body: Body) -> Result<Request, http::Error> {
     let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
     let mut call = http::Request::post(path).version(Version::HTTP_2).body(body)?;
     if let Some(client) = given.extensions.get::<Client>() {
@@ -175,7 +179,7 @@ fn call_of(method: &MethodDescriptor, given: &Parts, body: Body) -> Result<Reque
     let headers = call.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert(hyper::header::TE, HeaderValue::from_static("trailers"));
-    if let Some(host) = addressed::host(&given.uri, &given.headers) {
+    if let Some(host) = addressed::request_host(&given.uri, &given.headers) {
         headers.insert(HOST, HeaderValue::try_from(host)?);
     }
     for (name, value) in &given.headers {
@@ -191,34 +195,34 @@ fn call_of(method: &MethodDescriptor, given: &Parts, body: Body) -> Result<Reque
 }
 
 /// The error that ended a request stream, such as an invalid message. The service only sees that the stream ended.
-type Fault = Arc<OnceLock<Status>>;
+type RequestStreamError = Arc<OnceLock<Status>>;
 
 /// Reads a request body, enforcing the minimum transfer rate and the size limit.
-struct Reader {
+struct BodyReader {
     body: Body,
-    most: usize,
+    bytes_max: usize,
     received: usize,
     clock: Arc<dyn Clock>,
-    since: Duration,
+    started_at: Duration,
 }
 
-impl Reader {
+impl BodyReader {
     fn new(body: Body, etcd: &Etcd) -> Self {
-        let most = etcd.door.state.options.request_bytes_max.saturating_mul(JSON_FACTOR);
-        let clock = Arc::clone(&etcd.door.state.clock);
+        let most = etcd.handler.state.options.request_bytes_max.saturating_mul(JSON_FACTOR);
+        let clock = Arc::clone(&etcd.handler.state.clock);
         let since = clock.monotonic();
-        Self { body, most, received: 0, clock, since }
+        Self { body, bytes_max: most, received: 0, clock, started_at: since }
     }
 
     /// Returns the next chunk, or `None` at the end. `patient` turns off the rate check.
-    async fn next(&mut self, patient: bool) -> Result<Option<Bytes>, Status> {
+    async fn next_chunk(&mut self, patient: bool) -> Result<Option<Bytes>, Status> {
         loop {
             let frame = if patient {
                 self.body.frame().await
             } else {
                 let earned = u64::try_from(self.received).unwrap_or(u64::MAX) / BODY_RATE_BYTES_PER_S;
                 let allowed = Duration::from_secs(BODY_GRACE_S.saturating_add(earned));
-                let left = allowed.saturating_sub(self.clock.monotonic().saturating_sub(self.since));
+                let left = allowed.saturating_sub(self.clock.monotonic().saturating_sub(self.started_at));
                 let slow = |_| Status::deadline_exceeded("the body came too slowly");
                 tokio::time::timeout(left, self.body.frame()).await.map_err(slow)?
             };
@@ -235,27 +239,27 @@ impl Reader {
     }
 
     /// Reads a call's single message and frames it for gRPC. Ignores anything after the first JSON value.
-    async fn whole(mut self, descriptor: &MessageDescriptor) -> Result<Bytes, Status> {
+    async fn read_single_message(mut self, descriptor: &MessageDescriptor) -> Result<Bytes, Status> {
         let mut all = BytesMut::new();
-        while let Some(bytes) = self.next(false).await? {
-            if all.len() + bytes.len() > self.most {
-                return Err(super::known(super::errors::TOO_LARGE));
+        while let Some(bytes) = self.next_chunk(false).await? {
+            if all.len() + bytes.len() > self.bytes_max {
+                return Err(super::etcd_error_to_status(super::errors::TOO_LARGE));
             }
             all.extend_from_slice(&bytes);
         }
-        match serde_json::Deserializer::from_slice(&all).into_iter::<Given>().next() {
+        match serde_json::Deserializer::from_slice(&all).into_iter::<StrictJson>().next() {
             // As in etcd, an empty body is a message with no fields.
-            None => frame_of(descriptor, json!({})),
+            None => json_to_grpc_frame(descriptor, json!({})),
             Some(Err(error)) => Err(Status::invalid_argument(error.to_string())),
-            Some(Ok(Given(value))) => frame_of(descriptor, value),
+            Some(Ok(StrictJson(value))) => json_to_grpc_frame(descriptor, value),
         }
     }
 }
 
-fn frame_of(descriptor: &MessageDescriptor, value: Value) -> Result<Bytes, Status> {
-    let message = to_message(descriptor, value).map_err(Status::invalid_argument)?;
-    let length = u32::try_from(message.len()).map_err(|_| super::known(super::errors::TOO_LARGE))?;
-    let mut frame = BytesMut::with_capacity(FRAME_HEAD + message.len());
+fn json_to_grpc_frame(descriptor: &MessageDescriptor, value: Value) -> Result<Bytes, Status> {
+    let message = json_to_protobuf(descriptor, value).map_err(Status::invalid_argument)?;
+    let length = u32::try_from(message.len()).map_err(|_| super::etcd_error_to_status(super::errors::TOO_LARGE))?;
+    let mut frame = BytesMut::with_capacity(FRAME_HEADER_BYTES + message.len());
     frame.put_u8(0);
     frame.put_u32(length);
     frame.put(message);
@@ -263,10 +267,10 @@ fn frame_of(descriptor: &MessageDescriptor, value: Value) -> Result<Bytes, Statu
 }
 
 /// Converts a streaming body to gRPC frames, each as soon as its message is complete.
-fn messages(
-    reader: Reader,
+fn json_stream_to_grpc_frames(
+    reader: BodyReader,
     descriptor: MessageDescriptor,
-    fault: Fault,
+    fault: RequestStreamError,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send {
     let start = Some((reader, BytesMut::new(), descriptor, fault));
     stream::unfold(start, async |state| {
@@ -278,22 +282,24 @@ fn messages(
             Some((Err(error), None))
         };
         loop {
-            let mut values = serde_json::Deserializer::from_slice(&buffer).into_iter::<Given>();
+            let mut values = serde_json::Deserializer::from_slice(&buffer).into_iter::<StrictJson>();
             let parsed = values.next();
             let taken = values.byte_offset();
             match parsed {
-                Some(Ok(Given(value))) => {
+                Some(Ok(StrictJson(value))) => {
                     buffer.advance(taken);
-                    return match frame_of(&descriptor, value) {
+                    return match json_to_grpc_frame(&descriptor, value) {
                         Ok(frame) => Some((Ok(frame), Some((reader, buffer, descriptor, fault)))),
                         Err(status) => broken(status),
                     };
                 }
                 Some(Err(error)) if !error.is_eof() => return broken(Status::invalid_argument(error.to_string())),
                 // The message is incomplete, so read more.
-                Some(Err(_)) | None => match reader.next(true).await {
-                    Ok(Some(bytes)) if buffer.len() + bytes.len() <= reader.most => buffer.extend_from_slice(&bytes),
-                    Ok(Some(_)) => return broken(super::known(super::errors::TOO_LARGE)),
+                Some(Err(_)) | None => match reader.next_chunk(true).await {
+                    Ok(Some(bytes)) if buffer.len() + bytes.len() <= reader.bytes_max => {
+                        buffer.extend_from_slice(&bytes)
+                    }
+                    Ok(Some(_)) => return broken(super::etcd_error_to_status(super::errors::TOO_LARGE)),
                     Ok(None) => return None,
                     Err(status) => return broken(status),
                 },
@@ -303,25 +309,25 @@ fn messages(
 }
 
 /// Splits a gRPC response body into messages, followed by its final status.
-struct Frames {
+struct GrpcMessageReader {
     body: Body,
     buffer: Chunks,
     /// The length of the next message, once its frame header has arrived.
     length: Option<usize>,
-    ended: Option<Status>,
+    final_status: Option<Status>,
 }
 
-impl Frames {
+impl GrpcMessageReader {
     fn new(answer: Response) -> Self {
         let (parts, body) = answer.into_parts();
         // A call that failed immediately has its status in the headers.
         let ended = Status::from_header_map(&parts.headers);
-        Self { body, buffer: Chunks::default(), length: None, ended }
+        Self { body, buffer: Chunks::default(), length: None, final_status: ended }
     }
 
-    async fn next(&mut self) -> Result<Option<Chunks>, Status> {
+    async fn next_message(&mut self) -> Result<Option<Chunks>, Status> {
         loop {
-            if self.length.is_none() && self.buffer.remaining() >= FRAME_HEAD {
+            if self.length.is_none() && self.buffer.remaining() >= FRAME_HEADER_BYTES {
                 self.buffer.advance(1);
                 self.length = Some(usize::try_from(self.buffer.get_u32()).unwrap_or(usize::MAX));
             }
@@ -336,12 +342,13 @@ impl Frames {
                 Some(Ok(frame)) => match frame.into_data() {
                     Ok(bytes) => self.buffer.push(bytes),
                     Err(frame) => {
-                        self.ended = frame.trailers_ref().and_then(Status::from_header_map).or(self.ended.take());
+                        self.final_status =
+                            frame.trailers_ref().and_then(Status::from_header_map).or(self.final_status.take());
                     }
                 },
                 Some(Err(_)) => return Err(Status::internal("the answer broke off")),
                 None => {
-                    return match self.ended.take() {
+                    return match self.final_status.take() {
                         Some(status) if status.code() != Code::Ok => Err(status),
                         _ => Ok(None),
                     };
@@ -352,21 +359,21 @@ impl Frames {
 }
 
 /// Converts a unary response to JSON. A large one is converted in pieces as the client reads it.
-async fn unary(answer: Response, method: &MethodDescriptor, service: Service) -> Response {
-    let mut frames = Frames::new(answer);
-    let message = match frames.next().await {
+async fn unary_response_to_json(answer: Response, method: &MethodDescriptor, service: Service) -> Response {
+    let mut frames = GrpcMessageReader::new(answer);
+    let message = match frames.next_message().await {
         Ok(Some(message)) => message,
-        Ok(None) => return refused(&Status::internal("the call was not answered")),
-        Err(status) => return refused(&status),
+        Ok(None) => return error_response(&Status::internal("the call was not answered")),
+        Err(status) => return error_response(&status),
     };
-    let mut transcript = Transcript::of(&method.output(), message);
+    let mut transcript = JsonTranscoder::new(&method.output(), message);
     let mut piece = move || {
         let mut json = Vec::new();
-        let goes_on = transcript.write(&mut json, PIECE_BYTES)?;
-        Ok::<_, String>((service.admission().charge(json.len()).hold(json.into()), goes_on))
+        let goes_on = transcript.write_at_least(&mut json, PIECE_BYTES)?;
+        Ok::<_, String>((service.admission().charge(json.len()).attach_to(json.into()), goes_on))
     };
     match piece() {
-        Ok((all, false)) => answered(StatusCode::OK, Body::from(all)),
+        Ok((all, false)) => json_response(StatusCode::OK, Body::from(all)),
         Ok((first, true)) => {
             let rest = stream::try_unfold((piece, true), async |(mut piece, goes_on)| {
                 if !goes_on {
@@ -376,22 +383,27 @@ async fn unary(answer: Response, method: &MethodDescriptor, service: Service) ->
                 let (json, goes_on) = piece().map_err(io::Error::other)?;
                 Ok(Some((json, (piece, goes_on))))
             });
-            answered(StatusCode::OK, Body::from_stream(stream::iter([Ok::<_, io::Error>(first)]).chain(rest)))
+            json_response(StatusCode::OK, Body::from_stream(stream::iter([Ok::<_, io::Error>(first)]).chain(rest)))
         }
-        Err(problem) => refused(&Status::internal(problem)),
+        Err(problem) => error_response(&Status::internal(problem)),
     }
 }
 
 /// Converts a streaming response to one JSON line per message. The headers wait for the first message, because it may
 /// be an error.
-async fn streamed(answer: Response, method: &MethodDescriptor, service: Service, fault: Fault) -> Response {
-    let mut frames = Frames::new(answer);
+async fn stream_response_to_json(
+    answer: Response,
+    method: &MethodDescriptor,
+    service: Service,
+    fault: RequestStreamError,
+) -> Response {
+    let mut frames = GrpcMessageReader::new(answer);
     let waits = method.is_client_streaming();
     let first = match waits {
         // Do not wait, because the first message depends on what the client sends next.
         true => None,
-        false => match frames.next().await {
-            Err(status) => return stream_refused(&status),
+        false => match frames.next_message().await {
+            Err(status) => return stream_error_response(&status),
             Ok(first) => Some(first),
         },
     };
@@ -402,31 +414,34 @@ async fn streamed(answer: Response, method: &MethodDescriptor, service: Service,
             let (mut frames, first) = state?;
             let message = match first {
                 Some(first) => Ok(first),
-                None => frames.next().await,
+                None => frames.next_message().await,
             };
-            match message.and_then(|message| message.map(|message| line(&output, message)).transpose()) {
-                Ok(None) => fault.get().map(|status| (Ok(stream_error(status)), None)),
+            match message.and_then(|message| message.map(|message| message_to_json_line(&output, message)).transpose())
+            {
+                Ok(None) => fault.get().map(|status| (Ok(format_stream_error(status)), None)),
                 // Not charged to the budget, because a watch's pending responses have their own limits.
                 Ok(Some(line)) if waits => Some((Ok::<_, io::Error>(line), Some((frames, None)))),
-                Ok(Some(line)) => Some((Ok(service.admission().charge(line.len()).hold(line)), Some((frames, None)))),
-                Err(status) => Some((Ok(stream_error(fault.get().unwrap_or(&status))), None)),
+                Ok(Some(line)) => {
+                    Some((Ok(service.admission().charge(line.len()).attach_to(line)), Some((frames, None))))
+                }
+                Err(status) => Some((Ok(format_stream_error(fault.get().unwrap_or(&status))), None)),
             }
         }
     });
-    let mut response = answered(StatusCode::OK, Body::from_stream(lines.boxed()));
+    let mut response = json_response(StatusCode::OK, Body::from_stream(lines.boxed()));
     // Otherwise nginx holds events back until its buffer is full.
     response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
 }
 
-fn line(output: &MessageDescriptor, message: Chunks) -> Result<Bytes, Status> {
+fn message_to_json_line(output: &MessageDescriptor, message: Chunks) -> Result<Bytes, Status> {
     let mut json = br#"{"result":"#.to_vec();
-    to_json(output, message, &mut json).map_err(Status::internal)?;
+    protobuf_to_json(output, message, &mut json).map_err(Status::internal)?;
     json.extend_from_slice(b"}\n");
     Ok(json.into())
 }
 
-fn answered(status: StatusCode, body: Body) -> Response {
+fn json_response(status: StatusCode, body: Body) -> Response {
     let mut response = Response::new(body);
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
@@ -434,14 +449,14 @@ fn answered(status: StatusCode, body: Body) -> Response {
     response
 }
 
-pub(crate) fn refused(status: &Status) -> Response {
+pub(crate) fn error_response(status: &Status) -> Response {
     let (code, message) = (i32::from(status.code()), status.message());
     let body = json!({"error": message, "code": code, "message": message});
-    answered(http_status(status.code()), Body::from(body.to_string()))
+    json_response(grpc_code_to_http_status(status.code()), Body::from(body.to_string()))
 }
 
-fn stream_error(status: &Status) -> Bytes {
-    let http = http_status(status.code());
+fn format_stream_error(status: &Status) -> Bytes {
+    let http = grpc_code_to_http_status(status.code());
     // etcd called it `grpc_code` up to 3.5, and `code` since.
     let error = json!({"error": {
         "code": i32::from(status.code()),
@@ -453,12 +468,12 @@ fn stream_error(status: &Status) -> Bytes {
     format!("{error}\n").into()
 }
 
-fn stream_refused(status: &Status) -> Response {
-    answered(http_status(status.code()), Body::from(stream_error(status)))
+fn stream_error_response(status: &Status) -> Response {
+    json_response(grpc_code_to_http_status(status.code()), Body::from(format_stream_error(status)))
 }
 
 /// Maps a gRPC code to an HTTP status, as other gRPC gateways do.
-fn http_status(code: Code) -> StatusCode {
+fn grpc_code_to_http_status(code: Code) -> StatusCode {
     match code {
         Code::Ok => StatusCode::OK,
         Code::Cancelled => StatusCode::REQUEST_TIMEOUT,
@@ -480,7 +495,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_path_has_its_method_and_every_method_its_path() {
+    fn gateway_paths_cover_every_grpc_method() {
         let gateway = Gateway::new();
         assert_eq!(gateway.methods.len(), PATHS.len(), "a path names a method that is not there");
         let pool = DescriptorPool::decode(pb::DESCRIPTORS).unwrap();

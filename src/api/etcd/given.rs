@@ -11,77 +11,77 @@ use std::fmt;
 
 /// A JSON value that has no duplicate fields.
 #[derive(Debug)]
-pub(super) struct Given(pub(super) Value);
+pub(super) struct StrictJson(pub(super) Value);
 
-impl<'de> Deserialize<'de> for Given {
+impl<'de> Deserialize<'de> for StrictJson {
     fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
-        json.deserialize_any(Reading)
+        json.deserialize_any(StrictJsonVisitor)
     }
 }
 
-struct Reading;
+struct StrictJsonVisitor;
 
-impl<'de> Visitor<'de> for Reading {
-    type Value = Given;
+impl<'de> Visitor<'de> for StrictJsonVisitor {
+    type Value = StrictJson;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("JSON")
     }
 
-    fn visit_unit<E>(self) -> Result<Given, E> {
-        Ok(Given(Value::Null))
+    fn visit_unit<E>(self) -> Result<StrictJson, E> {
+        Ok(StrictJson(Value::Null))
     }
 
-    fn visit_bool<E>(self, value: bool) -> Result<Given, E> {
-        Ok(Given(value.into()))
+    fn visit_bool<E>(self, value: bool) -> Result<StrictJson, E> {
+        Ok(StrictJson(value.into()))
     }
 
-    fn visit_i64<E>(self, value: i64) -> Result<Given, E> {
-        Ok(Given(value.into()))
+    fn visit_i64<E>(self, value: i64) -> Result<StrictJson, E> {
+        Ok(StrictJson(value.into()))
     }
 
-    fn visit_u64<E>(self, value: u64) -> Result<Given, E> {
-        Ok(Given(value.into()))
+    fn visit_u64<E>(self, value: u64) -> Result<StrictJson, E> {
+        Ok(StrictJson(value.into()))
     }
 
-    fn visit_f64<E>(self, value: f64) -> Result<Given, E> {
-        Ok(Given(Number::from_f64(value).map_or(Value::Null, Value::Number)))
+    fn visit_f64<E>(self, value: f64) -> Result<StrictJson, E> {
+        Ok(StrictJson(Number::from_f64(value).map_or(Value::Null, Value::Number)))
     }
 
-    fn visit_str<E>(self, value: &str) -> Result<Given, E> {
-        Ok(Given(value.into()))
+    fn visit_str<E>(self, value: &str) -> Result<StrictJson, E> {
+        Ok(StrictJson(value.into()))
     }
 
-    fn visit_string<E>(self, value: String) -> Result<Given, E> {
-        Ok(Given(value.into()))
+    fn visit_string<E>(self, value: String) -> Result<StrictJson, E> {
+        Ok(StrictJson(value.into()))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Given, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<StrictJson, A::Error> {
         let mut items = Vec::new();
-        while let Some(Given(item)) = list.next_element()? {
+        while let Some(StrictJson(item)) = list.next_element()? {
             items.push(item);
         }
-        Ok(Given(items.into()))
+        Ok(StrictJson(items.into()))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Given, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<StrictJson, A::Error> {
         let mut members = Map::new();
-        while let Some((name, Given(value))) = object.next_entry::<String, Given>()? {
+        while let Some((name, StrictJson(value))) = object.next_entry::<String, StrictJson>()? {
             if members.contains_key(&name) {
                 return Err(A::Error::custom(format_args!("duplicate field {name:?}")));
             }
             members.insert(name, value);
         }
-        Ok(Given(members.into()))
+        Ok(StrictJson(members.into()))
     }
 }
 
 /// Encodes a JSON value as a protobuf message.
-pub(super) fn to_message(descriptor: &MessageDescriptor, value: Value) -> Result<Bytes, String> {
+pub(super) fn json_to_protobuf(descriptor: &MessageDescriptor, value: Value) -> Result<Bytes, String> {
     if !value.is_object() {
         return Err("expected a JSON object".to_owned());
     }
-    each_once(descriptor, &value)?;
+    reject_duplicate_fields(descriptor, &value)?;
     let options = DeserializeOptions::new().deny_unknown_fields(false);
     let message = DynamicMessage::deserialize_with_options(descriptor.clone(), value, &options)
         .map_err(|error| error.to_string())?;
@@ -89,7 +89,7 @@ pub(super) fn to_message(descriptor: &MessageDescriptor, value: Value) -> Result
 }
 
 /// Refuses a field that is given under both of its names, and two fields of the same `oneof`.
-fn each_once(descriptor: &MessageDescriptor, value: &Value) -> Result<(), String> {
+fn reject_duplicate_fields(descriptor: &MessageDescriptor, value: &Value) -> Result<(), String> {
     let Value::Object(members) = value else { return Ok(()) };
     let mut given = BTreeSet::new();
     for (name, value) in members {
@@ -101,8 +101,8 @@ fn each_once(descriptor: &MessageDescriptor, value: &Value) -> Result<(), String
         }
         if let Kind::Message(inner) = field.kind() {
             match value {
-                Value::Array(items) => items.iter().try_for_each(|item| each_once(&inner, item))?,
-                one => each_once(&inner, one)?,
+                Value::Array(items) => items.iter().try_for_each(|item| reject_duplicate_fields(&inner, item))?,
+                one => reject_duplicate_fields(&inner, one)?,
             }
         }
     }
@@ -111,51 +111,51 @@ fn each_once(descriptor: &MessageDescriptor, value: &Value) -> Result<(), String
 
 #[cfg(test)]
 mod tests {
-    use super::super::json::to_json;
+    use super::super::json::protobuf_to_json;
     use super::super::pb;
     use super::*;
     use prost_reflect::DescriptorPool;
     use serde_json::json;
 
-    fn there_and_back(name: &str, text: &str) -> Result<String, String> {
+    fn round_trip_json(name: &str, text: &str) -> Result<String, String> {
         let descriptor = DescriptorPool::decode(pb::DESCRIPTORS).unwrap().get_message_by_name(name).unwrap();
         let mut json = Vec::new();
-        let Given(value) = serde_json::from_str(text).map_err(|error| error.to_string())?;
-        to_json(&descriptor, to_message(&descriptor, value)?.into(), &mut json)?;
+        let StrictJson(value) = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        protobuf_to_json(&descriptor, json_to_protobuf(&descriptor, value)?.into(), &mut json)?;
         Ok(String::from_utf8(json).unwrap())
     }
 
     #[test]
-    fn integers_are_text_zeros_are_left_out_and_names_are_the_protos() {
+    fn json_has_string_integers_proto_names_and_no_defaults() {
         let value = json!({"key": "Zm9v", "rangeEnd": "", "limit": 5, "revision": "9007199254740993",
             "sort_order": "DESCEND", "sort_target": 3, "keys_only": false, "unknown": [1, -2, 0.5, null, "x"]});
         let expected =
             r#"{"key":"Zm9v","limit":"5","revision":"9007199254740993","sort_order":"DESCEND","sort_target":"MOD"}"#;
-        assert_eq!(there_and_back("etcdserverpb.RangeRequest", &value.to_string()).unwrap(), expected);
+        assert_eq!(round_trip_json("etcdserverpb.RangeRequest", &value.to_string()).unwrap(), expected);
     }
 
     #[test]
-    fn an_enumeration_out_of_range_is_kept_for_the_conversion_to_refuse() {
-        let read = there_and_back("etcdserverpb.RangeRequest", r#"{"sort_target": 7}"#).unwrap();
+    fn out_of_range_enum_value_is_preserved() {
+        let read = round_trip_json("etcdserverpb.RangeRequest", r#"{"sort_target": 7}"#).unwrap();
         assert_eq!(read, r#"{"sort_target":7}"#);
     }
 
     #[test]
-    fn either_alphabet_of_base64_padded_or_not() {
+    fn both_base64_alphabets_are_accepted_padded_or_not() {
         for (text, expected) in
             [("+/8=", "+/8="), ("-_8=", "+/8="), ("-_8", "+/8="), ("+/8", "+/8="), ("Zg", "Zg=="), ("", "")]
         {
-            let read = there_and_back("etcdserverpb.PutRequest", &json!({"key": text}).to_string()).unwrap();
+            let read = round_trip_json("etcdserverpb.PutRequest", &json!({"key": text}).to_string()).unwrap();
             let expected = if expected.is_empty() { "{}".to_owned() } else { json!({"key": expected}).to_string() };
             assert_eq!(read, expected, "{text}");
         }
         for bad in ["Z", "Z g=", "Zg*=", "\u{e4}"] {
-            assert!(there_and_back("etcdserverpb.PutRequest", &json!({"key": bad}).to_string()).is_err(), "{bad}");
+            assert!(round_trip_json("etcdserverpb.PutRequest", &json!({"key": bad}).to_string()).is_err(), "{bad}");
         }
     }
 
     #[test]
-    fn nothing_is_given_twice() {
+    fn duplicate_fields_are_rejected() {
         for (name, twice) in [
             ("etcdserverpb.PutRequest", r#"{"key":"Zg==","key":"Zw=="}"#),
             ("etcdserverpb.PutRequest", r#"{"unknown":{"a":1,"a":2}}"#),
@@ -163,17 +163,17 @@ mod tests {
             ("etcdserverpb.TxnRequest", r#"{"success":[{"request_put":{"prev_kv":true,"prevKv":false}}]}"#),
             ("etcdserverpb.TxnRequest", r#"{"success":[{"request_put":{},"request_range":{}}]}"#),
         ] {
-            let refusal = there_and_back(name, twice).unwrap_err();
+            let refusal = round_trip_json(name, twice).unwrap_err();
             assert!(refusal.contains("duplicate field"), "{twice}: {refusal}");
         }
         let one = r#"{"success":[{"request_put":{"key":"Zg=="},"request_range":null}]}"#;
-        assert!(there_and_back("etcdserverpb.TxnRequest", one).is_ok());
+        assert!(round_trip_json("etcdserverpb.TxnRequest", one).is_ok());
     }
 
     #[test]
-    fn only_objects_are_messages() {
+    fn non_object_json_is_rejected() {
         for value in ["null", "[]", "\"a\"", "1"] {
-            assert!(there_and_back("etcdserverpb.PutRequest", value).is_err(), "{value}");
+            assert!(round_trip_json("etcdserverpb.PutRequest", value).is_err(), "{value}");
         }
     }
 }

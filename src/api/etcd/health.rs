@@ -3,7 +3,7 @@
 use super::pb::grpc::health::v1 as health;
 use super::pb::grpc::health::v1::health_check_response::ServingStatus;
 use super::pb::grpc::health::v1::health_server::Health;
-use super::{Answers, Door};
+use super::{GrpcHandler, ResponseStream};
 use futures_util::{StreamExt, stream};
 use std::time::Duration;
 use tonic::{Request, Response, Status};
@@ -20,53 +20,53 @@ const SERVICES: &[&str] = &[
     "v3lockpb.Lock",
     "v3electionpb.Election",
 ];
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[tonic::async_trait]
-impl Health for Door {
-    type WatchStream = Answers<health::HealthCheckResponse>;
+impl Health for GrpcHandler {
+    type WatchStream = ResponseStream<health::HealthCheckResponse>;
 
     async fn check(
         &self,
         request: Request<health::HealthCheckRequest>,
     ) -> Result<Response<health::HealthCheckResponse>, Status> {
-        match self.serving(&request.into_inner().service) {
+        match self.serving_status(&request.into_inner().service) {
             ServingStatus::ServiceUnknown => Err(Status::not_found("unknown service")),
-            status => Ok(Response::new(answer(status))),
+            status => Ok(Response::new(health_response(status))),
         }
     }
 
     async fn watch(
         &self,
         request: Request<health::HealthCheckRequest>,
-    ) -> Result<Response<Answers<health::HealthCheckResponse>>, Status> {
-        Ok(Response::new(changes(self.clone(), request.into_inner().service)))
+    ) -> Result<Response<ResponseStream<health::HealthCheckResponse>>, Status> {
+        Ok(Response::new(stream_status_changes(self.clone(), request.into_inner().service)))
     }
 }
 
-fn changes(door: Door, service: String) -> Answers<health::HealthCheckResponse> {
+fn stream_status_changes(door: GrpcHandler, service: String) -> ResponseStream<health::HealthCheckResponse> {
     let stopping = door.service().stopping().clone();
     let changes = stream::unfold(None, move |told| {
         let (door, service) = (door.clone(), service.clone());
         async move {
             loop {
-                let status = door.serving(&service);
+                let status = door.serving_status(&service);
                 if told != Some(status) {
-                    return Some((Ok(answer(status)), Some(status)));
+                    return Some((Ok(health_response(status)), Some(status)));
                 }
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
     });
     changes.take_until(async move { stopping.cancelled().await }).boxed()
 }
 
-fn answer(status: ServingStatus) -> health::HealthCheckResponse {
+fn health_response(status: ServingStatus) -> health::HealthCheckResponse {
     health::HealthCheckResponse { status: i32::from(status) }
 }
 
-impl Door {
-    fn serving(&self, service: &str) -> ServingStatus {
+impl GrpcHandler {
+    fn serving_status(&self, service: &str) -> ServingStatus {
         if !SERVICES.contains(&service) {
             ServingStatus::ServiceUnknown
         } else if self.has_leader() && !self.service().stopping().is_cancelled() {

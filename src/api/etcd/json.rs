@@ -13,13 +13,13 @@ use std::mem;
 #[derive(Debug, Default)]
 pub(super) struct Chunks {
     chunks: VecDeque<Bytes>,
-    left: usize,
+    remaining_bytes: usize,
 }
 
 impl Chunks {
     pub(super) fn push(&mut self, chunk: Bytes) {
         if !chunk.is_empty() {
-            self.left += chunk.len();
+            self.remaining_bytes += chunk.len();
             self.chunks.push_back(chunk);
         }
     }
@@ -33,7 +33,7 @@ impl Chunks {
                 self.chunks.push_front(chunk.split_off(length));
             }
             length -= chunk.len();
-            self.left -= chunk.len();
+            self.remaining_bytes -= chunk.len();
             first.push(chunk);
         }
         first
@@ -50,7 +50,7 @@ impl From<Bytes> for Chunks {
 
 impl Buf for Chunks {
     fn remaining(&self) -> usize {
-        self.left
+        self.remaining_bytes
     }
 
     fn chunk(&self) -> &[u8] {
@@ -61,7 +61,7 @@ impl Buf for Chunks {
         match self.chunks.front_mut() {
             Some(chunk) if chunk.len() > count => {
                 chunk.advance(count);
-                self.left -= count;
+                self.remaining_bytes -= count;
             }
             _ => drop(self.split_to(count)),
         }
@@ -79,60 +79,61 @@ impl Buf for Chunks {
 
 /// Converts a message to JSON incrementally, because a range can be too large to hold as text all at once.
 #[derive(Debug)]
-pub(super) struct Transcript {
+pub(super) struct JsonTranscoder {
     message: Chunks,
-    is_begun: bool,
+    has_started: bool,
     /// The stack of unfinished messages, outermost first.
-    open: Vec<Open>,
+    open_messages: Vec<OpenMessage>,
 }
 
 /// A message whose closing brace has not been written yet.
 #[derive(Debug)]
-struct Open {
+struct OpenMessage {
     descriptor: MessageDescriptor,
     /// How many input bytes remain after this message ends.
-    behind: usize,
+    bytes_after: usize,
     is_empty: bool,
     /// The repeated field whose items are being written.
-    list: Option<u32>,
+    open_list_field: Option<u32>,
 }
 
-impl Transcript {
-    pub(super) fn of(descriptor: &MessageDescriptor, message: Chunks) -> Self {
-        let outermost = Open { descriptor: descriptor.clone(), behind: 0, is_empty: true, list: None };
-        Self { message, is_begun: false, open: vec![outermost] }
+impl JsonTranscoder {
+    pub(super) fn new(descriptor: &MessageDescriptor, message: Chunks) -> Self {
+        let outermost =
+            OpenMessage { descriptor: descriptor.clone(), bytes_after: 0, is_empty: true, open_list_field: None };
+        Self { message, has_started: false, open_messages: vec![outermost] }
     }
 
     /// Writes until `json` has `at_least` bytes or the message ends. Returns false if it has ended.
-    pub(super) fn write(&mut self, json: &mut Vec<u8>, at_least: usize) -> Result<bool, String> {
-        if !mem::replace(&mut self.is_begun, true) {
+    pub(super) fn write_at_least(&mut self, json: &mut Vec<u8>, at_least: usize) -> Result<bool, String> {
+        if !mem::replace(&mut self.has_started, true) {
             json.push(b'{');
         }
         while json.len() < at_least {
-            if !self.step(json)? {
+            if !self.write_next_field(json)? {
                 return Ok(false);
             }
         }
-        Ok(!self.open.is_empty())
+        Ok(!self.open_messages.is_empty())
     }
 
     /// Writes one field, or the end of a message.
-    fn step(&mut self, json: &mut Vec<u8>) -> Result<bool, String> {
-        let Some(open) = self.open.last_mut() else { return Ok(false) };
-        if self.message.remaining() <= open.behind {
-            if open.list.is_some() {
+    fn write_next_field(&mut self, json: &mut Vec<u8>) -> Result<bool, String> {
+        let Some(open) = self.open_messages.last_mut() else { return Ok(false) };
+        if self.message.remaining() <= open.bytes_after {
+            if open.open_list_field.is_some() {
                 json.push(b']');
             }
             json.push(b'}');
-            self.open.pop();
-            return Ok(!self.open.is_empty());
+            self.open_messages.pop();
+            return Ok(!self.open_messages.is_empty());
         }
         let (number, wire) = decode_key(&mut self.message).map_err(|error| error.to_string())?;
         let field = open.descriptor.get_field(number).ok_or_else(|| format!("an unknown field {number}"))?;
-        if open.list == Some(number) {
+        if open.open_list_field == Some(number) {
             json.push(b',');
         } else {
-            if open.list.take().is_some() {
+            if open.open_list_field.take().is_some() {
                 json.push(b']');
             }
             if !mem::replace(&mut open.is_empty, false) {
@@ -143,14 +144,14 @@ impl Transcript {
             json.extend_from_slice(b"\":");
             if field.is_list() {
                 json.push(b'[');
-                open.list = Some(number);
+                open.open_list_field = Some(number);
             }
         }
-        self.value(&field.kind(), wire, json)?;
+        self.write_field_value(&field.kind(), wire, json)?;
         Ok(true)
     }
 
-    fn value(&mut self, kind: &Kind, wire: WireType, json: &mut Vec<u8>) -> Result<(), String> {
+    fn write_field_value(&mut self, kind: &Kind, wire: WireType, json: &mut Vec<u8>) -> Result<(), String> {
         let number = decode_varint(&mut self.message).map_err(|error| error.to_string())?;
         if wire == WireType::LengthDelimited {
             let length = usize::try_from(number).ok().filter(|length| *length <= self.message.remaining());
@@ -158,11 +159,16 @@ impl Transcript {
             return match kind {
                 Kind::Message(descriptor) => {
                     let behind = self.message.remaining() - length;
-                    self.open.push(Open { descriptor: descriptor.clone(), behind, is_empty: true, list: None });
+                    self.open_messages.push(OpenMessage {
+                        descriptor: descriptor.clone(),
+                        bytes_after: behind,
+                        is_empty: true,
+                        open_list_field: None,
+                    });
                     json.push(b'{');
                     Ok(())
                 }
-                Kind::Bytes => base64(&self.message.copy_to_bytes(length), json),
+                Kind::Bytes => write_base64(&self.message.copy_to_bytes(length), json),
                 Kind::String => {
                     let text = self.message.copy_to_bytes(length);
                     let text = std::str::from_utf8(&text).map_err(|error| error.to_string())?;
@@ -190,7 +196,7 @@ impl Transcript {
     }
 }
 
-fn base64(bytes: &[u8], json: &mut Vec<u8>) -> Result<(), String> {
+fn write_base64(bytes: &[u8], json: &mut Vec<u8>) -> Result<(), String> {
     json.push(b'"');
     let at = json.len();
     json.resize(at + bytes.len().div_ceil(3) * 4, 0);
@@ -200,8 +206,12 @@ fn base64(bytes: &[u8], json: &mut Vec<u8>) -> Result<(), String> {
 }
 
 /// Converts a whole message at once. Use it only for messages of limited size.
-pub(super) fn to_json(descriptor: &MessageDescriptor, message: Chunks, json: &mut Vec<u8>) -> Result<(), String> {
-    Transcript::of(descriptor, message).write(json, usize::MAX).map(|_| ())
+pub(super) fn protobuf_to_json(
+    descriptor: &MessageDescriptor,
+    message: Chunks,
+    json: &mut Vec<u8>,
+) -> Result<(), String> {
+    JsonTranscoder::new(descriptor, message).write_at_least(json, usize::MAX).map(|_| ())
 }
 
 #[cfg(test)]
@@ -211,12 +221,12 @@ mod tests {
     use prost::Message;
     use prost_reflect::{DescriptorPool, DynamicMessage};
 
-    fn message(name: &str) -> MessageDescriptor {
+    fn find_descriptor(name: &str) -> MessageDescriptor {
         DescriptorPool::decode(pb::DESCRIPTORS).unwrap().get_message_by_name(name).unwrap()
     }
 
     /// Returns an encoded response that has every kind of field.
-    fn answer() -> Bytes {
+    fn sample_response_bytes() -> Bytes {
         use etcd::response_op::Response;
         use pb::etcdserverpb as etcd;
         let kv = |value: &[u8]| pb::mvccpb::KeyValue {
@@ -238,8 +248,8 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_reads_as_a_library_writes_it_however_it_is_cut() {
-        let (descriptor, bytes) = (message("etcdserverpb.TxnResponse"), answer());
+    fn json_matches_prost_reflect_for_any_chunk_size() {
+        let (descriptor, bytes) = (find_descriptor("etcdserverpb.TxnResponse"), sample_response_bytes());
         let options = prost_reflect::SerializeOptions::new().use_proto_field_name(true);
         let mut expected = serde_json::Serializer::new(Vec::new());
         let whole = DynamicMessage::decode(descriptor.clone(), bytes.clone()).unwrap();
@@ -248,10 +258,10 @@ mod tests {
         for cut in [1, 2, 7, 100, 5000] {
             let mut chunks = Chunks::default();
             bytes.chunks(cut).for_each(|chunk| chunks.push(Bytes::copy_from_slice(chunk)));
-            let mut transcript = Transcript::of(&descriptor, chunks);
+            let mut transcript = JsonTranscoder::new(&descriptor, chunks);
             let mut json = Vec::new();
             let mut upto = cut;
-            while transcript.write(&mut json, upto).unwrap() {
+            while transcript.write_at_least(&mut json, upto).unwrap() {
                 upto = json.len() + cut;
             }
             assert_eq!(String::from_utf8(json).unwrap(), expected, "in pieces of {cut}");
@@ -259,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn every_field_of_every_answer_can_be_written() {
+    fn every_response_field_type_is_supported() {
         let pool = DescriptorPool::decode(pb::DESCRIPTORS).unwrap();
         let methods = pool.services().filter(|service| !service.full_name().starts_with("grpc."));
         let answers = methods.flat_map(|service| service.methods().map(|method| method.output()).collect::<Vec<_>>());

@@ -1,10 +1,10 @@
 //! etcd's `Lease` service. TTLs are whole seconds here and milliseconds in `service`.
 
-use super::convert::header;
-use super::errors::{LEASE_TTL_TOO_LARGE, NO_LEADER, STOPPED, known};
+use super::convert::header_to_proto;
+use super::errors::{LEASE_TTL_TOO_LARGE, NO_LEADER, STOPPED, etcd_error_to_status};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::lease_server::Lease;
-use super::{Answers, Door};
+use super::{GrpcHandler, ResponseStream};
 use crate::model::{Failure, Need, Rejection};
 use crate::service::{Context, LeaseGrant, LeaseList, ReadOptions};
 use futures_util::{StreamExt, stream};
@@ -14,31 +14,35 @@ use tonic::{Request, Response, Status, Streaming};
 const TTL_MIN_S: i64 = 2;
 const TTL_MAX_S: i64 = 9_000_000_000;
 /// How many renewals of one stream run concurrently. Further ones wait.
-const KEEP_ALIVES_AT_ONCE: usize = 16;
-const PAGE: usize = 10_000;
+const CONCURRENT_KEEP_ALIVES_MAX: usize = 16;
+const LEASES_PER_PAGE: usize = 10_000;
 
 #[tonic::async_trait]
-impl Lease for Door {
-    type LeaseKeepAliveStream = Answers<pb::LeaseKeepAliveResponse>;
+impl Lease for GrpcHandler {
+    type LeaseKeepAliveStream = ResponseStream<pb::LeaseKeepAliveResponse>;
 
     async fn lease_grant(
         &self,
         request: Request<pb::LeaseGrantRequest>,
     ) -> Result<Response<pb::LeaseGrantResponse>, Status> {
-        let context = self.context(&request)?;
+        let context = self.unary_context(&request)?;
         let request = request.into_inner();
         if request.ttl > TTL_MAX_S {
-            return Err(known(LEASE_TTL_TOO_LARGE));
+            return Err(etcd_error_to_status(LEASE_TTL_TOO_LARGE));
         }
-        let ttl_ms = seconds_ms(request.ttl.max(TTL_MIN_S));
+        let ttl_ms = seconds_to_ms(request.ttl.max(TTL_MIN_S));
         let id = Some(request.id).filter(|id| *id != 0);
         let grant = LeaseGrant { id, ttl_ms, ..LeaseGrant::default() };
-        let answer =
-            self.service().lease().grant(&context, grant, None).await.map_err(|failure| self.failed(&failure))?;
+        let answer = self
+            .service()
+            .lease()
+            .grant(&context, grant, None)
+            .await
+            .map_err(|failure| self.audit_failure_to_status(&failure))?;
         Ok(Response::new(pb::LeaseGrantResponse {
-            header: Some(header(&answer.header)),
+            header: Some(header_to_proto(&answer.header)),
             id: answer.body.id,
-            ttl: seconds(answer.body.ttl_ms),
+            ttl: ms_to_seconds(answer.body.ttl_ms),
             error: String::new(),
         }))
     }
@@ -47,47 +51,51 @@ impl Lease for Door {
         &self,
         request: Request<pb::LeaseRevokeRequest>,
     ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
-        let context = self.context(&request)?;
+        let context = self.unary_context(&request)?;
         let id = request.into_inner().id;
-        let answer =
-            self.service().lease().revoke(&context, id, None).await.map_err(|failure| self.failed(&failure))?;
-        Ok(Response::new(pb::LeaseRevokeResponse { header: Some(header(&answer.header)) }))
+        let answer = self
+            .service()
+            .lease()
+            .revoke(&context, id, None)
+            .await
+            .map_err(|failure| self.audit_failure_to_status(&failure))?;
+        Ok(Response::new(pb::LeaseRevokeResponse { header: Some(header_to_proto(&answer.header)) }))
     }
 
     async fn lease_keep_alive(
         &self,
         request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
-    ) -> Result<Response<Answers<pb::LeaseKeepAliveResponse>>, Status> {
+    ) -> Result<Response<ResponseStream<pb::LeaseKeepAliveResponse>>, Status> {
         let context = self.stream_context(&request)?;
         let needs_leader = self.needs_leader(request.metadata());
-        Ok(Response::new(renewals(self.clone(), context, request.into_inner(), needs_leader)))
+        Ok(Response::new(stream_keep_alive_responses(self.clone(), context, request.into_inner(), needs_leader)))
     }
 
     async fn lease_time_to_live(
         &self,
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
-        let context = self.context(&request)?;
+        let context = self.unary_context(&request)?;
         let pb::LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         if keys {
             // Require access to all of the keys, because a partial list would look complete.
             let allowed = self.service().auth().require(&context, &Need::LeaseKeys(id));
-            allowed.map_err(|failure| self.failed(&failure))?;
+            allowed.map_err(|failure| self.audit_failure_to_status(&failure))?;
         }
         let keys = keys.then_some(usize::MAX);
         match self.service().lease().describe(&context, ReadOptions::default(), id, keys).await {
             Ok(answer) => Ok(Response::new(pb::LeaseTimeToLiveResponse {
-                header: Some(header(&answer.header)),
+                header: Some(header_to_proto(&answer.header)),
                 id,
-                ttl: seconds(answer.body.remaining_ms),
-                granted_ttl: seconds(answer.body.ttl_ms),
+                ttl: ms_to_seconds(answer.body.remaining_ms),
+                granted_ttl: ms_to_seconds(answer.body.ttl_ms),
                 keys: answer.body.keys.unwrap_or_default(),
             })),
             Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {
-                let header = Some(header(&self.service().header()));
+                let header = Some(header_to_proto(&self.service().header()));
                 Ok(Response::new(pb::LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() }))
             }
-            Err(failure) => Err(self.failed(&failure)),
+            Err(failure) => Err(self.audit_failure_to_status(&failure)),
         }
     }
 
@@ -95,17 +103,17 @@ impl Lease for Door {
         &self,
         request: Request<pb::LeaseLeasesRequest>,
     ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
-        let context = self.context(&request)?;
+        let context = self.unary_context(&request)?;
         let mut leases = Vec::new();
-        let mut list = LeaseList { implicit: true, limit: PAGE, ..LeaseList::default() };
+        let mut list = LeaseList { implicit: true, limit: LEASES_PER_PAGE, ..LeaseList::default() };
         loop {
             let page = self.service().lease().list(&context, ReadOptions::default(), list.clone()).await;
-            let page = page.map_err(|failure| self.failed(&failure))?;
+            let page = page.map_err(|failure| self.audit_failure_to_status(&failure))?;
             leases.extend(page.body.items.iter().map(|lease| pb::LeaseStatus { id: lease.id }));
             match page.body.next {
                 Some(next) => list.from = next,
                 None => {
-                    let header = Some(header(&page.header));
+                    let header = Some(header_to_proto(&page.header));
                     return Ok(Response::new(pb::LeaseLeasesResponse { header, leases }));
                 }
             }
@@ -113,7 +121,7 @@ impl Lease for Door {
     }
 }
 
-impl Door {
+impl GrpcHandler {
     async fn keep_alive(
         &self,
         context: &Context,
@@ -121,46 +129,48 @@ impl Door {
         needs_leader: bool,
     ) -> Result<pb::LeaseKeepAliveResponse, Status> {
         if needs_leader && !self.has_leader() {
-            return Err(known(NO_LEADER));
+            return Err(etcd_error_to_status(NO_LEADER));
         }
         match self.service().lease().keep_alive(context, id).await {
-            Ok(answer) => {
-                Ok(pb::LeaseKeepAliveResponse { header: Some(header(&answer.header)), id, ttl: seconds(answer.body) })
-            }
+            Ok(answer) => Ok(pb::LeaseKeepAliveResponse {
+                header: Some(header_to_proto(&answer.header)),
+                id,
+                ttl: ms_to_seconds(answer.body),
+            }),
             // Report an expired lease with a TTL of 0, and keep the stream open.
             Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => {
-                Ok(pb::LeaseKeepAliveResponse { header: Some(header(&self.service().header())), id, ttl: 0 })
+                Ok(pb::LeaseKeepAliveResponse { header: Some(header_to_proto(&self.service().header())), id, ttl: 0 })
             }
-            Err(failure) => Err(self.failed(&failure)),
+            Err(failure) => Err(self.audit_failure_to_status(&failure)),
         }
     }
 }
 
-fn renewals(
-    door: Door,
+fn stream_keep_alive_responses(
+    door: GrpcHandler,
     context: Context,
     requests: Streaming<pb::LeaseKeepAliveRequest>,
     needs_leader: bool,
-) -> Answers<pb::LeaseKeepAliveResponse> {
+) -> ResponseStream<pb::LeaseKeepAliveResponse> {
     let (stopping, stopped) = (door.service().stopping().clone(), door.service().stopping().clone());
     let answers = requests.map(move |request| {
         let (door, context) = (door.clone(), context.clone());
         async move { door.keep_alive(&context, request?.id, needs_leader).await }
     });
     // The stream ends after the first error.
-    let answers = answers.buffered(KEEP_ALIVES_AT_ONCE).scan(false, |failed, answer| {
+    let answers = answers.buffered(CONCURRENT_KEEP_ALIVES_MAX).scan(false, |failed, answer| {
         let over = std::mem::replace(failed, answer.is_err());
         std::future::ready((!over).then_some(answer))
     });
     let answers = answers.take_until(async move { stopping.cancelled().await });
-    let last = stream::once(async { Err(known(STOPPED)) });
+    let last = stream::once(async { Err(etcd_error_to_status(STOPPED)) });
     answers.chain(last.filter(move |_| std::future::ready(stopped.is_cancelled()))).boxed()
 }
 
-fn seconds_ms(seconds: i64) -> u64 {
+fn seconds_to_ms(seconds: i64) -> u64 {
     u64::try_from(seconds).unwrap_or_default().saturating_mul(1000)
 }
 
-fn seconds(ms: u64) -> i64 {
+fn ms_to_seconds(ms: u64) -> i64 {
     i64::try_from(ms / 1000).unwrap_or(i64::MAX)
 }

@@ -11,33 +11,33 @@ use hyper::header::HeaderMap;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-pub(super) fn begin(metrics: &GrpcMetrics, method: &MethodDef) -> GrpcCall {
+pub(super) fn begin_call_metrics(metrics: &GrpcMetrics, method: &MethodDef) -> GrpcCall {
     metrics.begin(GrpcMethod {
         grpc_type: method.grpc_type,
-        grpc_service: method.service(),
+        grpc_service: method.service_name(),
         grpc_method: method.name(),
     })
 }
 
-pub(super) fn received(request: Request, metrics: &GrpcMetrics) -> Request {
+pub(super) fn count_received_bytes(request: Request, metrics: &GrpcMetrics) -> Request {
     let metrics = metrics.clone();
     let note = move |frame: &Frame<Bytes>| metrics.note_received(frame.data_ref().map_or(0, Bytes::len));
-    request.map(|body| Plain::new(Measured { body, note }))
+    request.map(|body| Plain::new(MeasuredBody { body, on_frame: note }))
 }
 
-pub(super) fn sent(answer: Response, mut call: GrpcCall) -> Response {
+pub(super) fn count_sent_bytes(answer: Response, mut call: GrpcCall) -> Response {
     // A call that is refused at once has no body.
-    note_end(&mut call, answer.headers());
+    record_final_status(&mut call, answer.headers());
     let note = move |frame: &Frame<Bytes>| {
         call.note_sent(frame.data_ref().map_or(0, Bytes::len));
         if let Some(trailers) = frame.trailers_ref() {
-            note_end(&mut call, trailers);
+            record_final_status(&mut call, trailers);
         }
     };
-    answer.map(|body| Plain::new(Measured { body, note }))
+    answer.map(|body| Plain::new(MeasuredBody { body, on_frame: note }))
 }
 
-fn note_end(call: &mut GrpcCall, headers: &HeaderMap) {
+fn record_final_status(call: &mut GrpcCall, headers: &HeaderMap) {
     let code = headers.get("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok());
     if let Some(code) = code {
         call.note_end(code);
@@ -45,12 +45,12 @@ fn note_end(call: &mut GrpcCall, headers: &HeaderMap) {
 }
 
 /// A body that passes each frame to `note`. `note` is dropped with the body.
-struct Measured<F> {
+struct MeasuredBody<F> {
     body: Plain,
-    note: F,
+    on_frame: F,
 }
 
-impl<F: FnMut(&Frame<Bytes>) + Unpin> Body for Measured<F> {
+impl<F: FnMut(&Frame<Bytes>) + Unpin> Body for MeasuredBody<F> {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -60,7 +60,7 @@ impl<F: FnMut(&Frame<Bytes>) + Unpin> Body for Measured<F> {
     ) -> Poll<Option<Result<Frame<Self::Data>, Self::Error>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
         if let Some(Ok(frame)) = &frame {
-            (self.note)(frame);
+            (self.on_frame)(frame);
         }
         Poll::Ready(frame)
     }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a method without a row is for root only, and fails a test.
 
-use crate::api::guard::{Reach, Right};
+use crate::api::guard::{RequiredAccess, Scope};
 use crate::api::routes::Operation;
 use crate::service::Admits::{self, Anybody, Backups, Operators, OperatorsHere, Root, RootHere, Users};
 
@@ -13,117 +13,121 @@ pub(super) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 #[derive(Debug)]
 pub(super) struct MethodDef {
     pub(super) path: &'static str,
-    pub(super) right: Right,
+    pub(super) required_access: RequiredAccess,
     /// The `audit_name` of the equivalent REST operation, if there is one.
     pub(super) audit_name: Option<&'static str>,
-    /// See `OperationDef::administers`.
-    pub(super) administers: bool,
+    /// See `OperationDef::is_always_audited`.
+    pub(super) is_always_audited: bool,
     /// The value of the metrics label `grpc_type`.
     pub(super) grpc_type: &'static str,
 }
 
 /// The right that a path without a row needs.
-pub(super) const UNKNOWN_METHOD_RIGHT: Right = method("", Root).right;
+pub(super) const UNKNOWN_METHOD_ACCESS: RequiredAccess = define_method("", Root).required_access;
 
 pub(super) static METHODS: &[MethodDef] = &[
-    method("/etcdserverpb.KV/Range", Users).like(Operation::KvGet),
-    method("/etcdserverpb.KV/RangeStream", Users).like(Operation::KvGet).streams_answers(),
-    method("/etcdserverpb.KV/Put", Users).like(Operation::KvPut),
-    method("/etcdserverpb.KV/DeleteRange", Users).like(Operation::KvDelete),
-    method("/etcdserverpb.KV/Txn", Users).like(Operation::Txn),
-    method("/etcdserverpb.KV/Compact", Users).like(Operation::Compact),
-    method(WATCH, Users).like(Operation::WatchGet).streams_both_ways(),
-    method("/etcdserverpb.Lease/LeaseGrant", Users).like(Operation::LeaseGrant),
-    method("/etcdserverpb.Lease/LeaseRevoke", Users).like(Operation::LeaseRevoke),
-    method("/etcdserverpb.Lease/LeaseKeepAlive", Users).like(Operation::LeaseKeepalive).streams_both_ways(),
-    method("/etcdserverpb.Lease/LeaseTimeToLive", Users).like(Operation::LeaseGet),
-    method("/etcdserverpb.Lease/LeaseLeases", Users).like(Operation::LeaseList),
-    method("/etcdserverpb.Cluster/MemberList", Users).like(Operation::MemberList),
-    method("/etcdserverpb.Cluster/MemberAdd", Operators).like(Operation::MemberAdd),
-    method("/etcdserverpb.Cluster/MemberRemove", Operators).like(Operation::MemberRemove),
-    method("/etcdserverpb.Cluster/MemberUpdate", Operators).like(Operation::MemberPatch),
-    method("/etcdserverpb.Cluster/MemberPromote", Operators).like(Operation::MemberPromote),
+    define_method("/etcdserverpb.KV/Range", Users).inherit_from_rest(Operation::KvGet),
+    define_method("/etcdserverpb.KV/RangeStream", Users).inherit_from_rest(Operation::KvGet).with_server_streaming(),
+    define_method("/etcdserverpb.KV/Put", Users).inherit_from_rest(Operation::KvPut),
+    define_method("/etcdserverpb.KV/DeleteRange", Users).inherit_from_rest(Operation::KvDelete),
+    define_method("/etcdserverpb.KV/Txn", Users).inherit_from_rest(Operation::Txn),
+    define_method("/etcdserverpb.KV/Compact", Users).inherit_from_rest(Operation::Compact),
+    define_method(WATCH, Users).inherit_from_rest(Operation::WatchGet).with_bidi_streaming(),
+    define_method("/etcdserverpb.Lease/LeaseGrant", Users).inherit_from_rest(Operation::LeaseGrant),
+    define_method("/etcdserverpb.Lease/LeaseRevoke", Users).inherit_from_rest(Operation::LeaseRevoke),
+    define_method("/etcdserverpb.Lease/LeaseKeepAlive", Users)
+        .inherit_from_rest(Operation::LeaseKeepalive)
+        .with_bidi_streaming(),
+    define_method("/etcdserverpb.Lease/LeaseTimeToLive", Users).inherit_from_rest(Operation::LeaseGet),
+    define_method("/etcdserverpb.Lease/LeaseLeases", Users).inherit_from_rest(Operation::LeaseList),
+    define_method("/etcdserverpb.Cluster/MemberList", Users).inherit_from_rest(Operation::MemberList),
+    define_method("/etcdserverpb.Cluster/MemberAdd", Operators).inherit_from_rest(Operation::MemberAdd),
+    define_method("/etcdserverpb.Cluster/MemberRemove", Operators).inherit_from_rest(Operation::MemberRemove),
+    define_method("/etcdserverpb.Cluster/MemberUpdate", Operators).inherit_from_rest(Operation::MemberPatch),
+    define_method("/etcdserverpb.Cluster/MemberPromote", Operators).inherit_from_rest(Operation::MemberPromote),
     // Any user may list alarms. The handler checks the right to change them.
-    method("/etcdserverpb.Maintenance/Alarm", Users),
-    method("/etcdserverpb.Maintenance/Status", Users).like(Operation::StatusGet),
-    method(SNAPSHOT, Backups).like(Operation::SnapshotGet).streams_answers(),
-    method("/etcdserverpb.Maintenance/MoveLeader", Operators).like(Operation::LeaderMove),
-    upkeep("/etcdserverpb.Maintenance/Downgrade", Operators),
-    upkeep("/etcdserverpb.Maintenance/Defragment", OperatorsHere),
-    method("/etcdserverpb.Maintenance/Hash", OperatorsHere).like(Operation::HashGet),
+    define_method("/etcdserverpb.Maintenance/Alarm", Users),
+    define_method("/etcdserverpb.Maintenance/Status", Users).inherit_from_rest(Operation::StatusGet),
+    define_method(SNAPSHOT, Backups).inherit_from_rest(Operation::SnapshotGet).with_server_streaming(),
+    define_method("/etcdserverpb.Maintenance/MoveLeader", Operators).inherit_from_rest(Operation::LeaderMove),
+    maintenance_method("/etcdserverpb.Maintenance/Downgrade", Operators),
+    maintenance_method("/etcdserverpb.Maintenance/Defragment", OperatorsHere),
+    define_method("/etcdserverpb.Maintenance/Hash", OperatorsHere).inherit_from_rest(Operation::HashGet),
     // Needs root, because it reads every value.
-    method("/etcdserverpb.Maintenance/HashKV", RootHere).like(Operation::HashGet),
-    method("/etcdserverpb.Auth/Authenticate", Anybody).like(Operation::AuthLogin),
-    method("/etcdserverpb.Auth/AuthStatus", Anybody),
+    define_method("/etcdserverpb.Maintenance/HashKV", RootHere).inherit_from_rest(Operation::HashGet),
+    define_method("/etcdserverpb.Auth/Authenticate", Anybody).inherit_from_rest(Operation::AuthLogin),
+    define_method("/etcdserverpb.Auth/AuthStatus", Anybody),
     // The auth tables decide who may see what, and let only root change them.
-    method("/etcdserverpb.Auth/AuthEnable", Users).like(Operation::AuthPut),
-    method("/etcdserverpb.Auth/AuthDisable", Users).like(Operation::AuthPut),
-    method("/etcdserverpb.Auth/UserAdd", Users).like(Operation::UserAdd),
-    method("/etcdserverpb.Auth/UserGet", Users).like(Operation::UserGet),
-    method("/etcdserverpb.Auth/UserList", Users).like(Operation::UserList),
-    method("/etcdserverpb.Auth/UserDelete", Users).like(Operation::UserDelete),
-    method("/etcdserverpb.Auth/UserChangePassword", Users).like(Operation::UserPatch),
-    method("/etcdserverpb.Auth/UserGrantRole", Users).like(Operation::UserPatch),
-    method("/etcdserverpb.Auth/UserRevokeRole", Users).like(Operation::UserPatch),
-    method("/etcdserverpb.Auth/RoleAdd", Users).like(Operation::RoleAdd),
-    method("/etcdserverpb.Auth/RoleGet", Users).like(Operation::RoleGet),
-    method("/etcdserverpb.Auth/RoleList", Users).like(Operation::RoleList),
-    method("/etcdserverpb.Auth/RoleDelete", Users).like(Operation::RoleDelete),
-    method("/etcdserverpb.Auth/RoleGrantPermission", Users).like(Operation::RolePatch),
-    method("/etcdserverpb.Auth/RoleRevokePermission", Users).like(Operation::RolePatch),
-    method("/v3lockpb.Lock/Lock", Users).like(Operation::LockAcquire),
-    method("/v3lockpb.Lock/Unlock", Users).like(Operation::LockRelease),
-    method("/v3electionpb.Election/Campaign", Users).like(Operation::ElectionCampaign),
-    method("/v3electionpb.Election/Proclaim", Users).like(Operation::ElectionProclaim),
-    method("/v3electionpb.Election/Leader", Users).like(Operation::ElectionGet),
-    method("/v3electionpb.Election/Observe", Users).like(Operation::ElectionObserve).streams_answers(),
-    method("/v3electionpb.Election/Resign", Users).like(Operation::ElectionResign),
-    about_member(HEALTH_CHECK),
-    about_member("/grpc.health.v1.Health/Watch").like(Operation::WatchGet).streams_answers(),
-    about_member("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo").streams_both_ways(),
-    about_member("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo").streams_both_ways(),
+    define_method("/etcdserverpb.Auth/AuthEnable", Users).inherit_from_rest(Operation::AuthPut),
+    define_method("/etcdserverpb.Auth/AuthDisable", Users).inherit_from_rest(Operation::AuthPut),
+    define_method("/etcdserverpb.Auth/UserAdd", Users).inherit_from_rest(Operation::UserAdd),
+    define_method("/etcdserverpb.Auth/UserGet", Users).inherit_from_rest(Operation::UserGet),
+    define_method("/etcdserverpb.Auth/UserList", Users).inherit_from_rest(Operation::UserList),
+    define_method("/etcdserverpb.Auth/UserDelete", Users).inherit_from_rest(Operation::UserDelete),
+    define_method("/etcdserverpb.Auth/UserChangePassword", Users).inherit_from_rest(Operation::UserPatch),
+    define_method("/etcdserverpb.Auth/UserGrantRole", Users).inherit_from_rest(Operation::UserPatch),
+    define_method("/etcdserverpb.Auth/UserRevokeRole", Users).inherit_from_rest(Operation::UserPatch),
+    define_method("/etcdserverpb.Auth/RoleAdd", Users).inherit_from_rest(Operation::RoleAdd),
+    define_method("/etcdserverpb.Auth/RoleGet", Users).inherit_from_rest(Operation::RoleGet),
+    define_method("/etcdserverpb.Auth/RoleList", Users).inherit_from_rest(Operation::RoleList),
+    define_method("/etcdserverpb.Auth/RoleDelete", Users).inherit_from_rest(Operation::RoleDelete),
+    define_method("/etcdserverpb.Auth/RoleGrantPermission", Users).inherit_from_rest(Operation::RolePatch),
+    define_method("/etcdserverpb.Auth/RoleRevokePermission", Users).inherit_from_rest(Operation::RolePatch),
+    define_method("/v3lockpb.Lock/Lock", Users).inherit_from_rest(Operation::LockAcquire),
+    define_method("/v3lockpb.Lock/Unlock", Users).inherit_from_rest(Operation::LockRelease),
+    define_method("/v3electionpb.Election/Campaign", Users).inherit_from_rest(Operation::ElectionCampaign),
+    define_method("/v3electionpb.Election/Proclaim", Users).inherit_from_rest(Operation::ElectionProclaim),
+    define_method("/v3electionpb.Election/Leader", Users).inherit_from_rest(Operation::ElectionGet),
+    define_method("/v3electionpb.Election/Observe", Users)
+        .inherit_from_rest(Operation::ElectionObserve)
+        .with_server_streaming(),
+    define_method("/v3electionpb.Election/Resign", Users).inherit_from_rest(Operation::ElectionResign),
+    public_member_method(HEALTH_CHECK),
+    public_member_method("/grpc.health.v1.Health/Watch").inherit_from_rest(Operation::WatchGet).with_server_streaming(),
+    public_member_method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo").with_bidi_streaming(),
+    public_member_method("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo").with_bidi_streaming(),
 ];
 
 pub(super) fn find_method(path: &str) -> Option<&'static MethodDef> {
     METHODS.iter().find(|method| method.path == path)
 }
 
-const fn method(path: &'static str, admits: Admits) -> MethodDef {
-    let right = Right { admits, reach: Reach::Namespace, is_on_call_duty: false };
-    MethodDef { path, right, audit_name: None, administers: false, grpc_type: "unary" }
+const fn define_method(path: &'static str, admits: Admits) -> MethodDef {
+    let right = RequiredAccess { admits, scope: Scope::Namespace, is_on_call_duty: false };
+    MethodDef { path, required_access: right, audit_name: None, is_always_audited: false, grpc_type: "unary" }
 }
 
 /// A public method that is the same in every namespace.
-const fn about_member(path: &'static str) -> MethodDef {
-    let mut def = method(path, Anybody);
-    def.right.reach = Reach::Member;
+const fn public_member_method(path: &'static str) -> MethodDef {
+    let mut def = define_method(path, Anybody);
+    def.required_access.scope = Scope::Member;
     def
 }
 
 /// A maintenance method that REST does not have. It is always audited, and the role `on-call` is enough for it.
-const fn upkeep(path: &'static str, admits: Admits) -> MethodDef {
-    let mut def = method(path, admits);
-    def.right.is_on_call_duty = true;
-    MethodDef { administers: true, ..def }
+const fn maintenance_method(path: &'static str, admits: Admits) -> MethodDef {
+    let mut def = define_method(path, admits);
+    def.required_access.is_on_call_duty = true;
+    MethodDef { is_always_audited: true, ..def }
 }
 
 impl MethodDef {
     /// Copies the audit settings and the on-call rule from the equivalent REST operation.
-    const fn like(mut self, operation: Operation) -> Self {
+    const fn inherit_from_rest(mut self, operation: Operation) -> Self {
         let def = operation.def();
-        self.right.is_on_call_duty = def.is_on_call_duty;
-        Self { audit_name: Some(def.audit_name), administers: def.administers, ..self }
+        self.required_access.is_on_call_duty = def.is_on_call_duty;
+        Self { audit_name: Some(def.audit_name), is_always_audited: def.is_always_audited, ..self }
     }
 
-    const fn streams_answers(self) -> Self {
+    const fn with_server_streaming(self) -> Self {
         Self { grpc_type: "server_stream", ..self }
     }
 
-    const fn streams_both_ways(self) -> Self {
+    const fn with_bidi_streaming(self) -> Self {
         Self { grpc_type: "bidi_stream", ..self }
     }
 
-    pub(super) fn service(&self) -> &'static str {
+    pub(super) fn service_name(&self) -> &'static str {
         self.path[1..].split_once('/').map_or("", |(service, _)| service)
     }
 
@@ -137,12 +141,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_in_the_table_is_for_root() {
-        let admits = |path| find_method(path).map_or(UNKNOWN_METHOD_RIGHT, |method| method.right).admits;
+    fn unlisted_methods_require_root() {
+        let admits = |path| find_method(path).map_or(UNKNOWN_METHOD_ACCESS, |method| method.required_access).admits;
         assert_eq!(admits("/etcdserverpb.KV/Range"), Users);
         assert_eq!(admits("/etcdserverpb.KV/Compact"), Users);
         let compact = find_method("/etcdserverpb.KV/Compact").unwrap();
-        assert_eq!((compact.service(), compact.name()), ("etcdserverpb.KV", "Compact"));
+        assert_eq!((compact.service_name(), compact.name()), ("etcdserverpb.KV", "Compact"));
         for unknown in ["/etcdserverpb.KV/Range2", "/etcdserverpb.KV/", "", "/", "//", "etcdserverpb.KV/Range"] {
             assert_eq!(admits(unknown), Root, "{unknown}");
         }

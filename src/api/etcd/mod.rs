@@ -26,24 +26,24 @@ mod pb;
 mod pieces;
 mod watch;
 
-use super::guard::{Guard, Identified, Protocol, Right, Unidentified};
-use super::until::{Last, until};
+use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
+use super::until::{OnExpiry, end_stream_after};
 use super::{State, addressed};
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::{AuthRefusal, Caller, Failure, Rejection, Why};
-use crate::net::{Encrypted, NoPlace};
+use crate::net::{Encrypted, OverCapacity};
 use crate::service::audit::Trail;
 use crate::service::{Admission, Context, Service};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use errors::{NO_LEADER, known, status};
+use errors::{NO_LEADER, etcd_error_to_status, failure_to_status};
 use futures_util::stream::BoxStream;
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
-use methods::{HEALTH_CHECK, UNKNOWN_METHOD_RIGHT, WATCH, find_method};
+use methods::{HEALTH_CHECK, UNKNOWN_METHOD_ACCESS, WATCH, find_method};
 use pb::etcdserverpb as etcd;
-use pieces::{Counting, outgoing};
+use pieces::{BudgetPolicy, attach_final_body};
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
@@ -54,16 +54,16 @@ use tonic::metadata::MetadataMap;
 use tower::util::BoxCloneSyncService;
 
 /// The response stream of a call.
-type Answers<T> = BoxStream<'static, Result<T, Status>>;
+type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 
 /// How much a message may exceed the write limit, to allow for its envelope and for ranges of long keys.
 const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
 /// Fixed overhead that a request or response is charged in the byte budget, on top of its message.
-const CALL_BYTES: usize = 512;
+const CALL_OVERHEAD_BYTES: usize = 512;
 
 /// The handle that implements every gRPC service. It is cheap to clone.
 #[derive(Debug, Clone)]
-pub(super) struct Door {
+pub(super) struct GrpcHandler {
     state: Arc<State>,
     /// The service of the namespace that the request is for.
     service: Service,
@@ -73,16 +73,16 @@ pub(super) struct Door {
 }
 
 pub(super) struct Etcd {
-    door: Door,
+    handler: GrpcHandler,
     reflection: Option<Reflection>,
     message_bytes_max: usize,
 }
 
-type Reflecting = BoxCloneSyncService<Request, http::Response<tonic::body::Body>, Infallible>;
+type ReflectionService = BoxCloneSyncService<Request, http::Response<tonic::body::Body>, Infallible>;
 
 struct Reflection {
-    v1: Reflecting,
-    v1alpha: Reflecting,
+    v1: ReflectionService,
+    v1alpha: ReflectionService,
 }
 
 impl fmt::Debug for Etcd {
@@ -107,79 +107,88 @@ macro_rules! answered {
 impl Etcd {
     pub(super) fn new(state: Arc<State>) -> Self {
         let message_bytes_max = state.options.request_bytes_max.saturating_add(MESSAGE_OVERHEAD_BYTES);
-        let door = Door { service: state.service.clone(), state, url: None, trail: None };
-        Self { door, reflection: reflection(), message_bytes_max }
+        let door = GrpcHandler { service: state.service.clone(), state, url: None, trail: None };
+        Self { handler: door, reflection: build_reflection_services(), message_bytes_max }
     }
 
     /// Handles a gRPC call to any service.
-    pub(super) async fn grpc(&self, request: Request) -> Response {
+    pub(super) async fn serve_grpc(&self, request: Request) -> Response {
         // No gRPC client speaks HTTP/1.1, but a web page in a browser could.
         if request.version() != Version::HTTP_2 {
-            return plain(StatusCode::HTTP_VERSION_NOT_SUPPORTED, "gRPC needs HTTP/2\n");
+            return plain_text_response(StatusCode::HTTP_VERSION_NOT_SUPPORTED, "gRPC needs HTTP/2\n");
         }
-        self.call(request).await
+        self.call_with_audit_and_metrics(request).await
     }
 
     /// Asks the guard about a call, and notes the caller in the request's extensions.
-    async fn identify(&self, request: &mut Request, right: Right) -> Result<Admitted, Status> {
+    async fn identify_caller(&self, request: &mut Request, right: RequiredAccess) -> Result<AuthorizedCall, Status> {
         let (path, headers, extensions) = (request.uri().path(), request.headers(), request.extensions());
         // Health checks are served even when the port is over its limits on connections or requests.
-        if path != HEALTH_CHECK && extensions.get::<NoPlace>().is_some() {
-            return Err(status(&Failure::not_proposed(Why::Overloaded)));
+        if path != HEALTH_CHECK && extensions.get::<OverCapacity>().is_some() {
+            return Err(failure_to_status(&Failure::not_proposed(Why::Overloaded)));
         }
-        let named = addressed::namespace(request.uri(), headers, extensions, &self.door.state);
+        let named = addressed::resolve_namespace(request.uri(), headers, extensions, &self.handler.state);
         let named = named.map_err(|problem| Status::invalid_argument(format!("etcdserver: {}", problem.detail())))?;
         let (named, trail) = (named.as_deref(), extensions.get::<Arc<Trail>>().map(Arc::as_ref));
-        let guard = Guard { protocol: Protocol::Etcd, right, named, headers, extensions, trail };
-        let checked = guard.check(&self.door.state).await;
+        let guard =
+            Guard { protocol: Protocol::Etcd, required_access: right, namespace: named, headers, extensions, trail };
+        let checked = guard.identify_and_authorize(&self.handler.state).await;
         let failure = match checked {
-            Ok(Identified { permission: Ok(()), caller, service, token_ends_ms }) => {
+            Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_expires_ms: token_ends_ms }) => {
                 request.extensions_mut().insert(Identity(Ok(caller)));
-                return Ok(Admitted { door: self.door.for_request(service, request), token_ends_ms });
+                return Ok(AuthorizedCall {
+                    handler: self.handler.for_request(service, request),
+                    token_expires_ms: token_ends_ms,
+                });
             }
-            Ok(Identified { permission: Err(failure), .. }) => failure,
-            Err(Unidentified::Namespace(failure)) => {
-                return Err(missing_namespace(named, &failure).unwrap_or_else(|| status(&failure)));
+            Ok(IdentifiedCaller { permission: Err(failure), .. }) => failure,
+            Err(IdentifyError::Namespace(failure)) => {
+                return Err(missing_namespace_status(named, &failure).unwrap_or_else(|| failure_to_status(&failure)));
             }
-            Err(Unidentified::MalformedCredentials(refusal)) => refusal.into(),
-            Err(Unidentified::Entry(refusal)) => refusal.to_failure(),
+            Err(IdentifyError::MalformedCredentials(refusal)) => refusal.into(),
+            Err(IdentifyError::Entry(refusal)) => refusal.to_failure(),
         };
         if let Some(trail) = trail {
-            trail.failed(&failure);
+            trail.record_access_denial(&failure);
         }
-        if let Some(status) = missing_namespace(named, &failure) {
+        if let Some(status) = missing_namespace_status(named, &failure) {
             return Err(status);
         }
         if path != WATCH {
-            return Err(status(&failure));
+            return Err(failure_to_status(&failure));
         }
         // A watch reports the refusal on its stream, as etcd does.
         request.extensions_mut().insert(Identity(Err(failure)));
-        Ok(Admitted { door: self.door.for_request(self.door.service.clone(), request), token_ends_ms: None })
+        Ok(AuthorizedCall {
+            handler: self.handler.for_request(self.handler.service.clone(), request),
+            token_expires_ms: None,
+        })
     }
 
-    async fn call(&self, mut request: Request) -> Response {
-        let metrics = &self.door.state.grpc;
+    async fn call_with_audit_and_metrics(&self, mut request: Request) -> Response {
+        let metrics = &self.handler.state.grpc;
         let Some(method) = find_method(request.uri().path()) else {
-            return self.answer(request, UNKNOWN_METHOD_RIGHT).await;
+            return self.dispatch_to_service(request, UNKNOWN_METHOD_ACCESS).await;
         };
-        let counted = measured::begin(metrics, method);
-        let trail = audited::begin(self.door.service(), method, &mut request);
-        let answer = self.answer(measured::received(request, metrics), method.right).await;
+        let counted = measured::begin_call_metrics(metrics, method);
+        let trail = audited::begin_audit_trail(self.handler.service(), method, &mut request);
+        let answer =
+            self.dispatch_to_service(measured::count_received_bytes(request, metrics), method.required_access).await;
         if let Some(trail) = trail {
-            audited::ended(&trail, answer.headers());
+            audited::end_trail_from_headers(&trail, answer.headers());
         }
-        measured::sent(answer, counted)
+        measured::count_sent_bytes(answer, counted)
     }
 
-    async fn answer(&self, mut request: Request, right: Right) -> Response {
+    async fn dispatch_to_service(&self, mut request: Request, right: RequiredAccess) -> Response {
         use tonic::codegen::Service as _;
-        let Admitted { door, token_ends_ms } = match self.identify(&mut request, right).await {
-            Ok(admitted) => admitted,
-            Err(status) => return refused(status),
-        };
+        let AuthorizedCall { handler: door, token_expires_ms: token_ends_ms } =
+            match self.identify_caller(&mut request, right).await {
+                Ok(admitted) => admitted,
+                Err(status) => return status_response(status),
+            };
         let path = request.uri().path();
-        let (counting, bytes, charged) = (Counting::of(path), self.message_bytes_max, door.service.clone());
+        let (counting, bytes, charged) = (BudgetPolicy::for_method(path), self.message_bytes_max, door.service.clone());
         let service = path.strip_prefix('/').and_then(|path| path.split_once('/')).map_or("", |(service, _)| service);
         let answered = match service {
             "etcdserverpb.KV" => answered!(etcd::kv_server::KvServer::new(door), request, bytes),
@@ -206,54 +215,54 @@ impl Etcd {
             unknown => Ok(Status::unimplemented(format!("unknown service {unknown}")).into_http()),
         };
         let answered: http::Response<tonic::body::Body> = answered.unwrap_or_else(|never| match never {});
-        let answer = outgoing(answered, counting, &charged);
+        let answer = attach_final_body(answered, counting, &charged);
         let Some(ends_ms) = token_ends_ms else { return answer };
-        let left = Duration::from_millis(ends_ms.saturating_sub(self.door.state.clock.wall_ms()));
-        answer.map(|body| until(body, left, Last::Trailers(run_out())))
+        let left = Duration::from_millis(ends_ms.saturating_sub(self.handler.state.clock.wall_ms()));
+        answer.map(|body| end_stream_after(body, left, OnExpiry::Trailers(token_expired_trailers())))
     }
 }
 
 /// A call that has passed the guard.
-struct Admitted {
-    door: Door,
-    token_ends_ms: Option<u64>,
+struct AuthorizedCall {
+    handler: GrpcHandler,
+    token_expires_ms: Option<u64>,
 }
 
 /// Builds a gRPC response that has only a status.
-pub(super) fn refused(status: Status) -> Response {
+pub(super) fn status_response(status: Status) -> Response {
     status.into_http::<tonic::body::Body>().map(Body::new)
 }
 
-pub(super) fn panicked() -> Status {
+pub(super) fn panic_status() -> Status {
     Status::internal("etcdserver: this request failed inside")
 }
 
-pub(super) fn tls_required() -> Status {
+pub(super) fn tls_required_status() -> Status {
     Status::failed_precondition("etcdserver: this port speaks nothing but TLS: use https://")
 }
 
-pub(super) fn unavailable(why: &str) -> Status {
+pub(super) fn unavailable_status(why: &str) -> Status {
     Status::unavailable(format!("etcdserver: {why}"))
 }
 
 /// Returns the trailers that end a stream whose token has expired.
-fn run_out() -> http::HeaderMap {
+fn token_expired_trailers() -> http::HeaderMap {
     let mut trailers = http::HeaderMap::new();
     // This cannot fail, because the message is a known constant.
-    status(&AuthRefusal::InvalidToken.into()).add_header(&mut trailers).ok();
+    failure_to_status(&AuthRefusal::InvalidToken.into()).add_header(&mut trailers).ok();
     trailers
 }
 
-/// Returns true for a gRPC request. `is_gateway` detects requests for the JSON gateway.
+/// Returns true for a gRPC request. `is_gateway_path` detects requests for the JSON gateway.
 pub(super) fn is_grpc(headers: &http::HeaderMap) -> bool {
     headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }
 
-pub(super) fn is_gateway(path: &str) -> bool {
+pub(super) fn is_gateway_path(path: &str) -> bool {
     path.starts_with("/v3/") || path.starts_with("/v3beta/")
 }
 
-fn plain(status: StatusCode, text: &'static str) -> Response {
+fn plain_text_response(status: StatusCode, text: &'static str) -> Response {
     let mut response = Response::new(Body::from(text));
     *response.status_mut() = status;
     let kind = http::HeaderValue::from_static("text/plain; charset=utf-8");
@@ -261,7 +270,7 @@ fn plain(status: StatusCode, text: &'static str) -> Response {
     response
 }
 
-fn reflection() -> Option<Reflection> {
+fn build_reflection_services() -> Option<Reflection> {
     let builder =
         || tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(pb::DESCRIPTORS);
     // The build has validated the descriptors. If this fails anyway, everything but reflection still works.
@@ -276,22 +285,22 @@ fn reflection() -> Option<Reflection> {
 struct Identity(Result<Caller, Failure>);
 
 impl Identity {
-    fn of<T>(request: &tonic::Request<T>) -> Result<Caller, Failure> {
+    fn caller_from_request<T>(request: &tonic::Request<T>) -> Result<Caller, Failure> {
         let identity = request.extensions().get::<Self>();
         identity.map_or(Ok(Caller::Anonymous), |Self(identity)| identity.clone())
     }
 }
 
 /// A namespace that does not exist is reported as unavailable. It may be created in a moment, and clients then retry.
-fn missing_namespace(named: Option<&str>, failure: &Failure) -> Option<Status> {
+fn missing_namespace_status(named: Option<&str>, failure: &Failure) -> Option<Status> {
     let name = named.filter(|_| matches!(failure, Failure::Rejected(Rejection::NamespaceNotFound(_))))?;
-    Some(unavailable(&format!("there is no namespace {name}")))
+    Some(unavailable_status(&format!("there is no namespace {name}")))
 }
 
-impl Door {
+impl GrpcHandler {
     /// Returns a handle for one request in the namespace of `service`.
     fn for_request(&self, service: Service, request: &Request) -> Self {
-        let host = service.namespace().and_then(|_| addressed::host(request.uri(), request.headers()));
+        let host = service.namespace().and_then(|_| addressed::request_host(request.uri(), request.headers()));
         let scheme = if request.extensions().get::<Encrypted>().is_some() { "https" } else { "http" };
         let url = host.map(|host| format!("{scheme}://{host}").into());
         Self { state: Arc::clone(&self.state), service, url, trail: request.extensions().get().cloned() }
@@ -301,13 +310,16 @@ impl Door {
         &self.service
     }
 
-    fn failed(&self, failure: &Failure) -> Status {
-        self.trail.iter().for_each(|trail| trail.failed(failure));
-        status(failure)
+    fn audit_failure_to_status(&self, failure: &Failure) -> Status {
+        self.trail.iter().for_each(|trail| trail.record_access_denial(failure));
+        failure_to_status(failure)
     }
 
-    fn admit(&self, bytes: usize) -> Result<Admission, Status> {
-        self.service().admission().admit(bytes.saturating_add(CALL_BYTES)).map_err(|failure| self.failed(&failure))
+    fn reserve_byte_budget(&self, bytes: usize) -> Result<Admission, Status> {
+        self.service()
+            .admission()
+            .admit(bytes.saturating_add(CALL_OVERHEAD_BYTES))
+            .map_err(|failure| self.audit_failure_to_status(&failure))
     }
 
     fn has_leader(&self) -> bool {
@@ -321,25 +333,27 @@ impl Door {
 
     /// Builds the context of a unary call, with the client's deadline. Fails if the client requires a leader and there
     /// is none.
-    fn context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
+    fn unary_context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
         let most = Duration::from_millis(TIMEOUT_MAX_MS);
-        let timeout = deadline(request.metadata()).unwrap_or(Duration::from_millis(TIMEOUT_ETCD_MS)).min(most);
+        let timeout =
+            parse_grpc_timeout(request.metadata()).unwrap_or(Duration::from_millis(TIMEOUT_ETCD_MS)).min(most);
         Ok(Context { timeout, ..self.stream_context(request)? })
     }
 
     /// Builds the context of a stream. The timeout applies to each step separately.
     fn stream_context<T>(&self, request: &tonic::Request<T>) -> Result<Context, Status> {
         if self.needs_leader(request.metadata()) && !self.has_leader() {
-            return Err(known(NO_LEADER));
+            return Err(etcd_error_to_status(NO_LEADER));
         }
-        let caller = Identity::of(request).map_err(|failure| self.failed(&failure))?;
+        let caller =
+            Identity::caller_from_request(request).map_err(|failure| self.audit_failure_to_status(&failure))?;
         let trail = request.extensions().get().cloned();
         Ok(Context { trail, ..Context::new(caller, Duration::from_millis(TIMEOUT_ETCD_MS)) })
     }
 }
 
 /// Parses `grpc-timeout`, the client's deadline for the whole call: at most eight digits and a unit.
-fn deadline(metadata: &MetadataMap) -> Option<Duration> {
+fn parse_grpc_timeout(metadata: &MetadataMap) -> Option<Duration> {
     let text = metadata.get("grpc-timeout")?.to_str().ok()?;
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let number: u64 = number.parse().ok().filter(|_| number.len() <= 8)?;
@@ -360,7 +374,7 @@ mod tests {
 
     /// Every gRPC method has a row in `METHODS`, and every row has a method.
     #[test]
-    fn every_method_says_who_may_call_it() {
+    fn every_grpc_method_has_exactly_one_access_rule() {
         use std::collections::BTreeSet;
         let pool = prost_reflect::DescriptorPool::decode(pb::DESCRIPTORS).unwrap();
         let served: BTreeSet<String> = pool
@@ -368,7 +382,7 @@ mod tests {
             .flat_map(|service| service.methods().map(|method| method.full_name().to_owned()).collect::<Vec<_>>())
             .collect();
         let reflects = |name: &String| !name.starts_with("grpc.reflection.");
-        let full_name = |method: &methods::MethodDef| format!("{}.{}", method.service(), method.name());
+        let full_name = |method: &methods::MethodDef| format!("{}.{}", method.service_name(), method.name());
         let named: Vec<String> = methods::METHODS.iter().map(full_name).filter(reflects).collect();
         let rows: BTreeSet<String> = named.iter().cloned().collect();
         assert_eq!(rows, served);
@@ -376,11 +390,11 @@ mod tests {
     }
 
     #[test]
-    fn deadlines_are_read_and_nonsense_is_no_deadline() {
+    fn grpc_timeout_is_parsed_and_ignored_if_invalid() {
         let read = |text: &'static str| {
             let mut metadata = MetadataMap::new();
             metadata.insert("grpc-timeout", tonic::metadata::MetadataValue::from_static(text));
-            deadline(&metadata)
+            parse_grpc_timeout(&metadata)
         };
         assert_eq!(read("5S"), Some(Duration::from_secs(5)));
         assert_eq!(read("99999999H"), Some(Duration::from_secs(99_999_999 * 3600)));

@@ -4,7 +4,7 @@
 //! Invariants: a large value is sent from the store's own buffer, without a copy. Everything not yet written to the
 //! client counts against the member's byte budget.
 
-use super::errors::status;
+use super::errors::failure_to_status;
 use super::methods::{SNAPSHOT, WATCH};
 use super::pb::etcdserverpb as pb;
 use super::pb::mvccpb::KeyValue;
@@ -25,59 +25,59 @@ use std::vec;
 use tonic::Status;
 
 /// The length of a gRPC message's frame header: a flag and the message's length.
-pub(super) const FRAME_HEAD: usize = 5;
+pub(super) const FRAME_HEADER_BYTES: usize = 5;
 /// The approximate size of a piece. Smaller messages are encoded in one go.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 /// Values longer than this are not copied.
 const COPIED_BYTES_MAX: usize = 4 << 10;
 /// The field number of `value` in `mvccpb.KeyValue`.
-const VALUE: u32 = 5;
+const VALUE_FIELD_NUMBER: u32 = 5;
 /// Frames up to this size are not charged to the budget. A stream on a connection takes about as much memory by itself.
 const UNCOUNTED_BYTES_MAX: usize = 4 << 10;
 
 /// A message that holds stored values.
-pub(super) trait Stored: Message + Sized {
+pub(super) trait SplittableMessage: Message + Sized {
     /// Splits the message into parts, with the same fields in the same order as its normal encoding.
-    fn cut(self, parts: &mut Parts);
+    fn split_into_parts(self, parts: &mut MessageParts);
 }
 
-impl Stored for pb::RangeResponse {
-    fn cut(mut self, parts: &mut Parts) {
+impl SplittableMessage for pb::RangeResponse {
+    fn split_into_parts(mut self, parts: &mut MessageParts) {
         let kvs = mem::take(&mut self.kvs);
-        parts.fields(&Self { header: self.header.take(), ..Self::default() });
-        parts.kvs(2, kvs);
-        parts.fields(&self);
+        parts.append_fields(&Self { header: self.header.take(), ..Self::default() });
+        parts.append_key_values(2, kvs);
+        parts.append_fields(&self);
     }
 }
 
-impl Stored for pb::PutResponse {
-    fn cut(self, parts: &mut Parts) {
-        parts.fields(&Self { header: self.header, prev_kv: None });
-        parts.kvs(2, self.prev_kv.into_iter().collect());
+impl SplittableMessage for pb::PutResponse {
+    fn split_into_parts(self, parts: &mut MessageParts) {
+        parts.append_fields(&Self { header: self.header, prev_kv: None });
+        parts.append_key_values(2, self.prev_kv.into_iter().collect());
     }
 }
 
-impl Stored for pb::DeleteRangeResponse {
-    fn cut(mut self, parts: &mut Parts) {
+impl SplittableMessage for pb::DeleteRangeResponse {
+    fn split_into_parts(mut self, parts: &mut MessageParts) {
         let kvs = mem::take(&mut self.prev_kvs);
-        parts.fields(&self);
-        parts.kvs(3, kvs);
+        parts.append_fields(&self);
+        parts.append_key_values(3, kvs);
     }
 }
 
-impl Stored for pb::TxnResponse {
-    fn cut(mut self, parts: &mut Parts) {
+impl SplittableMessage for pb::TxnResponse {
+    fn split_into_parts(mut self, parts: &mut MessageParts) {
         use pb::response_op::Response;
         let responses = mem::take(&mut self.responses);
-        parts.fields(&self);
+        parts.append_fields(&self);
         for op in responses {
-            parts.begin(3, op.encoded_len());
+            parts.begin_nested_field(3, op.encoded_len());
             match op.response {
                 None => {}
-                Some(Response::ResponseRange(range)) => parts.message(1, range),
-                Some(Response::ResponsePut(put)) => parts.message(2, put),
-                Some(Response::ResponseDeleteRange(delete)) => parts.message(3, delete),
-                Some(Response::ResponseTxn(txn)) => parts.message(4, txn),
+                Some(Response::ResponseRange(range)) => parts.append_nested_message(1, range),
+                Some(Response::ResponsePut(put)) => parts.append_nested_message(2, put),
+                Some(Response::ResponseDeleteRange(delete)) => parts.append_nested_message(3, delete),
+                Some(Response::ResponseTxn(txn)) => parts.append_nested_message(4, txn),
             }
         }
     }
@@ -85,149 +85,160 @@ impl Stored for pb::TxnResponse {
 
 /// A message split into lists of stored values and the encoded bytes around them.
 #[derive(Debug, Default)]
-pub(super) struct Parts {
-    lists: VecDeque<List>,
-    behind: Vec<u8>,
+pub(super) struct MessageParts {
+    lists: VecDeque<KeyValueList>,
+    trailing_bytes: Vec<u8>,
 }
 
 #[derive(Debug)]
-struct List {
-    before: Vec<u8>,
+struct KeyValueList {
+    leading_bytes: Vec<u8>,
     field: u32,
     kvs: vec::IntoIter<KeyValue>,
 }
 
-impl Parts {
+impl MessageParts {
     /// Appends fields to the current message. In protobuf, concatenated encodings form one message.
-    fn fields(&mut self, message: &impl Message) {
-        append(message, &mut self.behind);
+    fn append_fields(&mut self, message: &impl Message) {
+        append_encoded(message, &mut self.trailing_bytes);
     }
 
-    fn begin(&mut self, field: u32, length: usize) {
-        begin(field, length, &mut self.behind);
+    fn begin_nested_field(&mut self, field: u32, length: usize) {
+        encode_field_header(field, length, &mut self.trailing_bytes);
     }
 
-    fn message(&mut self, field: u32, message: impl Stored) {
-        self.begin(field, message.encoded_len());
-        message.cut(self);
+    fn append_nested_message(&mut self, field: u32, message: impl SplittableMessage) {
+        self.begin_nested_field(field, message.encoded_len());
+        message.split_into_parts(self);
     }
 
-    fn kvs(&mut self, field: u32, kvs: Vec<KeyValue>) {
+    fn append_key_values(&mut self, field: u32, kvs: Vec<KeyValue>) {
         if !kvs.is_empty() {
-            self.lists.push_back(List { before: mem::take(&mut self.behind), field, kvs: kvs.into_iter() });
+            self.lists.push_back(KeyValueList {
+                leading_bytes: mem::take(&mut self.trailing_bytes),
+                field,
+                kvs: kvs.into_iter(),
+            });
         }
     }
 
     fn is_empty(&self) -> bool {
-        self.lists.is_empty() && self.behind.is_empty()
+        self.lists.is_empty() && self.trailing_bytes.is_empty()
     }
 }
 
-fn begin(field: u32, length: usize, to: &mut Vec<u8>) {
+fn encode_field_header(field: u32, length: usize, to: &mut Vec<u8>) {
     encode_key(field, WireType::LengthDelimited, to);
     encode_varint(length as u64, to);
 }
 
-fn append(message: &impl Message, to: &mut Vec<u8>) {
+fn append_encoded(message: &impl Message, to: &mut Vec<u8>) {
     let encoded = message.encode(to);
     debug_assert!(encoded.is_ok(), "a vector grows");
 }
 
 /// Returns the memory that these entries take until they have been sent.
-pub(super) fn weight(kvs: &[KeyValue]) -> usize {
+pub(super) fn estimate_memory_bytes(kvs: &[KeyValue]) -> usize {
     size_of_val(kvs) + kvs.iter().map(Message::encoded_len).sum::<usize>()
 }
 
 /// The body of a successful unary response: the message's bytes, then the trailers.
 #[derive(Debug)]
-pub(super) struct Pieces {
+pub(super) struct ChunkedResponse {
     /// The part of the next piece that is already encoded.
-    begun: Vec<u8>,
+    next_piece_start: Vec<u8>,
     /// A large value to send before `begun`.
-    value: Option<Bytes>,
-    rest: Parts,
+    pending_value: Option<Bytes>,
+    remaining: MessageParts,
     /// The memory that the response holds until it has been sent.
-    bytes: usize,
+    budget_bytes: usize,
     admission: Option<Admission>,
     ended: bool,
 }
 
-impl Pieces {
-    pub(super) fn of(message: impl Stored) -> Result<Self, Status> {
+impl ChunkedResponse {
+    pub(super) fn from_message(message: impl SplittableMessage) -> Result<Self, Status> {
         let length = message.encoded_len();
         let told = u32::try_from(length).map_err(|_| Status::resource_exhausted("an answer of more than 4 GiB"))?;
-        let mut begun = Vec::with_capacity(FRAME_HEAD + length.min(PIECE_BYTES));
+        let mut begun = Vec::with_capacity(FRAME_HEADER_BYTES + length.min(PIECE_BYTES));
         begun.put_u8(0);
         begun.put_u32(told);
-        let (mut rest, mut bytes) = (Parts::default(), length);
+        let (mut rest, mut bytes) = (MessageParts::default(), length);
         if length <= PIECE_BYTES {
-            append(&message, &mut begun);
+            append_encoded(&message, &mut begun);
         } else {
-            message.cut(&mut rest);
+            message.split_into_parts(&mut rest);
             bytes += rest.lists.iter().map(|list| size_of_val(list.kvs.as_slice())).sum::<usize>();
         }
-        Ok(Self { begun, value: None, rest, bytes, admission: None, ended: false })
+        Ok(Self {
+            next_piece_start: begun,
+            pending_value: None,
+            remaining: rest,
+            budget_bytes: bytes,
+            admission: None,
+            ended: false,
+        })
     }
 
     /// Returns the size to charge to the byte budget.
-    pub(super) fn bytes(&self) -> usize {
-        self.bytes
+    pub(super) fn budget_bytes(&self) -> usize {
+        self.budget_bytes
     }
 
     /// Builds a response that sends these pieces instead of its message, which tonic would encode into one buffer.
-    pub(super) fn answer<T: Default>(mut self, admission: Admission) -> tonic::Response<T> {
+    pub(super) fn into_response<T: Default>(mut self, admission: Admission) -> tonic::Response<T> {
         self.admission = Some(admission);
         let mut response = tonic::Response::new(T::default());
-        response.extensions_mut().insert(InPlace(Arc::new(self)));
+        response.extensions_mut().insert(ChunkedExtension(Arc::new(self)));
         response
     }
 
-    /// Like `answer`, for a completed write, which is answered even if the byte budget is exhausted.
-    pub(super) fn owed<T: Default>(self, mut admission: Admission) -> tonic::Response<T> {
-        admission.cover(self.bytes);
-        self.answer(admission)
+    /// Like `into_response`, for a completed write, which is answered even if the byte budget is exhausted.
+    pub(super) fn into_write_response<T: Default>(self, mut admission: Admission) -> tonic::Response<T> {
+        admission.grow_to(self.budget_bytes);
+        self.into_response(admission)
     }
 
-    fn next(&mut self) -> Option<Bytes> {
-        if let Some(value) = self.value.take() {
+    fn next_piece(&mut self) -> Option<Bytes> {
+        if let Some(value) = self.pending_value.take() {
             return Some(value);
         }
-        let mut piece = mem::take(&mut self.begun);
-        while piece.len() < PIECE_BYTES && self.value.is_none() {
-            let Some(list) = self.rest.lists.front_mut() else {
-                piece.append(&mut self.rest.behind);
+        let mut piece = mem::take(&mut self.next_piece_start);
+        while piece.len() < PIECE_BYTES && self.pending_value.is_none() {
+            let Some(list) = self.remaining.lists.front_mut() else {
+                piece.append(&mut self.remaining.trailing_bytes);
                 break;
             };
-            piece.append(&mut list.before);
+            piece.append(&mut list.leading_bytes);
             match list.kvs.next() {
-                None => drop(self.rest.lists.pop_front()),
+                None => drop(self.remaining.lists.pop_front()),
                 Some(kv) => {
-                    begin(list.field, kv.encoded_len(), &mut piece);
-                    self.key_value(kv, &mut piece);
+                    encode_field_header(list.field, kv.encoded_len(), &mut piece);
+                    self.encode_key_value(kv, &mut piece);
                 }
             }
         }
         (!piece.is_empty()).then(|| piece.into())
     }
 
-    fn key_value(&mut self, mut kv: KeyValue, piece: &mut Vec<u8>) {
+    fn encode_key_value(&mut self, mut kv: KeyValue, piece: &mut Vec<u8>) {
         if kv.value.len() <= COPIED_BYTES_MAX {
-            return append(&kv, piece);
+            return append_encoded(&kv, piece);
         }
         let (value, lease) = (mem::take(&mut kv.value), mem::take(&mut kv.lease));
-        append(&kv, piece);
-        begin(VALUE, value.len(), piece);
-        self.value = Some(value);
+        append_encoded(&kv, piece);
+        encode_field_header(VALUE_FIELD_NUMBER, value.len(), piece);
+        self.pending_value = Some(value);
         // Encode the field that follows the value.
-        append(&KeyValue { lease, ..KeyValue::default() }, &mut self.begun);
+        append_encoded(&KeyValue { lease, ..KeyValue::default() }, &mut self.next_piece_start);
     }
 
-    fn is_last(&self) -> bool {
-        self.value.is_none() && self.begun.is_empty() && self.rest.is_empty()
+    fn is_drained(&self) -> bool {
+        self.pending_value.is_none() && self.next_piece_start.is_empty() && self.remaining.is_empty()
     }
 }
 
-impl Body for Pieces {
+impl Body for ChunkedResponse {
     type Data = Bytes;
     type Error = Status;
 
@@ -235,14 +246,14 @@ impl Body for Pieces {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Self::Data>, Self::Error>>> {
-        if let Some(piece) = self.next() {
-            let share = if self.is_last() {
+        if let Some(piece) = self.next_piece() {
+            let share = if self.is_drained() {
                 self.admission.take()
             } else {
                 self.admission.as_mut().map(|all| all.split(piece.len()))
             };
             let held = match share {
-                Some(share) => share.hold(piece),
+                Some(share) => share.attach_to(piece),
                 None => piece,
             };
             return Poll::Ready(Some(Ok(Frame::data(held))));
@@ -250,7 +261,7 @@ impl Body for Pieces {
         if mem::replace(&mut self.ended, true) {
             return Poll::Ready(None);
         }
-        Poll::Ready(Some(trailers(&Status::ok(""))))
+        Poll::Ready(Some(build_trailers(&Status::ok(""))))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -259,7 +270,7 @@ impl Body for Pieces {
 }
 
 /// Builds the trailers that end a call.
-fn trailers(status: &Status) -> Result<Frame<Bytes>, Status> {
+fn build_trailers(status: &Status) -> Result<Frame<Bytes>, Status> {
     let mut trailers = HeaderMap::with_capacity(2);
     status.add_header(&mut trailers)?;
     Ok(Frame::trailers(trailers))
@@ -267,18 +278,18 @@ fn trailers(status: &Status) -> Result<Frame<Bytes>, Status> {
 
 /// A response extension that carries the pieces through tonic.
 #[derive(Debug, Clone)]
-struct InPlace(Arc<Pieces>);
+struct ChunkedExtension(Arc<ChunkedResponse>);
 
-/// The body of a response that is not sent as `Pieces`. A large frame counts against the byte budget until it is
-/// written. With `IfThereIsRoom`, an exhausted budget ends the call with an error.
-struct Counted {
+/// The body of a response that is not sent as `ChunkedResponse`. A large frame counts against the byte budget until it is
+/// written. With `FailIfExhausted`, an exhausted budget ends the call with an error.
+struct BudgetedBody {
     body: tonic::body::Body,
     service: Service,
-    counting: Counting,
+    policy: BudgetPolicy,
     ended: bool,
 }
 
-impl Body for Counted {
+impl Body for BudgetedBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -296,15 +307,15 @@ impl Body for Counted {
         if bytes <= UNCOUNTED_BYTES_MAX {
             return Poll::Ready(frame);
         }
-        let share = match self.counting {
-            Counting::IfThereIsRoom => self.service.admission().admit(bytes),
-            Counting::Always => Ok(self.service.admission().charge(bytes)),
+        let share = match self.policy {
+            BudgetPolicy::FailIfExhausted => self.service.admission().admit(bytes),
+            BudgetPolicy::ForceCharge => Ok(self.service.admission().charge(bytes)),
         };
         Poll::Ready(match share {
-            Ok(share) => frame.map(|frame| frame.map(|frame| frame.map_data(|bytes| share.hold(bytes)))),
+            Ok(share) => frame.map(|frame| frame.map(|frame| frame.map_data(|bytes| share.attach_to(bytes)))),
             Err(failure) => {
                 self.ended = true;
-                Some(trailers(&status(&failure)))
+                Some(build_trailers(&failure_to_status(&failure)))
             }
         })
     }
@@ -320,36 +331,39 @@ impl Body for Counted {
 
 /// How responses that tonic encodes are charged to the byte budget.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Counting {
+pub(super) enum BudgetPolicy {
     /// Charge even if the budget is exhausted, because a running backup matters more than other requests.
-    Always,
+    ForceCharge,
     /// End the call if the budget is exhausted.
-    IfThereIsRoom,
+    FailIfExhausted,
 }
 
-impl Counting {
+impl BudgetPolicy {
     /// Returns the rule for a method. Watches have none, because their pending responses have their own limits.
-    pub(super) fn of(path: &str) -> Option<Self> {
+    pub(super) fn for_method(path: &str) -> Option<Self> {
         match path {
             WATCH => None,
-            SNAPSHOT => Some(Self::Always),
-            _ => Some(Self::IfThereIsRoom),
+            SNAPSHOT => Some(Self::ForceCharge),
+            _ => Some(Self::FailIfExhausted),
         }
     }
 }
 
-/// Gives a tonic response its final body: the attached `Pieces`, or else its own body, charged as `counting` says.
-pub(super) fn outgoing(
+/// Gives a tonic response its final body: the attached `ChunkedResponse`, or else its own body, charged as `counting` says.
+pub(super) fn attach_final_body(
     answer: Response<tonic::body::Body>,
-    counting: Option<Counting>,
+    counting: Option<BudgetPolicy>,
     service: &Service,
 ) -> Response<Outgoing> {
     let (mut parts, body) = answer.into_parts();
-    let in_place = parts.extensions.remove::<InPlace>().and_then(|InPlace(pieces)| Arc::into_inner(pieces));
+    let in_place =
+        parts.extensions.remove::<ChunkedExtension>().and_then(|ChunkedExtension(pieces)| Arc::into_inner(pieces));
     let body = match (in_place, counting) {
         (Some(pieces), _) => Outgoing::new(pieces),
         (None, None) => Outgoing::new(body),
-        (None, Some(counting)) => Outgoing::new(Counted { body, service: service.clone(), counting, ended: false }),
+        (None, Some(counting)) => {
+            Outgoing::new(BudgetedBody { body, service: service.clone(), policy: counting, ended: false })
+        }
     };
     Response::from_parts(parts, body)
 }
@@ -360,11 +374,11 @@ mod tests {
     use pb::response_op::Response as Op;
     use proptest::prelude::*;
 
-    fn header() -> Option<pb::ResponseHeader> {
+    fn sample_header() -> Option<pb::ResponseHeader> {
         Some(pb::ResponseHeader { cluster_id: 1, member_id: 2, revision: 3, raft_term: 4 })
     }
 
-    fn kvs(sizes: &[usize]) -> Vec<KeyValue> {
+    fn sample_key_values(sizes: &[usize]) -> Vec<KeyValue> {
         let kv = |(at, size): (usize, &usize)| KeyValue {
             key: format!("key/{at}").into(),
             create_revision: 2,
@@ -376,67 +390,68 @@ mod tests {
         sizes.iter().enumerate().map(kv).collect()
     }
 
-    fn range(sizes: &[usize]) -> pb::RangeResponse {
-        pb::RangeResponse { header: header(), kvs: kvs(sizes), more: true, count: 1000 }
+    fn sample_range_response(sizes: &[usize]) -> pb::RangeResponse {
+        pb::RangeResponse { header: sample_header(), kvs: sample_key_values(sizes), more: true, count: 1000 }
     }
 
-    fn pieces(message: impl Stored) -> Vec<Bytes> {
-        let mut pieces = Pieces::of(message).unwrap();
+    fn collect_pieces(message: impl SplittableMessage) -> Vec<Bytes> {
+        let mut pieces = ChunkedResponse::from_message(message).unwrap();
         let mut all = Vec::new();
-        while let Some(piece) = pieces.next() {
+        while let Some(piece) = pieces.next_piece() {
             all.push(piece);
         }
-        assert!(pieces.is_last());
+        assert!(pieces.is_drained());
         all
     }
 
     /// Checks that the pieces add up to the normal encoding of the message.
-    fn check(message: impl Stored + Clone) {
+    fn assert_pieces_match_encoding(message: impl SplittableMessage + Clone) {
         let whole = message.encode_to_vec();
-        let all = pieces(message).concat();
-        assert_eq!(all[..FRAME_HEAD], [&[0][..], &u32::try_from(whole.len()).unwrap().to_be_bytes()].concat());
-        assert!(all[FRAME_HEAD..] == whole, "other bytes");
+        let all = collect_pieces(message).concat();
+        assert_eq!(all[..FRAME_HEADER_BYTES], [&[0][..], &u32::try_from(whole.len()).unwrap().to_be_bytes()].concat());
+        assert!(all[FRAME_HEADER_BYTES..] == whole, "other bytes");
     }
 
     #[test]
-    fn every_answer_with_stored_values_is_the_same_in_pieces() {
+    fn pieces_match_normal_encoding_for_every_response_type() {
         let sizes = [10, 5_000, 0, 70_000, 4_096, 4_097];
-        let put = pb::PutResponse { header: header(), prev_kv: kvs(&[80_000]).pop() };
-        let delete = pb::DeleteRangeResponse { header: header(), deleted: 6, prev_kvs: kvs(&sizes) };
+        let put = pb::PutResponse { header: sample_header(), prev_kv: sample_key_values(&[80_000]).pop() };
+        let delete =
+            pb::DeleteRangeResponse { header: sample_header(), deleted: 6, prev_kvs: sample_key_values(&sizes) };
         let op = |response| pb::ResponseOp { response: Some(response) };
         let inner = pb::TxnResponse {
             header: Some(pb::ResponseHeader::default()),
             succeeded: false,
-            responses: vec![op(Op::ResponseRange(range(&sizes))), pb::ResponseOp { response: None }],
+            responses: vec![op(Op::ResponseRange(sample_range_response(&sizes))), pb::ResponseOp { response: None }],
         };
         let responses = vec![
             op(Op::ResponsePut(put.clone())),
             op(Op::ResponseTxn(inner)),
             op(Op::ResponseDeleteRange(delete.clone())),
-            op(Op::ResponseRange(range(&[]))),
+            op(Op::ResponseRange(sample_range_response(&[]))),
         ];
-        check(range(&sizes));
-        check(put);
-        check(delete);
-        check(pb::TxnResponse { header: header(), succeeded: true, responses });
+        assert_pieces_match_encoding(sample_range_response(&sizes));
+        assert_pieces_match_encoding(put);
+        assert_pieces_match_encoding(delete);
+        assert_pieces_match_encoding(pb::TxnResponse { header: sample_header(), succeeded: true, responses });
     }
 
     #[test]
-    fn large_values_are_not_copied_and_small_ones_travel_together() {
-        let message = range(&[100_000]);
+    fn large_values_are_not_copied_and_small_ones_are_batched() {
+        let message = sample_range_response(&[100_000]);
         let value = message.kvs[0].value.clone();
-        assert!(pieces(message).iter().any(|piece| piece.as_ptr() == value.as_ptr()));
-        let many = pieces(range(&[100; 5_000]));
+        assert!(collect_pieces(message).iter().any(|piece| piece.as_ptr() == value.as_ptr()));
+        let many = collect_pieces(sample_range_response(&[100; 5_000]));
         assert!(many.len() < 12 && many.iter().all(|piece| piece.len() < 2 * PIECE_BYTES), "{}", many.len());
     }
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(32))]
         #[test]
-        fn ranges_of_any_sizes_are_the_same_in_pieces(
+        fn pieces_match_normal_encoding_for_any_value_sizes(
             sizes in prop::collection::vec(prop_oneof![0..100_usize, 4_000..4_200_usize, 60_000..70_000_usize], 0..40)
         ) {
-            check(range(&sizes));
+            assert_pieces_match_encoding(sample_range_response(&sizes));
         }
     }
 }

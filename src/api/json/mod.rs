@@ -6,4 +6,4 @@ pub(crate) mod read;
 pub(crate) mod write;
 
 pub(crate) use read::{Node, Value, parse};
-pub(crate) use write::{Writer, pretty};
+pub(crate) use write::{Writer, pretty_print};

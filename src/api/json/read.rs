@@ -25,7 +25,7 @@ pub(crate) enum Value<'a> {
 
 impl Value<'_> {
     /// Returns the type's name with its article, for error messages.
-    pub(crate) fn kind(&self) -> &'static str {
+    pub(crate) fn type_name(&self) -> &'static str {
         match self {
             Self::Null => "null",
             Self::Bool(_) => "a boolean",
@@ -50,9 +50,13 @@ pub(crate) fn parse(text: &[u8]) -> Result<Node<'_>, JsonError> {
         std::str::from_utf8(text).map_err(|error| JsonError { what: "not UTF-8".into(), at: error.valid_up_to() })?;
     let mut reader = Reader { text, at: 0, depth: 0 };
     reader.skip_space();
-    let node = reader.node()?;
+    let node = reader.parse_value()?;
     reader.skip_space();
-    if reader.at == text.len() { Ok(node) } else { Err(reader.error("unexpected bytes after the JSON value")) }
+    if reader.at == text.len() {
+        Ok(node)
+    } else {
+        Err(reader.error_at_position("unexpected bytes after the JSON value"))
+    }
 }
 
 struct Reader<'a> {
@@ -62,7 +66,7 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn error(&self, what: impl Into<Cow<'static, str>>) -> JsonError {
+    fn error_at_position(&self, what: impl Into<Cow<'static, str>>) -> JsonError {
         JsonError { what: what.into(), at: self.at }
     }
 
@@ -70,7 +74,7 @@ impl<'a> Reader<'a> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    fn eat(&mut self, byte: u8) -> bool {
+    fn consume_if(&mut self, byte: u8) -> bool {
         let found = self.peek() == Some(byte);
         self.at += usize::from(found);
         found
@@ -82,25 +86,25 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn node(&mut self) -> Result<Node<'a>, JsonError> {
+    fn parse_value(&mut self) -> Result<Node<'a>, JsonError> {
         let start = self.at;
         let value = match self.peek() {
-            Some(b'{') => self.nested(Self::object)?,
-            Some(b'[') => self.nested(Self::array)?,
-            Some(b'"') => Value::String(self.string()?),
-            Some(b'-' | b'0'..=b'9') => Value::Number(self.number()?),
-            Some(b't') => self.word("true", Value::Bool(true))?,
-            Some(b'f') => self.word("false", Value::Bool(false))?,
-            Some(b'n') => self.word("null", Value::Null)?,
-            Some(_) => return Err(self.error("expected a JSON value")),
-            None => return Err(self.error("unexpected end of JSON")),
+            Some(b'{') => self.parse_nested(Self::parse_object)?,
+            Some(b'[') => self.parse_nested(Self::parse_array)?,
+            Some(b'"') => Value::String(self.parse_string()?),
+            Some(b'-' | b'0'..=b'9') => Value::Number(self.parse_number()?),
+            Some(b't') => self.parse_literal("true", Value::Bool(true))?,
+            Some(b'f') => self.parse_literal("false", Value::Bool(false))?,
+            Some(b'n') => self.parse_literal("null", Value::Null)?,
+            Some(_) => return Err(self.error_at_position("expected a JSON value")),
+            None => return Err(self.error_at_position("unexpected end of JSON")),
         };
         Ok(Node { raw: &self.text.as_bytes()[start..self.at], value })
     }
 
-    fn nested(&mut self, read: fn(&mut Self) -> Result<Value<'a>, JsonError>) -> Result<Value<'a>, JsonError> {
+    fn parse_nested(&mut self, read: fn(&mut Self) -> Result<Value<'a>, JsonError>) -> Result<Value<'a>, JsonError> {
         if self.depth == JSON_DEPTH_MAX {
-            return Err(self.error(format!("nested deeper than {JSON_DEPTH_MAX} levels")));
+            return Err(self.error_at_position(format!("nested deeper than {JSON_DEPTH_MAX} levels")));
         }
         self.depth += 1;
         self.at += 1;
@@ -109,69 +113,69 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
-    fn word(&mut self, word: &str, value: Value<'a>) -> Result<Value<'a>, JsonError> {
+    fn parse_literal(&mut self, word: &str, value: Value<'a>) -> Result<Value<'a>, JsonError> {
         if self.text[self.at..].starts_with(word) {
             self.at += word.len();
             Ok(value)
         } else {
-            Err(self.error("expected a JSON value"))
+            Err(self.error_at_position("expected a JSON value"))
         }
     }
 
-    fn array(&mut self) -> Result<Value<'a>, JsonError> {
+    fn parse_array(&mut self) -> Result<Value<'a>, JsonError> {
         let mut items = Vec::new();
         self.skip_space();
-        if self.eat(b']') {
+        if self.consume_if(b']') {
             return Ok(Value::Array(items));
         }
         loop {
             self.skip_space();
-            items.push(self.node()?);
+            items.push(self.parse_value()?);
             self.skip_space();
-            if self.eat(b']') {
+            if self.consume_if(b']') {
                 return Ok(Value::Array(items));
             }
-            if !self.eat(b',') {
-                return Err(self.error("expected `,` or `]`"));
+            if !self.consume_if(b',') {
+                return Err(self.error_at_position("expected `,` or `]`"));
             }
         }
     }
 
-    fn object(&mut self) -> Result<Value<'a>, JsonError> {
+    fn parse_object(&mut self) -> Result<Value<'a>, JsonError> {
         let mut members = Vec::new();
         let mut names = BTreeSet::new();
         self.skip_space();
-        if self.eat(b'}') {
+        if self.consume_if(b'}') {
             return Ok(Value::Object(members));
         }
         loop {
             self.skip_space();
             if self.peek() != Some(b'"') {
-                return Err(self.error("expected a member name in quotes"));
+                return Err(self.error_at_position("expected a member name in quotes"));
             }
-            let name = self.string()?;
+            let name = self.parse_string()?;
             if !names.insert(name.clone()) {
-                return Err(self.error(format!("member `{name}` is given twice")));
+                return Err(self.error_at_position(format!("member `{name}` is given twice")));
             }
             self.skip_space();
-            if !self.eat(b':') {
-                return Err(self.error("expected `:`"));
+            if !self.consume_if(b':') {
+                return Err(self.error_at_position("expected `:`"));
             }
             self.skip_space();
-            members.push((name, self.node()?));
+            members.push((name, self.parse_value()?));
             self.skip_space();
-            if self.eat(b'}') {
+            if self.consume_if(b'}') {
                 return Ok(Value::Object(members));
             }
-            if !self.eat(b',') {
-                return Err(self.error("expected `,` or `}`"));
+            if !self.consume_if(b',') {
+                return Err(self.error_at_position("expected `,` or `}`"));
             }
         }
     }
 
-    fn digits(&mut self) -> Result<(), JsonError> {
+    fn consume_digits(&mut self) -> Result<(), JsonError> {
         if !matches!(self.peek(), Some(b'0'..=b'9')) {
-            return Err(self.error("expected a digit"));
+            return Err(self.error_at_position("expected a digit"));
         }
         while matches!(self.peek(), Some(b'0'..=b'9')) {
             self.at += 1;
@@ -179,25 +183,25 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn number(&mut self) -> Result<&'a str, JsonError> {
+    fn parse_number(&mut self) -> Result<&'a str, JsonError> {
         let start = self.at;
-        self.eat(b'-');
-        if !self.eat(b'0') {
-            self.digits()?;
+        self.consume_if(b'-');
+        if !self.consume_if(b'0') {
+            self.consume_digits()?;
         }
-        if self.eat(b'.') {
-            self.digits()?;
+        if self.consume_if(b'.') {
+            self.consume_digits()?;
         }
-        if self.eat(b'e') || self.eat(b'E') {
-            if !self.eat(b'+') {
-                self.eat(b'-');
+        if self.consume_if(b'e') || self.consume_if(b'E') {
+            if !self.consume_if(b'+') {
+                self.consume_if(b'-');
             }
-            self.digits()?;
+            self.consume_digits()?;
         }
         Ok(&self.text[start..self.at])
     }
 
-    fn string(&mut self) -> Result<Cow<'a, str>, JsonError> {
+    fn parse_string(&mut self) -> Result<Cow<'a, str>, JsonError> {
         self.at += 1;
         let start = self.at;
         let mut owned: Option<String> = None;
@@ -219,19 +223,19 @@ impl<'a> Reader<'a> {
                     let text = owned.get_or_insert_with(String::new);
                     text.push_str(&self.text[plain_from..self.at]);
                     self.at += 1;
-                    let unescaped = self.escape()?;
+                    let unescaped = self.parse_escape()?;
                     text.push(unescaped);
                     plain_from = self.at;
                 }
-                Some(0..=0x1f) => return Err(self.error("a control character in a string must be escaped")),
+                Some(0..=0x1f) => return Err(self.error_at_position("a control character in a string must be escaped")),
                 Some(_) => self.at += 1,
-                None => return Err(self.error("the string does not end")),
+                None => return Err(self.error_at_position("the string does not end")),
             }
         }
     }
 
-    fn escape(&mut self) -> Result<char, JsonError> {
-        let Some(byte) = self.peek() else { return Err(self.error("the string does not end")) };
+    fn parse_escape(&mut self) -> Result<char, JsonError> {
+        let Some(byte) = self.peek() else { return Err(self.error_at_position("the string does not end")) };
         self.at += 1;
         Ok(match byte {
             b'"' => '"',
@@ -242,34 +246,34 @@ impl<'a> Reader<'a> {
             b'n' => '\n',
             b'r' => '\r',
             b't' => '\t',
-            b'u' => return self.unicode(),
-            _ => return Err(self.error("unknown escape")),
+            b'u' => return self.parse_unicode_escape(),
+            _ => return Err(self.error_at_position("unknown escape")),
         })
     }
 
-    fn unicode(&mut self) -> Result<char, JsonError> {
-        let first = self.hex4()?;
+    fn parse_unicode_escape(&mut self) -> Result<char, JsonError> {
+        let first = self.parse_four_hex_digits()?;
         let code = match first {
             0xd800..=0xdbff => {
-                if !(self.eat(b'\\') && self.eat(b'u')) {
-                    return Err(self.error("a lone surrogate is not text"));
+                if !(self.consume_if(b'\\') && self.consume_if(b'u')) {
+                    return Err(self.error_at_position("a lone surrogate is not text"));
                 }
-                let second = self.hex4()?;
+                let second = self.parse_four_hex_digits()?;
                 if !(0xdc00..=0xdfff).contains(&second) {
-                    return Err(self.error("a lone surrogate is not text"));
+                    return Err(self.error_at_position("a lone surrogate is not text"));
                 }
                 0x1_0000 + ((first - 0xd800) << 10) + (second - 0xdc00)
             }
             other => other,
         };
-        char::from_u32(code).ok_or_else(|| self.error("a lone surrogate is not text"))
+        char::from_u32(code).ok_or_else(|| self.error_at_position("a lone surrogate is not text"))
     }
 
-    fn hex4(&mut self) -> Result<u32, JsonError> {
+    fn parse_four_hex_digits(&mut self) -> Result<u32, JsonError> {
         let digits = self.text.as_bytes().get(self.at..self.at + 4);
         let digits = digits.filter(|digits| digits.iter().all(u8::is_ascii_hexdigit));
         let code = digits.and_then(|_| u32::from_str_radix(&self.text[self.at..self.at + 4], 16).ok());
-        let code = code.ok_or_else(|| self.error("expected four hexadecimal digits"))?;
+        let code = code.ok_or_else(|| self.error_at_position("expected four hexadecimal digits"))?;
         self.at += 4;
         Ok(code)
     }
@@ -280,30 +284,30 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn refusal(text: &str) -> String {
+    fn parse_error_message(text: &str) -> String {
         parse(text.as_bytes()).unwrap_err().what.into_owned()
     }
 
     #[test]
-    fn a_value_keeps_the_bytes_it_was_written_as() {
+    fn parsed_value_keeps_its_original_bytes() {
         let text = br#" {"a" : [1.50, 12345678901234567890123, {"z":1,"b":2}] } "#;
         let Value::Object(members) = parse(text).unwrap().value else { panic!("an object") };
         assert_eq!(members[0].1.raw, br#"[1.50, 12345678901234567890123, {"z":1,"b":2}]"#);
     }
 
     #[test]
-    fn duplicates_depth_and_trailing_bytes_are_refused() {
-        assert_eq!(refusal(r#"{"a":1,"\u0061":2}"#), "member `a` is given twice");
-        assert_eq!(refusal("{} {}"), "unexpected bytes after the JSON value");
-        assert_eq!(refusal(""), "unexpected end of JSON");
+    fn duplicates_deep_nesting_and_trailing_bytes_are_rejected() {
+        assert_eq!(parse_error_message(r#"{"a":1,"\u0061":2}"#), "member `a` is given twice");
+        assert_eq!(parse_error_message("{} {}"), "unexpected bytes after the JSON value");
+        assert_eq!(parse_error_message(""), "unexpected end of JSON");
         let deep = |levels: usize| "[".repeat(levels) + &"]".repeat(levels);
         assert!(parse(deep(JSON_DEPTH_MAX).as_bytes()).is_ok());
-        assert_eq!(refusal(&deep(JSON_DEPTH_MAX + 1)), "nested deeper than 128 levels");
+        assert_eq!(parse_error_message(&deep(JSON_DEPTH_MAX + 1)), "nested deeper than 128 levels");
         assert!(parse(&vec![b'['; 1 << 20]).is_err(), "depth is bounded before the stack is");
     }
 
     #[test]
-    fn strings_are_unescaped_and_lone_surrogates_refused() {
+    fn strings_are_unescaped_and_lone_surrogates_rejected() {
         let node = parse(br#""a\n\u00e4\ud83d\ude00\/""#).unwrap();
         assert_eq!(node.value, Value::String("a\nä😀/".into()));
         for text in [
@@ -321,7 +325,7 @@ mod tests {
     }
 
     /// Generates valid and slightly damaged JSON, so that both outcomes occur often.
-    fn json_like() -> impl Strategy<Value = String> {
+    fn arbitrary_json_text() -> impl Strategy<Value = String> {
         let leaf = prop_oneof![
             Just("null".to_owned()),
             Just("true".to_owned()),
@@ -352,7 +356,7 @@ mod tests {
         )
     }
 
-    fn same(ours: &Value<'_>, theirs: &serde_json::Value) -> bool {
+    fn equals_serde_value(ours: &Value<'_>, theirs: &serde_json::Value) -> bool {
         match (ours, theirs) {
             (Value::Null, serde_json::Value::Null) => true,
             (Value::Bool(ours), serde_json::Value::Bool(theirs)) => ours == theirs,
@@ -361,11 +365,13 @@ mod tests {
             }
             (Value::String(ours), serde_json::Value::String(theirs)) => ours == theirs,
             (Value::Array(ours), serde_json::Value::Array(theirs)) => {
-                ours.len() == theirs.len() && ours.iter().zip(theirs).all(|(o, t)| same(&o.value, t))
+                ours.len() == theirs.len() && ours.iter().zip(theirs).all(|(o, t)| equals_serde_value(&o.value, t))
             }
             (Value::Object(ours), serde_json::Value::Object(theirs)) => {
                 ours.len() == theirs.len()
-                    && ours.iter().all(|(name, node)| theirs.get(&**name).is_some_and(|t| same(&node.value, t)))
+                    && ours
+                        .iter()
+                        .all(|(name, node)| theirs.get(&**name).is_some_and(|t| equals_serde_value(&node.value, t)))
             }
             _ => false,
         }
@@ -373,9 +379,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn agrees_with_serde_json(text in json_like()) {
+        fn agrees_with_serde_json(text in arbitrary_json_text()) {
             match (parse(text.as_bytes()), serde_json::from_str::<serde_json::Value>(&text)) {
-                (Ok(ours), Ok(theirs)) => prop_assert!(same(&ours.value, &theirs), "{text}"),
+                (Ok(ours), Ok(theirs)) => prop_assert!(equals_serde_value(&ours.value, &theirs), "{text}"),
                 (Err(_), Err(_)) => {}
                 // serde_json refuses numbers beyond f64, and keeps the last of two equal names.
                 (Ok(_), Err(error)) => prop_assert!(error.to_string().contains("number out of range"), "{text}: {error}"),

@@ -23,119 +23,119 @@ impl Writer {
         self.buffer
     }
 
-    fn separate(&mut self) {
+    fn write_comma_if_needed(&mut self) {
         if self.needs_comma {
             self.buffer.push(b',');
         }
         self.needs_comma = false;
     }
 
-    /// Opens an object, as an array item or as the value after `name`.
-    pub(crate) fn open(&mut self) {
-        self.separate();
+    /// Opens an object, as an array item or as the value after `write_field_name`.
+    pub(crate) fn begin_object(&mut self) {
+        self.write_comma_if_needed();
         self.buffer.push(b'{');
     }
 
-    pub(crate) fn close(&mut self) {
+    pub(crate) fn end_object(&mut self) {
         self.buffer.push(b'}');
         self.needs_comma = true;
     }
 
-    pub(crate) fn open_list(&mut self) {
-        self.separate();
+    pub(crate) fn begin_array(&mut self) {
+        self.write_comma_if_needed();
         self.buffer.push(b'[');
     }
 
-    pub(crate) fn close_list(&mut self) {
+    pub(crate) fn end_array(&mut self) {
         self.buffer.push(b']');
         self.needs_comma = true;
     }
 
     /// Ends a line of NDJSON.
-    pub(crate) fn newline(&mut self) {
+    pub(crate) fn end_line(&mut self) {
         self.buffer.push(b'\n');
         self.needs_comma = false;
     }
 
     /// Appends raw bytes between JSON texts.
-    pub(crate) fn plain(&mut self, bytes: &[u8]) {
+    pub(crate) fn append_raw_bytes(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
         self.needs_comma = false;
     }
 
     /// Writes a field's name, which its value must follow. The name is not escaped, so it must be plain ASCII.
-    pub(crate) fn name(&mut self, name: &str) {
-        self.separate();
+    pub(crate) fn write_field_name(&mut self, name: &str) {
+        self.write_comma_if_needed();
         self.buffer.push(b'"');
         self.buffer.extend_from_slice(name.as_bytes());
         self.buffer.extend_from_slice(b"\":");
     }
 
-    pub(crate) fn item_text(&mut self, text: &str) {
-        self.separate();
-        push_string(&mut self.buffer, text);
+    pub(crate) fn write_string_item(&mut self, text: &str) {
+        self.write_comma_if_needed();
+        push_escaped_string(&mut self.buffer, text);
         self.needs_comma = true;
     }
 
-    pub(crate) fn item_raw(&mut self, json: &[u8]) {
-        self.separate();
+    pub(crate) fn write_raw_item(&mut self, json: &[u8]) {
+        self.write_comma_if_needed();
         self.buffer.extend_from_slice(json);
         self.needs_comma = true;
     }
 
-    pub(crate) fn text(&mut self, name: &str, text: &str) {
-        self.name(name);
-        self.item_text(text);
+    pub(crate) fn write_string(&mut self, name: &str, text: &str) {
+        self.write_field_name(name);
+        self.write_string_item(text);
     }
 
-    pub(crate) fn int(&mut self, name: &str, value: i64) {
-        self.name(name);
-        let mut digits = itoa(value.unsigned_abs());
+    pub(crate) fn write_i64(&mut self, name: &str, value: i64) {
+        self.write_field_name(name);
+        let mut digits = to_reversed_digits(value.unsigned_abs());
         if value < 0 {
             digits.push(b'-');
         }
         digits.reverse();
-        self.item_raw(&digits);
+        self.write_raw_item(&digits);
     }
 
-    pub(crate) fn count(&mut self, name: &str, value: u64) {
-        self.name(name);
-        let mut digits = itoa(value);
+    pub(crate) fn write_u64(&mut self, name: &str, value: u64) {
+        self.write_field_name(name);
+        let mut digits = to_reversed_digits(value);
         digits.reverse();
-        self.item_raw(&digits);
+        self.write_raw_item(&digits);
     }
 
-    pub(crate) fn bool(&mut self, name: &str, value: bool) {
-        self.raw(name, if value { b"true" } else { b"false" });
+    pub(crate) fn write_bool(&mut self, name: &str, value: bool) {
+        self.write_raw_json(name, if value { b"true" } else { b"false" });
     }
 
     /// Writes a field whose value is already JSON.
-    pub(crate) fn raw(&mut self, name: &str, json: &[u8]) {
-        self.name(name);
-        self.item_raw(json);
+    pub(crate) fn write_raw_json(&mut self, name: &str, json: &[u8]) {
+        self.write_field_name(name);
+        self.write_raw_item(json);
     }
 
-    /// Writes bytes as a string under `name` if they are UTF-8, and otherwise as base64 under `base64_name`.
-    pub(crate) fn bytes(&mut self, name: &str, base64_name: &str, bytes: &[u8]) {
+    /// Writes bytes as a string under `write_field_name` if they are UTF-8, and otherwise as base64 under `base64_name`.
+    pub(crate) fn write_utf8_or_base64(&mut self, name: &str, base64_name: &str, bytes: &[u8]) {
         match std::str::from_utf8(bytes) {
-            Ok(text) => self.text(name, text),
-            Err(_) => self.text(base64_name, &BASE64_STANDARD.encode(bytes)),
+            Ok(text) => self.write_string(name, text),
+            Err(_) => self.write_string(base64_name, &BASE64_STANDARD.encode(bytes)),
         }
     }
 
     /// Appends the fields that another writer collected without enclosing brackets.
-    pub(crate) fn members(&mut self, members: &Writer) {
-        self.item_raw(&members.buffer);
+    pub(crate) fn append_fields(&mut self, members: &Writer) {
+        self.write_raw_item(&members.buffer);
     }
 
-    /// Writes a key as `key` or `key_base64`.
-    pub(crate) fn key(&mut self, key: &[u8]) {
-        self.bytes("key", "key_base64", key);
+    /// Writes a key as `write_store_key` or `key_base64`.
+    pub(crate) fn write_store_key(&mut self, key: &[u8]) {
+        self.write_utf8_or_base64("key", "key_base64", key);
     }
 }
 
 /// Returns the decimal digits in reverse order.
-fn itoa(mut value: u64) -> Digits {
+fn to_reversed_digits(mut value: u64) -> Digits {
     let mut digits = Digits::default();
     loop {
         digits.push(b"0123456789"[usize::try_from(value % 10).unwrap_or(0)]);
@@ -172,7 +172,7 @@ impl std::ops::Deref for Digits {
     }
 }
 
-fn push_string(buffer: &mut Vec<u8>, text: &str) {
+fn push_escaped_string(buffer: &mut Vec<u8>, text: &str) {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     buffer.push(b'"');
     let mut rest = text.as_bytes();
@@ -196,7 +196,7 @@ fn push_string(buffer: &mut Vec<u8>, text: &str) {
 }
 
 /// Indents compact JSON by two spaces, keeping order and numbers as they are.
-pub(crate) fn pretty(compact: &[u8]) -> Vec<u8> {
+pub(crate) fn pretty_print(compact: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(compact.len() * 2);
     let (mut depth, mut in_string, mut escaped) = (0_usize, false, false);
     let line = |out: &mut Vec<u8>, depth: usize| {
@@ -247,22 +247,22 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn members_items_and_lines_get_their_commas() {
+    fn writer_inserts_commas_between_fields_and_items() {
         let mut json = Writer::default();
-        json.open();
-        json.int("a", i64::MIN);
-        json.count("b", u64::MAX);
-        json.name("c");
-        json.open_list();
-        json.item_text("x\"\u{1}");
-        json.open();
-        json.close();
-        json.close_list();
-        json.bytes("value", "value_base64", b"\xff\x00");
-        json.close();
-        json.newline();
-        json.open();
-        json.close();
+        json.begin_object();
+        json.write_i64("a", i64::MIN);
+        json.write_u64("b", u64::MAX);
+        json.write_field_name("c");
+        json.begin_array();
+        json.write_string_item("x\"\u{1}");
+        json.begin_object();
+        json.end_object();
+        json.end_array();
+        json.write_utf8_or_base64("value", "value_base64", b"\xff\x00");
+        json.end_object();
+        json.end_line();
+        json.begin_object();
+        json.end_object();
         let expected = concat!(
             r#"{"a":-9223372036854775808,"b":18446744073709551615,"c":["x\"\u0001",{}],"value_base64":"/wA="}"#,
             "\n{}"
@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     fn pretty_indents_and_keeps_empty_brackets_together() {
-        let text = pretty(br#"{"a":[],"b":{"c":[1,"x,{\"}"]},"d":{}}"#);
+        let text = pretty_print(br#"{"a":[],"b":{"c":[1,"x,{\"}"]},"d":{}}"#);
         let expected =
             "{\n  \"a\": [],\n  \"b\": {\n    \"c\": [\n      1,\n      \"x,{\\\"}\"\n    ]\n  },\n  \"d\": {}\n}";
         assert_eq!(String::from_utf8(text).unwrap(), expected);
@@ -280,12 +280,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_comes_back(text: String) {
+        fn any_string_round_trips(text: String) {
             let mut json = Writer::default();
-            json.item_text(&text);
+            json.write_string_item(&text);
             let bytes = json.into_bytes();
             prop_assert_eq!(serde_json::from_slice::<String>(&bytes).unwrap(), text.clone());
-            prop_assert_eq!(serde_json::from_slice::<String>(&pretty(&bytes)).unwrap(), text);
+            prop_assert_eq!(serde_json::from_slice::<String>(&pretty_print(&bytes)).unwrap(), text);
         }
     }
 }

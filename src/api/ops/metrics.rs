@@ -1,6 +1,6 @@
 //! `/metrics`, in the classic Prometheus text format, or in OpenMetrics if the client asks for it.
 
-use super::text;
+use super::text_response;
 use crate::api::call::{Call, Outcome};
 use crate::api::problem::Problem;
 use crate::api::status::Code;
@@ -10,27 +10,31 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-const CLASSIC: &str = "text/plain; version=0.0.4; charset=utf-8";
+const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-const TYPES: [&str; 2] = ["text/plain", "application/openmetrics-text"];
+const MEDIA_TYPES: [&str; 2] = ["text/plain", "application/openmetrics-text"];
 
 pub(crate) async fn metrics(call: &mut Call) -> Outcome {
     // Scrapers may be configured with parameters of their own, so none are refused here.
     let mut page = String::with_capacity(64 << 10);
     let written = if call.service.namespace().is_some() {
-        encode(&mut page, &of_namespace(&call.service.health().status()))
+        encode(&mut page, &build_namespace_registry(&call.service.health().status()))
     } else {
         call.service.health().update_size_metrics();
         encode(&mut page, &call.state.registry)
     };
     written.map_err(|_| Problem::new(Code::Internal, "the metrics could not be written"))?;
     // A client that accepts neither type gets the classic format.
-    let is_open = call.accepted(&TYPES).is_ok_and(|chosen| chosen == TYPES[1]);
-    Ok(if is_open { text(StatusCode::OK, OPEN_METRICS, page) } else { text(StatusCode::OK, CLASSIC, classic(&page)) })
+    let is_open = call.negotiate_media_type(&MEDIA_TYPES).is_ok_and(|chosen| chosen == MEDIA_TYPES[1]);
+    Ok(if is_open {
+        text_response(StatusCode::OK, OPEN_METRICS, page)
+    } else {
+        text_response(StatusCode::OK, PROMETHEUS_TEXT, to_prometheus_text(&page))
+    })
 }
 
 /// Builds the metrics that a namespace's users see, under etcd's metric names.
-fn of_namespace(status: &Status) -> Registry {
+fn build_namespace_registry(status: &Status) -> Registry {
     let number = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
     let mut registry = Registry::default();
     for (name, help, value) in [
@@ -54,7 +58,7 @@ fn of_namespace(status: &Status) -> Registry {
 
 /// Converts OpenMetrics to the classic format. There, `HELP` and `TYPE` lines use the sample's name (with `_total` for
 /// a counter), and there are no `UNIT` or `EOF` lines.
-fn classic(page: &str) -> String {
+fn to_prometheus_text(page: &str) -> String {
     let mut text = String::with_capacity(page.len());
     let mut help = None;
     for line in page.lines() {
@@ -84,11 +88,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn heads_have_the_names_of_their_samples() {
+    fn help_and_type_lines_use_the_sample_name() {
         let open = "# HELP a_bytes Sent.\n# TYPE a_bytes counter\n# UNIT a_bytes bytes\na_bytes_total{x=\"# \"} 5\n\
                     # HELP b Now.\n# TYPE b gauge\nb 1\n# HELP v Built.\n# TYPE v info\nv_info{v=\"1\"} 1\n# EOF\n";
         let expected = "# HELP a_bytes_total Sent.\n# TYPE a_bytes_total counter\na_bytes_total{x=\"# \"} 5\n\
                         # HELP b Now.\n# TYPE b gauge\nb 1\n# HELP v_info Built.\n# TYPE v_info gauge\nv_info{v=\"1\"} 1\n";
-        assert_eq!(classic(open), expected);
+        assert_eq!(to_prometheus_text(open), expected);
     }
 }

@@ -5,21 +5,21 @@ mod lobby;
 pub(crate) mod metrics;
 pub(crate) mod openapi;
 
-pub use lobby::lobby;
+pub use lobby::respond_before_join;
 
 use super::ETCD_VERSION;
 use super::body::Body;
 use super::call::{ALWAYS, Call, Outcome, Reply};
 use super::json::Writer;
-use super::rest::query::Names;
+use super::rest::query::AllowedParams;
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HOST, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Response, StatusCode};
 
-const PLAIN: Names = Names { allowed: &[ALWAYS] };
+const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 
 /// Builds a text response with `Cache-Control: no-cache`.
-fn text(status: StatusCode, content_type: &'static str, text: impl Into<bytes::Bytes>) -> Reply {
-    let mut response = Response::new(Body::full(text));
+fn text_response(status: StatusCode, content_type: &'static str, text: impl Into<bytes::Bytes>) -> Reply {
+    let mut response = Response::new(Body::from_bytes(text));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
@@ -29,29 +29,29 @@ fn text(status: StatusCode, content_type: &'static str, text: impl Into<bytes::B
 }
 
 pub(crate) async fn version(call: &mut Call) -> Outcome {
-    call.query(&PLAIN)?;
+    call.parse_query(&BASIC_PARAMS)?;
     let mut json = Writer::with_capacity(128);
-    json.open();
-    json.text("etcdserver", ETCD_VERSION);
-    json.text("etcdcluster", "3.6.0");
-    json.text("storage", "3.6.0");
-    json.text("tenure", env!("CARGO_PKG_VERSION"));
-    json.close();
-    call.json(StatusCode::OK, None, json)
+    json.begin_object();
+    json.write_string("etcdserver", ETCD_VERSION);
+    json.write_string("etcdcluster", "3.6.0");
+    json.write_string("storage", "3.6.0");
+    json.write_string("tenure", env!("CARGO_PKG_VERSION"));
+    json.end_object();
+    call.json_response(StatusCode::OK, None, json)
 }
 
 /// Serves a twenty-line cheat sheet for somebody who has just found this port.
-pub(crate) async fn root(call: &mut Call) -> Outcome {
-    call.query(&PLAIN)?;
+pub(crate) async fn serve_cheat_sheet(call: &mut Call) -> Outcome {
+    call.parse_query(&BASIC_PARAMS)?;
     let status = call.state.service.health().status();
     let named = call.parts.uri.authority().map(|authority| authority.as_str().to_owned());
     let host = call.parts.headers.get(HOST).and_then(|host| host.to_str().ok()).map(str::to_owned);
     let address = named.or(host).unwrap_or_else(|| call.state.options.listen.to_string());
-    let page = cheat_sheet(&address, &status.name, status.leader.as_deref().unwrap_or("none"), status.revision);
-    Ok(text(StatusCode::OK, "text/plain; charset=utf-8", page))
+    let page = format_cheat_sheet(&address, &status.name, status.leader.as_deref().unwrap_or("none"), status.revision);
+    Ok(text_response(StatusCode::OK, "text/plain; charset=utf-8", page))
 }
 
-fn cheat_sheet(address: &str, member: &str, leader: &str, revision: i64) -> String {
+fn format_cheat_sheet(address: &str, member: &str, leader: &str, revision: i64) -> String {
     format!(
         "tenure {version} - member {member}, leader {leader}, revision {revision}
 
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn the_cheat_sheet_names_this_node() {
-        let page = cheat_sheet("10.0.0.1:2379", "n1", "n2", 42);
+        let page = format_cheat_sheet("10.0.0.1:2379", "n1", "n2", 42);
         assert!(
             page.starts_with(&format!("tenure {} - member n1, leader n2, revision 42\n", env!("CARGO_PKG_VERSION")))
         );

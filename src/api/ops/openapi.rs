@@ -1,6 +1,6 @@
 //! Serves the OpenAPI document that is embedded in the binary.
 
-use super::{PLAIN, text};
+use super::{BASIC_PARAMS, text_response};
 use crate::api::call::{Call, Outcome};
 
 const YAML: &str = include_str!("../../../openapi.yaml");
@@ -8,14 +8,14 @@ const YAML: &str = include_str!("../../../openapi.yaml");
 /// `build.rs` generates this from the YAML.
 const JSON: &str = include_str!(concat!(env!("OUT_DIR"), "/openapi.json"));
 
-pub(crate) async fn yaml(call: &mut Call) -> Outcome {
-    call.query(&PLAIN)?;
-    Ok(text(hyper::StatusCode::OK, "application/yaml", YAML))
+pub(crate) async fn serve_yaml(call: &mut Call) -> Outcome {
+    call.parse_query(&BASIC_PARAMS)?;
+    Ok(text_response(hyper::StatusCode::OK, "application/yaml", YAML))
 }
 
-pub(crate) async fn json(call: &mut Call) -> Outcome {
-    call.query(&PLAIN)?;
-    Ok(text(hyper::StatusCode::OK, "application/json", JSON))
+pub(crate) async fn serve_json(call: &mut Call) -> Outcome {
+    call.parse_query(&BASIC_PARAMS)?;
+    Ok(text_response(hyper::StatusCode::OK, "application/json", JSON))
 }
 
 #[cfg(test)]
@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_embedded_contract_becomes_json() {
+    fn embedded_openapi_document_is_valid_json() {
         let document: serde_json::Value = serde_json::from_str(JSON).unwrap();
         assert!(document["openapi"].as_str().unwrap().starts_with("3.1"));
     }

@@ -1,12 +1,12 @@
 //! Changes under a prefix. `/v1/log` lists them newest first, and `/v1/diff` compares two revisions.
 
-use super::cursor::{Cursor, filter_hash};
-use super::dto::{self, Values};
+use super::cursor::{Cursor, hash_filter_parts};
+use super::dto::{self, ValueDisplay};
 use super::history::write_item;
-use super::keys::checked;
-use super::list::range;
-use super::query::{Names, Query};
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, read_options};
+use super::keys::validate_key;
+use super::list::parse_key_range;
+use super::query::{AllowedParams, Query};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::status::Code;
@@ -17,10 +17,10 @@ use crate::model::{Changed, ChangesOp, DiffOp, Difference, HistoryItem, KeyRange
 use bytes::Bytes;
 use hyper::StatusCode;
 
-const LOG: Names = Names {
+const LOG: AllowedParams = AllowedParams {
     allowed: &[&["key", "prefix", "start", "end", "before", "limit", "cursor", "keys_only"], READ, NAMESPACE, ALWAYS],
 };
-const DIFF: Names = Names {
+const DIFF: AllowedParams = AllowedParams {
     allowed: &[
         &["key", "prefix", "start", "end", "from", "to", "limit", "cursor", "keys_only"],
         READ,
@@ -30,93 +30,94 @@ const DIFF: Names = Names {
 };
 
 /// Hashes the query parameters that must not change between pages.
-fn filter(query: &Query, names: &[&str]) -> super::cursor::FilterHash {
-    filter_hash(names.iter().flat_map(|name| {
-        let value = query.bytes(name);
+fn hash_query_params(query: &Query, names: &[&str]) -> super::cursor::FilterHash {
+    hash_filter_parts(names.iter().flat_map(|name| {
+        let value = query.get_bytes(name);
         [if value.is_some() { name.as_bytes() } else { b"" }, value.unwrap_or_default()]
     }))
 }
 
-fn key_or_range(query: &Query) -> Result<KeyRange, Problem> {
-    let Some(key) = query.bytes("key") else { return range(query) };
-    if ["prefix", "start", "end"].iter().any(|name| query.has(name)) {
-        return Err(Problem::parameter("key", "give either `key`, `prefix`, or `start` and `end`"));
+fn parse_key_or_range(query: &Query) -> Result<KeyRange, Problem> {
+    let Some(key) = query.get_bytes("key") else { return parse_key_range(query) };
+    if ["prefix", "start", "end"].iter().any(|name| query.contains(name)) {
+        return Err(Problem::invalid_parameter("key", "give either `key`, `prefix`, or `start` and `end`"));
     }
-    Ok(KeyRange::key(checked(Bytes::copy_from_slice(key))?))
+    Ok(KeyRange::key(validate_key(Bytes::copy_from_slice(key))?))
 }
 
-fn cut_short() -> Problem {
+fn truncated_cursor_error() -> Problem {
     Problem::new(Code::BadCursor, "the cursor is cut short")
 }
 
-pub(crate) async fn log(call: &mut Call) -> Outcome {
-    let query = call.query(&LOG)?;
-    let range = key_or_range(&query)?;
-    call.accepts(&["application/json"])?;
-    let (context, read) = (call.context(&query)?, read_options(&query)?);
-    let keys_only = query.flag("keys_only")?;
-    let limit = query.count("limit")?.unwrap_or(HISTORY_PAGE_DEFAULT).min(HISTORY_PAGE_MAX);
-    let filter = filter(&query, &["key", "prefix", "start", "end", "before"]);
-    let before = match query.text("cursor")? {
+pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&LOG)?;
+    let range = parse_key_or_range(&query)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let (context, read) = (call.build_context(&query)?, parse_read_options(&query)?);
+    let keys_only = query.get_flag("keys_only")?;
+    let limit = query.get_positive_int("limit")?.unwrap_or(HISTORY_PAGE_DEFAULT).min(HISTORY_PAGE_MAX);
+    let filter = hash_query_params(&query, &["key", "prefix", "start", "end", "before"]);
+    let before = match query.get_string("cursor")? {
         Some(text) => {
             let cursor = Cursor::decode(text, filter)?;
-            let sub: [u8; 4] = cursor.resume[..].try_into().map_err(|_| cut_short())?;
+            let sub: [u8; 4] = cursor.resume[..].try_into().map_err(|_| truncated_cursor_error())?;
             Some((cursor.revision, u32::from_be_bytes(sub)))
         }
-        None => match query.point("before")? {
+        None => match query.get_revision_or_time("before")? {
             None => None,
-            point => Some((call.locate(&context, read, point).await?, 0)),
+            point => Some((call.resolve_revision(&context, read, point).await?, 0)),
         },
     };
     let answer =
         call.service.past().list_changes(&context, read, ChangesOp { range, before, limit, keys_only }).await?;
     let page = answer.body;
-    let mut json = Writer::with_capacity(512 + page.items.iter().map(room).sum::<usize>());
-    json.open();
-    json.int("revision", answer.header.revision);
-    json.int("compacted_before", page.compacted_revision);
-    json.name("items");
-    json.open_list();
+    let mut json = Writer::with_capacity(512 + page.items.iter().map(estimate_json_size).sum::<usize>());
+    json.begin_object();
+    json.write_i64("revision", answer.header.revision);
+    json.write_i64("compacted_before", page.compacted_revision);
+    json.write_field_name("items");
+    json.begin_array();
     for Changed { key, item } in &page.items {
-        json.open();
-        json.key(key);
+        json.begin_object();
+        json.write_store_key(key);
         write_item(&mut json, item, keys_only);
-        json.close();
+        json.end_object();
     }
-    json.close_list();
-    json.bool("more", page.next.is_some());
+    json.end_array();
+    json.write_bool("more", page.next.is_some());
     if let Some((revision, sub)) = page.next {
         let resume = Bytes::copy_from_slice(&sub.to_be_bytes());
-        json.text("next", &Cursor { revision, filter, resume }.encode());
+        json.write_string("next", &Cursor { revision, filter, resume }.encode());
     }
-    json.close();
-    call.json(StatusCode::OK, Some(answer.header), json)
+    json.end_object();
+    call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
-fn room(changed: &Changed) -> usize {
+fn estimate_json_size(changed: &Changed) -> usize {
     let value = if let HistoryItem::Put(kv, _) = &changed.item { kv.value.len() } else { 0 };
     192 + changed.key.len() + value
 }
 
-pub(crate) async fn diff(call: &mut Call) -> Outcome {
-    let query = call.query(&DIFF)?;
-    let range = key_or_range(&query)?;
-    call.accepts(&["application/json"])?;
-    let (context, read) = (call.context(&query)?, read_options(&query)?);
-    let values = Values::unless(query.flag("keys_only")?);
-    let limit = query.count("limit")?.unwrap_or(LIST_PAGE_DEFAULT).min(LIST_PAGE_MAX);
-    let filter = filter(&query, &["key", "prefix", "start", "end", "from", "to"]);
-    let (from, to, resume) = match query.text("cursor")? {
+pub(crate) async fn diff_revisions(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&DIFF)?;
+    let range = parse_key_or_range(&query)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let (context, read) = (call.build_context(&query)?, parse_read_options(&query)?);
+    let values = ValueDisplay::from_keys_only(query.get_flag("keys_only")?);
+    let limit = query.get_positive_int("limit")?.unwrap_or(LIST_PAGE_DEFAULT).min(LIST_PAGE_MAX);
+    let filter = hash_query_params(&query, &["key", "prefix", "start", "end", "from", "to"]);
+    let (from, to, resume) = match query.get_string("cursor")? {
         Some(text) => {
             let Cursor { revision: to, resume, .. } = Cursor::decode(text, filter)?;
-            let (from, _) = resume.split_first_chunk().ok_or_else(cut_short)?;
+            let (from, _) = resume.split_first_chunk().ok_or_else(truncated_cursor_error)?;
             (Revision::from_be_bytes(*from), to, Some(resume.slice(size_of::<Revision>()..)))
         }
         None => {
-            let from = query.point("from")?;
-            let from = from.ok_or_else(|| Problem::parameter("from", "`from` is missing: a revision or a time"))?;
-            let to = call.locate(&context, read, query.point("to")?).await?;
-            (call.locate(&context, read, Some(from)).await?, to, None)
+            let from = query.get_revision_or_time("from")?;
+            let from =
+                from.ok_or_else(|| Problem::invalid_parameter("from", "`from` is missing: a revision or a time"))?;
+            let to = call.resolve_revision(&context, read, query.get_revision_or_time("to")?).await?;
+            (call.resolve_revision(&context, read, Some(from)).await?, to, None)
         }
     };
     // Pin the revision, so that all pages describe the same diff.
@@ -125,52 +126,52 @@ pub(crate) async fn diff(call: &mut Call) -> Outcome {
     let answer = call.service.past().diff(&context, read, op).await?;
     let page = answer.body;
     let mut json = Writer::with_capacity(512);
-    json.open();
-    call.write_revision(&mut json, "from", from);
-    call.write_revision(&mut json, "to", to);
+    json.begin_object();
+    call.write_revision_with_time(&mut json, "from", from);
+    call.write_revision_with_time(&mut json, "to", to);
     write_differences(&mut json, &page.items, values);
-    json.bool("more", page.next.is_some());
+    json.write_bool("more", page.next.is_some());
     if let Some(key) = page.next {
         let resume = [&from.to_be_bytes()[..], &key].concat().into();
-        json.text("next", &Cursor { revision: to, filter, resume }.encode());
+        json.write_string("next", &Cursor { revision: to, filter, resume }.encode());
     }
-    json.close();
-    call.json(StatusCode::OK, Some(answer.header), json)
+    json.end_object();
+    call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
-pub(super) fn write_differences(json: &mut Writer, items: &[Difference], values: Values) {
-    json.name("items");
-    json.open_list();
+pub(super) fn write_differences(json: &mut Writer, items: &[Difference], values: ValueDisplay) {
+    json.write_field_name("items");
+    json.begin_array();
     for Difference { key, before, after, revision, stamp } in items {
-        json.open();
-        json.key(key);
+        json.begin_object();
+        json.write_store_key(key);
         let change = match (before, after) {
             (None, _) => "added",
             (_, None) => "removed",
             _ => "changed",
         };
-        json.text("change", change);
+        json.write_string("change", change);
         for (name, state) in [("before", before), ("after", after)] {
             if let Some(kv) = state {
-                json.name(name);
-                write_state(json, kv, values);
+                json.write_field_name(name);
+                write_value_object(json, kv, values);
             }
         }
-        json.int("revision", *revision);
-        dto::stamp(json, stamp);
-        json.close();
+        json.write_i64("revision", *revision);
+        dto::write_time_and_author(json, stamp);
+        json.end_object();
     }
-    json.close_list();
+    json.end_array();
 }
 
-fn write_state(json: &mut Writer, kv: &KeyValue, values: Values) {
-    json.open();
+fn write_value_object(json: &mut Writer, kv: &KeyValue, values: ValueDisplay) {
+    json.begin_object();
     match values {
-        Values::Shown => json.bytes("value", "value_base64", &kv.value),
-        Values::Omitted => json.count("size", kv.value_size),
+        ValueDisplay::Shown => json.write_utf8_or_base64("value", "value_base64", &kv.value),
+        ValueDisplay::Omitted => json.write_u64("size", kv.value_size),
     }
     if let Some(content_type) = &kv.content_type {
-        json.text("content_type", content_type);
+        json.write_string("content_type", content_type);
     }
-    json.close();
+    json.end_object();
 }

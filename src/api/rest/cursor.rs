@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 const VERSION: u8 = 1;
 const FILTER_BYTES: usize = 8;
-const HEAD_BYTES: usize = 1 + 8 + FILTER_BYTES;
+const HEADER_BYTES: usize = 1 + 8 + FILTER_BYTES;
 
 /// A hash of the query parameters that must not change between pages.
 pub(crate) type FilterHash = [u8; FILTER_BYTES];
@@ -24,7 +24,7 @@ pub(crate) struct Cursor {
 }
 
 /// Hashes parts so that no two lists of parts collide by concatenation.
-pub(crate) fn filter_hash<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> FilterHash {
+pub(crate) fn hash_filter_parts<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> FilterHash {
     let mut digest = Sha256::new();
     for part in parts {
         digest.update((part.len() as u64).to_be_bytes());
@@ -37,7 +37,7 @@ pub(crate) fn filter_hash<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Filt
 
 impl Cursor {
     pub(crate) fn encode(&self) -> String {
-        let mut bytes = Vec::with_capacity(HEAD_BYTES + self.resume.len());
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + self.resume.len());
         bytes.push(VERSION);
         bytes.extend_from_slice(&self.revision.to_be_bytes());
         bytes.extend_from_slice(&self.filter);
@@ -47,24 +47,25 @@ impl Cursor {
 
     /// Decodes a cursor. Refuses one that is malformed or belongs to another query.
     pub(crate) fn decode(text: &str, filter: FilterHash) -> Result<Self, Problem> {
-        let bytes = from_base64url(text).ok_or_else(|| bad("this is not a cursor"))?;
-        let (head, resume) = bytes.split_at_checked(HEAD_BYTES).ok_or_else(|| bad("the cursor is cut short"))?;
+        let bytes = from_base64url(text).ok_or_else(|| bad_cursor_error("this is not a cursor"))?;
+        let (head, resume) =
+            bytes.split_at_checked(HEADER_BYTES).ok_or_else(|| bad_cursor_error("the cursor is cut short"))?;
         if head[0] != VERSION {
-            return Err(bad("the cursor is of another release"));
+            return Err(bad_cursor_error("the cursor is of another release"));
         }
-        let revision: [u8; 8] = head[1..9].try_into().map_err(|_| bad("the cursor is cut short"))?;
+        let revision: [u8; 8] = head[1..9].try_into().map_err(|_| bad_cursor_error("the cursor is cut short"))?;
         let revision = Revision::from_be_bytes(revision);
         if revision < 1 || resume.is_empty() {
-            return Err(bad("this is not a cursor"));
+            return Err(bad_cursor_error("this is not a cursor"));
         }
         if head[9..] != filter {
-            return Err(bad("the cursor belongs to another query"));
+            return Err(bad_cursor_error("the cursor belongs to another query"));
         }
         Ok(Self { revision, filter, resume: Bytes::copy_from_slice(resume) })
     }
 }
 
-fn bad(detail: &str) -> Problem {
+fn bad_cursor_error(detail: &str) -> Problem {
     Problem::new(Code::BadCursor, detail)
 }
 
@@ -75,25 +76,25 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_cursor_comes_back(revision in 1..i64::MAX, resume in prop::collection::vec(any::<u8>(), 1..80)) {
-            let filter = filter_hash([&b"app/"[..]]);
+        fn cursor_round_trips(revision in 1..i64::MAX, resume in prop::collection::vec(any::<u8>(), 1..80)) {
+            let filter = hash_filter_parts([&b"app/"[..]]);
             let cursor = Cursor { revision, filter, resume: resume.into() };
             prop_assert_eq!(Cursor::decode(&cursor.encode(), filter).unwrap(), cursor);
         }
 
         #[test]
-        fn foreign_bytes_never_panic(text in "[A-Za-z0-9_=%-]{0,60}") {
+        fn decoding_arbitrary_text_never_panics(text in "[A-Za-z0-9_=%-]{0,60}") {
             let _verdict = Cursor::decode(&text, [0; 8]).map(drop);
         }
     }
 
     #[test]
-    fn damaged_and_foreign_cursors_are_refused() {
-        let filter = filter_hash([&b"a"[..]]);
+    fn damaged_or_mismatched_cursors_are_rejected() {
+        let filter = hash_filter_parts([&b"a"[..]]);
         let good = Cursor { revision: 7, filter, resume: "a/1".into() };
         let text = good.encode();
         let refused = |text: &str, filter| Cursor::decode(text, filter).unwrap_err().code();
-        assert_eq!(refused(&text, filter_hash([&b"b"[..]])), Code::BadCursor);
+        assert_eq!(refused(&text, hash_filter_parts([&b"b"[..]])), Code::BadCursor);
         assert_eq!(refused(&text[..10], filter), Code::BadCursor);
         assert_eq!(refused("", filter), Code::BadCursor);
         assert_eq!(refused("!", filter), Code::BadCursor);
@@ -103,6 +104,6 @@ mod tests {
 
     #[test]
     fn filters_do_not_collide_by_concatenation() {
-        assert_ne!(filter_hash([&b"ab"[..], b"c"]), filter_hash([&b"a"[..], b"bc"]));
+        assert_ne!(hash_filter_parts([&b"ab"[..], b"c"]), hash_filter_parts([&b"a"[..], b"bc"]));
     }
 }

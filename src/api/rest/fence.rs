@@ -13,45 +13,45 @@ pub(crate) const TENURE_FENCE: &str = "tenure-fence";
 pub(crate) fn from_headers(headers: &HeaderMap, can_be_fenced: bool) -> Result<Vec<Fence>, Problem> {
     let mut fences = Vec::new();
     for value in headers.get_all(TENURE_FENCE) {
-        let text = value.to_str().map_err(|_| malformed("it is not visible ASCII"))?;
+        let text = value.to_str().map_err(|_| malformed_fence_error("it is not visible ASCII"))?;
         fences.extend(text.split(',').map(|part| parse(part.trim())).collect::<Result<Vec<_>, _>>()?);
     }
     if !fences.is_empty() && !can_be_fenced {
-        return Err(Problem::parameter(TENURE_FENCE, "only a write to the store can be fenced"));
+        return Err(Problem::invalid_parameter(TENURE_FENCE, "only a write to the store can be fenced"));
     }
     if fences.len() > FENCES_MAX {
-        return Err(Problem::parameter(TENURE_FENCE, format!("at most {FENCES_MAX} fences guard one write")));
+        return Err(Problem::invalid_parameter(TENURE_FENCE, format!("at most {FENCES_MAX} fences guard one write")));
     }
     Ok(fences)
 }
 
-fn malformed(why: &str) -> Problem {
-    Problem::parameter(TENURE_FENCE, format!("`Tenure-Fence` is `name=token`; {why}"))
-        .hint("percent-encode a name's `,`, `%` and what is not ASCII; `sem:` and `election:` go in front of other names than a lock's")
+fn malformed_fence_error(why: &str) -> Problem {
+    Problem::invalid_parameter(TENURE_FENCE, format!("`Tenure-Fence` is `name=token`; {why}"))
+        .with_hint("percent-encode a name's `,`, `%` and what is not ASCII; `sem:` and `election:` go in front of other names than a lock's")
 }
 
 fn parse(text: &str) -> Result<Fence, Problem> {
-    let (name, token) = text.rsplit_once('=').ok_or_else(|| malformed("there is no `=`"))?;
-    let token = token.parse().ok().filter(|token| is_token(*token));
-    let token = token.ok_or_else(|| malformed("the token is not a revision"))?;
+    let (name, token) = text.rsplit_once('=').ok_or_else(|| malformed_fence_error("there is no `=`"))?;
+    let token = token.parse().ok().filter(|token| is_valid_fencing_token(*token));
+    let token = token.ok_or_else(|| malformed_fence_error("the token is not a revision"))?;
     let kinds = [("lock:", ClaimKind::Lock), ("sem:", ClaimKind::Semaphore), ("election:", ClaimKind::Election)];
     let named = kinds.iter().find_map(|(prefix, kind)| Some((*kind, name.strip_prefix(prefix)?)));
     let (kind, name) = named.unwrap_or((ClaimKind::Lock, name));
     let name = percent_decode(name).and_then(|bytes| String::from_utf8(bytes).ok());
-    let name = name.ok_or_else(|| malformed("the name is not percent-encoded UTF-8"))?;
-    Ok(Fence { of: ClaimName::new(kind, checked_name(TENURE_FENCE, name)?), token })
+    let name = name.ok_or_else(|| malformed_fence_error("the name is not percent-encoded UTF-8"))?;
+    Ok(Fence { of: ClaimName::new(kind, validate_claim_name(TENURE_FENCE, name)?), token })
 }
 
 /// Checks that a number can be a fencing token, which is the revision that created the claim.
-pub(super) fn is_token(token: Revision) -> bool {
+pub(super) fn is_valid_fencing_token(token: Revision) -> bool {
     (1..=REVISION_MAX).contains(&token)
 }
 
 /// Validates the name of a lock, semaphore or election.
-pub(crate) fn checked_name(parameter: &str, name: String) -> Result<String, Problem> {
+pub(crate) fn validate_claim_name(parameter: &str, name: String) -> Result<String, Problem> {
     if name.is_empty() || name.len() > NAME_BYTES_MAX || name.chars().any(char::is_control) {
         let rule = format!("a name has 1 to {NAME_BYTES_MAX} bytes of UTF-8 and no control characters");
-        return Err(Problem::parameter(parameter, rule));
+        return Err(Problem::invalid_parameter(parameter, rule));
     }
     Ok(name)
 }
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_carry_their_kind_and_tokens_stand_behind_the_last_equals_sign() {
+    fn fence_parses_into_kind_name_and_token() {
         let table = [
             ("deploy=1234", ClaimKind::Lock, "deploy", 1234),
             ("lock:sem:x=7", ClaimKind::Lock, "sem:x", 7),

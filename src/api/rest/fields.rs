@@ -1,9 +1,9 @@
 //! Reads the fields of JSON bodies with strict types, and with errors that name the field's path. Also reads the scalar
 //! parameters of POST actions, which may come in the query or the body.
 
-use super::keys::{checked, from_base64};
-use super::query::{Query, choose, not_a_duration, parse_duration, unknown};
-use super::when::{not_a_point, parse_point};
+use super::keys::{from_base64, validate_key};
+use super::query::{Query, invalid_duration_error, parse_choice, parse_duration, unknown_name_error};
+use super::when::{invalid_revision_or_time_error, parse_revision_or_time};
 use crate::api::json::{Node, Value, parse};
 use crate::api::problem::Problem;
 use crate::service::Point;
@@ -12,164 +12,180 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 /// Strips the byte-order mark that Windows programs put at the start of text.
-pub(crate) fn unmarked(text: &[u8]) -> &[u8] {
+pub(crate) fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
     text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)
 }
 
-pub(crate) fn parse_body(body: &[u8]) -> Result<Node<'_>, Problem> {
-    parse(unmarked(body)).map_err(|error| Problem::body(format!("the body is not acceptable JSON: {error}")))
+pub(crate) fn parse_json_body(body: &[u8]) -> Result<Node<'_>, Problem> {
+    parse(strip_byte_order_mark(body))
+        .map_err(|error| Problem::invalid_body(format!("the body is not acceptable JSON: {error}")))
 }
 
 /// A JSON object whose fields are taken one by one. Any field left at the end is refused as unknown.
 #[derive(Debug)]
 pub(crate) struct Fields<'a> {
     /// The object's path for error messages, such as `then[0].put`. Empty for the body itself.
-    place: String,
-    members: Vec<(Cow<'a, str>, Node<'a>)>,
+    object_path: String,
+    remaining: Vec<(Cow<'a, str>, Node<'a>)>,
     taken: Vec<&'static str>,
 }
 
 impl<'a> Fields<'a> {
-    pub(crate) fn of(node: Node<'a>, place: impl Into<String>) -> Result<Self, Problem> {
+    pub(crate) fn from_object(node: Node<'a>, place: impl Into<String>) -> Result<Self, Problem> {
         let place = place.into();
         match node.value {
-            Value::Object(members) => Ok(Self { place, members, taken: Vec::new() }),
+            Value::Object(members) => Ok(Self { object_path: place, remaining: members, taken: Vec::new() }),
             other => {
                 let what = if place.is_empty() { "the body" } else { &place };
-                Err(Problem::body(format!("{what} is {}, not an object", other.kind())))
+                Err(Problem::invalid_body(format!("{what} is {}, not an object", other.type_name())))
             }
         }
     }
 
-    pub(crate) fn none() -> Self {
-        Self { place: String::new(), members: Vec::new(), taken: Vec::new() }
+    pub(crate) fn empty() -> Self {
+        Self { object_path: String::new(), remaining: Vec::new(), taken: Vec::new() }
     }
 
     /// Returns a field's path, for error messages.
-    pub(crate) fn path(&self, name: &str) -> String {
-        if self.place.is_empty() { name.to_owned() } else { format!("{}.{name}", self.place) }
+    pub(crate) fn field_path(&self, name: &str) -> String {
+        if self.object_path.is_empty() { name.to_owned() } else { format!("{}.{name}", self.object_path) }
     }
 
-    pub(crate) fn wrong(&self, name: &str, expected: &str) -> Problem {
-        let path = self.path(name);
-        Problem::body(format!("`{path}` is not {expected}")).text("parameter", &path)
+    pub(crate) fn invalid_field_error(&self, name: &str, expected: &str) -> Problem {
+        let path = self.field_path(name);
+        Problem::invalid_body(format!("`{path}` is not {expected}")).with_string_field("parameter", &path)
     }
 
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
-        self.members.iter().map(|(name, _)| &**name)
+        self.remaining.iter().map(|(name, _)| &**name)
     }
 
     pub(crate) fn take(&mut self, name: &'static str) -> Option<Node<'a>> {
         self.taken.push(name);
-        let at = self.members.iter().position(|(known, _)| known == name)?;
-        Some(self.members.swap_remove(at).1)
+        let at = self.remaining.iter().position(|(known, _)| known == name)?;
+        Some(self.remaining.swap_remove(at).1)
     }
 
     /// Takes a field if it is `null`, and returns whether it was.
     pub(crate) fn take_null(&mut self, name: &str) -> bool {
-        let before = self.members.len();
-        self.members.retain(|(known, node)| known != name || !matches!(node.value, Value::Null));
-        self.members.len() < before
+        let before = self.remaining.len();
+        self.remaining.retain(|(known, node)| known != name || !matches!(node.value, Value::Null));
+        self.remaining.len() < before
     }
 
     /// Fails if a field has not been taken.
-    pub(crate) fn finish(self) -> Result<(), Problem> {
-        match self.members.first() {
+    pub(crate) fn reject_unknown_fields(self) -> Result<(), Problem> {
+        match self.remaining.first() {
             None => Ok(()),
             Some((name, _)) => {
-                let problem = unknown(name, self.taken.iter().copied());
-                Err(if self.place.is_empty() { problem } else { problem.text("place", &self.place) })
+                let problem = unknown_name_error(name, self.taken.iter().copied());
+                Err(if self.object_path.is_empty() {
+                    problem
+                } else {
+                    problem.with_string_field("place", &self.object_path)
+                })
             }
         }
     }
 
-    pub(crate) fn bool(&mut self, name: &'static str) -> Result<Option<bool>, Problem> {
+    pub(crate) fn take_bool(&mut self, name: &'static str) -> Result<Option<bool>, Problem> {
         match self.take(name).map(|node| node.value) {
             None => Ok(None),
             Some(Value::Bool(value)) => Ok(Some(value)),
-            Some(_) => Err(self.wrong(name, "a boolean")),
+            Some(_) => Err(self.invalid_field_error(name, "a boolean")),
         }
     }
 
-    pub(crate) fn int(&mut self, name: &'static str) -> Result<Option<i64>, Problem> {
+    pub(crate) fn take_int(&mut self, name: &'static str) -> Result<Option<i64>, Problem> {
         match self.take(name).map(|node| node.value) {
             None => Ok(None),
-            Some(Value::Number(text)) => text.parse().map(Some).map_err(|_| self.wrong(name, "a 64-bit integer")),
-            Some(_) => Err(self.wrong(name, "a 64-bit integer")),
+            Some(Value::Number(text)) => {
+                text.parse().map(Some).map_err(|_| self.invalid_field_error(name, "a 64-bit integer"))
+            }
+            Some(_) => Err(self.invalid_field_error(name, "a 64-bit integer")),
         }
     }
 
-    pub(crate) fn text(&mut self, name: &'static str) -> Result<Option<Cow<'a, str>>, Problem> {
+    pub(crate) fn take_string(&mut self, name: &'static str) -> Result<Option<Cow<'a, str>>, Problem> {
         match self.take(name).map(|node| node.value) {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
-            Some(_) => Err(self.wrong(name, "a string")),
+            Some(_) => Err(self.invalid_field_error(name, "a string")),
         }
     }
 
-    pub(crate) fn list(&mut self, name: &'static str) -> Result<Vec<Node<'a>>, Problem> {
+    pub(crate) fn take_array(&mut self, name: &'static str) -> Result<Vec<Node<'a>>, Problem> {
         match self.take(name).map(|node| node.value) {
             None => Ok(Vec::new()),
             Some(Value::Array(items)) => Ok(items),
-            Some(_) => Err(self.wrong(name, "an array")),
+            Some(_) => Err(self.invalid_field_error(name, "an array")),
         }
     }
 
-    pub(crate) fn duration(&mut self, name: &'static str) -> Result<Option<Duration>, Problem> {
-        let place = self.path(name);
+    pub(crate) fn take_duration(&mut self, name: &'static str) -> Result<Option<Duration>, Problem> {
+        let place = self.field_path(name);
         let duration = match self.take(name).map(|node| node.value) {
             None => return Ok(None),
             Some(Value::String(text)) => parse_duration(&text),
             Some(Value::Number(text)) => text.parse().ok().map(Duration::from_secs),
             Some(_) => None,
         };
-        duration.map(Some).ok_or_else(|| not_a_duration(&place))
+        duration.map(Some).ok_or_else(|| invalid_duration_error(&place))
     }
 
     /// Reads bytes given as text under `name` or as base64 under `base64_name`, but not both.
-    pub(crate) fn bytes(&mut self, name: &'static str, base64_name: &'static str) -> Result<Option<Bytes>, Problem> {
-        let encoded = self.text(base64_name)?;
-        match (self.text(name)?, encoded) {
-            (Some(_), Some(_)) => Err(self.wrong(name, &format!("possible together with `{base64_name}`"))),
+    pub(crate) fn take_bytes(
+        &mut self,
+        name: &'static str,
+        base64_name: &'static str,
+    ) -> Result<Option<Bytes>, Problem> {
+        let encoded = self.take_string(base64_name)?;
+        match (self.take_string(name)?, encoded) {
+            (Some(_), Some(_)) => {
+                Err(self.invalid_field_error(name, &format!("possible together with `{base64_name}`")))
+            }
             (Some(text), None) => Ok(Some(Bytes::from(text.into_owned().into_bytes()))),
             (None, Some(encoded)) => {
-                let bytes = from_base64(&encoded).ok_or_else(|| self.wrong(base64_name, "base64"))?;
+                let bytes = from_base64(&encoded).ok_or_else(|| self.invalid_field_error(base64_name, "base64"))?;
                 Ok(Some(bytes.into()))
             }
             (None, None) => Ok(None),
         }
     }
 
-    /// Reads `key` or `key_base64`, and refuses a key that is empty or too long.
-    pub(crate) fn key(&mut self) -> Result<Option<Bytes>, Problem> {
-        self.bytes("key", "key_base64")?.map(checked).transpose()
+    /// Reads `take_key` or `key_base64`, and refuses a key that is empty or too long.
+    pub(crate) fn take_key(&mut self) -> Result<Option<Bytes>, Problem> {
+        self.take_bytes("key", "key_base64")?.map(validate_key).transpose()
     }
 
     pub(crate) fn require_key(&mut self) -> Result<Bytes, Problem> {
-        match self.key()? {
+        match self.take_key()? {
             Some(key) => Ok(key),
             None => {
-                let path = self.path("key");
-                Err(Problem::body(format!("`{path}` (or `{path}_base64`) is missing")).text("parameter", &path))
+                let path = self.field_path("key");
+                Err(Problem::invalid_body(format!("`{path}` (or `{path}_base64`) is missing"))
+                    .with_string_field("parameter", &path))
             }
         }
     }
 
-    /// Reads `value`, `value_base64` or `value_json`.
-    pub(crate) fn value(&mut self) -> Result<Option<GivenValue>, Problem> {
+    /// Reads `take_value`, `value_base64` or `value_json`.
+    pub(crate) fn take_value(&mut self) -> Result<Option<RequestValue>, Problem> {
         let json = self.take("value_json");
-        match (self.bytes("value", "value_base64")?, json) {
-            (Some(_), Some(_)) => Err(self.wrong("value_json", "possible together with another form of the value")),
-            (Some(value), None) => Ok(Some(GivenValue { value, is_json: false })),
+        match (self.take_bytes("value", "value_base64")?, json) {
+            (Some(_), Some(_)) => {
+                Err(self.invalid_field_error("value_json", "possible together with another form of the value"))
+            }
+            (Some(value), None) => Ok(Some(RequestValue { value, is_json: false })),
             // Keep the original bytes, so that nothing is rounded, reordered or escaped differently.
-            (None, Some(node)) => Ok(Some(GivenValue { value: Bytes::copy_from_slice(node.raw), is_json: true })),
+            (None, Some(node)) => Ok(Some(RequestValue { value: Bytes::copy_from_slice(node.raw), is_json: true })),
             (None, None) => Ok(None),
         }
     }
 }
 
 #[derive(Debug)]
-pub(crate) struct GivenValue {
+pub(crate) struct RequestValue {
     pub(crate) value: Bytes,
     /// The value was given as `value_json`.
     pub(crate) is_json: bool,
@@ -178,82 +194,100 @@ pub(crate) struct GivenValue {
 /// The scalar parameters of a POST action, from the query or the JSON body. A parameter given in both must have the
 /// same value.
 #[derive(Debug)]
-pub(crate) struct Scalars<'q, 'a> {
+pub(crate) struct QueryOrBodyParams<'q, 'a> {
     query: &'q Query,
     fields: Fields<'a>,
 }
 
-impl<'q, 'a> Scalars<'q, 'a> {
+impl<'q, 'a> QueryOrBodyParams<'q, 'a> {
     /// Parses the body. An empty body has no fields.
     pub(crate) fn new(query: &'q Query, body: &'a [u8]) -> Result<Self, Problem> {
-        let fields = if body.is_empty() { Fields::none() } else { Fields::of(parse_body(body)?, "")? };
+        let fields = if body.is_empty() { Fields::empty() } else { Fields::from_object(parse_json_body(body)?, "")? };
         Ok(Self { query, fields })
     }
 
     /// Marks a body field as known without reading it, because it is read elsewhere.
-    pub(crate) fn skip(&mut self, name: &'static str) {
+    pub(crate) fn ignore_field(&mut self, name: &'static str) {
         self.fields.take(name);
     }
 
-    pub(crate) fn int(&mut self, name: &'static str) -> Result<Option<i64>, Problem> {
-        agree(name, self.query.int(name)?, self.fields.int(name)?)
+    pub(crate) fn take_int(&mut self, name: &'static str) -> Result<Option<i64>, Problem> {
+        merge_query_and_body_value(name, self.query.get_int(name)?, self.fields.take_int(name)?)
     }
 
-    pub(crate) fn revision(&mut self, name: &'static str) -> Result<Option<i64>, Problem> {
-        match self.int(name)? {
-            Some(negative) if negative < 0 => Err(Problem::parameter(name, format!("`{name}` is never negative"))),
+    pub(crate) fn take_non_negative_int(&mut self, name: &'static str) -> Result<Option<i64>, Problem> {
+        match self.take_int(name)? {
+            Some(negative) if negative < 0 => {
+                Err(Problem::invalid_parameter(name, format!("`{name}` is never negative")))
+            }
             value => Ok(value),
         }
     }
 
     /// Reads bytes given as text, or in the body as base64 under `base64_name`.
-    pub(crate) fn bytes(&mut self, name: &'static str, base64_name: &'static str) -> Result<Option<Bytes>, Problem> {
-        let query = self.query.bytes(name).map(Bytes::copy_from_slice);
-        agree(name, query, self.fields.bytes(name, base64_name)?)
+    pub(crate) fn take_bytes(
+        &mut self,
+        name: &'static str,
+        base64_name: &'static str,
+    ) -> Result<Option<Bytes>, Problem> {
+        let query = self.query.get_bytes(name).map(Bytes::copy_from_slice);
+        merge_query_and_body_value(name, query, self.fields.take_bytes(name, base64_name)?)
     }
 
     /// Reads a revision or a time. In the body, a revision may also be a JSON number.
-    pub(crate) fn point(&mut self, name: &'static str) -> Result<Option<Point>, Problem> {
-        let wrong = || not_a_point(name);
+    pub(crate) fn take_revision_or_time(&mut self, name: &'static str) -> Result<Option<Point>, Problem> {
+        let wrong = || invalid_revision_or_time_error(name);
         let body = match self.fields.take(name).map(|node| node.value) {
             None => None,
-            Some(Value::String(text)) => Some(parse_point(&text).ok_or_else(wrong)?),
-            Some(Value::Number(text)) => Some(parse_point(text).ok_or_else(wrong)?),
+            Some(Value::String(text)) => Some(parse_revision_or_time(&text).ok_or_else(wrong)?),
+            Some(Value::Number(text)) => Some(parse_revision_or_time(text).ok_or_else(wrong)?),
             Some(_) => return Err(wrong()),
         };
-        agree(name, self.query.point(name)?, body)
+        merge_query_and_body_value(name, self.query.get_revision_or_time(name)?, body)
     }
 
-    pub(crate) fn duration(&mut self, name: &'static str) -> Result<Option<Duration>, Problem> {
-        agree(name, self.query.duration(name)?, self.fields.duration(name)?)
+    pub(crate) fn take_duration(&mut self, name: &'static str) -> Result<Option<Duration>, Problem> {
+        merge_query_and_body_value(name, self.query.get_duration(name)?, self.fields.take_duration(name)?)
     }
 
-    pub(crate) fn text(&mut self, name: &'static str) -> Result<Option<String>, Problem> {
-        agree(name, self.query.text(name)?.map(str::to_owned), self.fields.text(name)?.map(Cow::into_owned))
+    pub(crate) fn take_string(&mut self, name: &'static str) -> Result<Option<String>, Problem> {
+        merge_query_and_body_value(
+            name,
+            self.query.get_string(name)?.map(str::to_owned),
+            self.fields.take_string(name)?.map(Cow::into_owned),
+        )
     }
 
-    pub(crate) fn choice<T: Copy>(&mut self, name: &'static str, choices: &[(&str, T)]) -> Result<Option<T>, Problem> {
-        self.text(name)?.map(|text| choose(name, &text, choices)).transpose()
+    pub(crate) fn take_choice<T: Copy>(
+        &mut self,
+        name: &'static str,
+        choices: &[(&str, T)],
+    ) -> Result<Option<T>, Problem> {
+        self.take_string(name)?.map(|text| parse_choice(name, &text, choices)).transpose()
     }
 
     /// Reads a boolean that defaults to false.
-    pub(crate) fn flag(&mut self, name: &'static str) -> Result<bool, Problem> {
-        Ok(self.maybe_flag(name)?.unwrap_or(false))
+    pub(crate) fn take_flag(&mut self, name: &'static str) -> Result<bool, Problem> {
+        Ok(self.take_optional_flag(name)?.unwrap_or(false))
     }
 
-    pub(crate) fn maybe_flag(&mut self, name: &'static str) -> Result<Option<bool>, Problem> {
-        agree(name, self.query.maybe_flag(name)?, self.fields.bool(name)?)
+    pub(crate) fn take_optional_flag(&mut self, name: &'static str) -> Result<Option<bool>, Problem> {
+        merge_query_and_body_value(name, self.query.get_optional_flag(name)?, self.fields.take_bool(name)?)
     }
 
-    pub(crate) fn finish(self) -> Result<(), Problem> {
-        self.fields.finish()
+    pub(crate) fn reject_unknown_fields(self) -> Result<(), Problem> {
+        self.fields.reject_unknown_fields()
     }
 }
 
-fn agree<T: PartialEq>(name: &str, query: Option<T>, body: Option<T>) -> Result<Option<T>, Problem> {
+fn merge_query_and_body_value<T: PartialEq>(
+    name: &str,
+    query: Option<T>,
+    body: Option<T>,
+) -> Result<Option<T>, Problem> {
     match (query, body) {
         (Some(query), Some(body)) if query != body => {
-            Err(Problem::parameter(name, format!("`{name}` differs between the query and the body")))
+            Err(Problem::invalid_parameter(name, format!("`{name}` differs between the query and the body")))
         }
         (query, body) => Ok(query.or(body)),
     }
@@ -261,25 +295,25 @@ fn agree<T: PartialEq>(name: &str, query: Option<T>, body: Option<T>) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use super::super::query::Names;
+    use super::super::query::AllowedParams;
     use super::*;
-    use crate::api::problem::Around;
+    use crate::api::problem::ProblemContext;
 
-    fn fields(text: &str) -> Fields<'_> {
-        Fields::of(parse(text.as_bytes()).unwrap(), "then[0].put").unwrap()
+    fn parse_fields(text: &str) -> Fields<'_> {
+        Fields::from_object(parse(text.as_bytes()).unwrap(), "then[0].put").unwrap()
     }
 
-    fn text(problem: Problem) -> String {
-        let around = Around { mutates: false, revision: None, request_id: "", pretty: false };
+    fn problem_to_json(problem: Problem) -> String {
+        let around = ProblemContext { is_write: false, revision: None, request_id: "", pretty: false };
         String::from_utf8(problem.to_json(around)).unwrap()
     }
 
     #[test]
-    fn a_misspelt_member_is_refused_with_a_suggestion_and_its_place() {
-        let mut put = fields(r#"{"key":"a","vlaue":"1"}"#);
+    fn misspelled_field_is_rejected_with_suggestion_and_path() {
+        let mut put = parse_fields(r#"{"key":"a","vlaue":"1"}"#);
         put.require_key().unwrap();
-        put.value().unwrap();
-        let problem = text(put.finish().unwrap_err());
+        put.take_value().unwrap();
+        let problem = problem_to_json(put.reject_unknown_fields().unwrap_err());
         assert!(
             problem.contains(r#""suggestion":"value""#) && problem.contains(r#""place":"then[0].put""#),
             "{problem}"
@@ -287,8 +321,8 @@ mod tests {
     }
 
     #[test]
-    fn values_come_in_one_of_three_forms() {
-        let read = |body| fields(body).value().unwrap().map(|given| (given.value, given.is_json));
+    fn value_is_given_as_exactly_one_of_text_base64_or_json() {
+        let read = |body| parse_fields(body).take_value().unwrap().map(|given| (given.value, given.is_json));
         assert_eq!(read(r#"{"value":"\u00e4"}"#), Some((Bytes::from("ä"), false)));
         assert_eq!(read(r#"{"value_base64":"/wA="}"#), Some((Bytes::from_static(b"\xff\0"), false)));
         assert_eq!(read(r#"{"value_base64":"/wA"}"#), Some((Bytes::from_static(b"\xff\0"), false)));
@@ -298,33 +332,33 @@ mod tests {
         for both in
             [r#"{"value":"a","value_base64":"YQ=="}"#, r#"{"value":"a","value_json":1}"#, r#"{"value_base64":"?"}"#]
         {
-            assert!(fields(both).value().is_err(), "{both}");
+            assert!(parse_fields(both).take_value().is_err(), "{both}");
         }
     }
 
     #[test]
-    fn wrong_types_name_their_place() {
-        let problem = text(fields(r#"{"by":"1"}"#).int("by").unwrap_err());
+    fn type_errors_name_the_field_path() {
+        let problem = problem_to_json(parse_fields(r#"{"by":"1"}"#).take_int("by").unwrap_err());
         assert!(problem.contains("`then[0].put.by` is not a 64-bit integer"), "{problem}");
         for wrong in [r#"{"by":1.0}"#, r#"{"by":9223372036854775808}"#, r#"{"by":null}"#] {
-            assert!(fields(wrong).int("by").is_err(), "{wrong}");
+            assert!(parse_fields(wrong).take_int("by").is_err(), "{wrong}");
         }
-        assert!(fields(r#"{"key":""}"#).require_key().is_err());
-        assert!(fields(r#"{}"#).require_key().is_err());
+        assert!(parse_fields(r#"{"key":""}"#).require_key().is_err());
+        assert!(parse_fields(r#"{}"#).require_key().is_err());
     }
 
     #[test]
-    fn scalars_by_query_and_body_must_agree() {
-        let names = Names { allowed: &[&["add", "for", "on_limit"]] };
+    fn parameter_in_both_query_and_body_must_match() {
+        let names = AllowedParams { allowed: &[&["add", "for", "on_limit"]] };
         let query = Query::parse(Some("add=5&for=1m"), &names).unwrap();
-        let mut scalars = Scalars::new(&query, br#"{"add":5,"for":60,"on_limit":"clamp"}"#).unwrap();
-        assert_eq!(scalars.int("add").unwrap(), Some(5));
-        assert_eq!(scalars.duration("for").unwrap(), Some(Duration::from_secs(60)));
-        assert_eq!(scalars.choice("on_limit", &[("fail", 0), ("clamp", 1)]).unwrap(), Some(1));
-        scalars.finish().unwrap();
-        let mut scalars = Scalars::new(&query, br#"{"add":6}"#).unwrap();
-        assert!(text(scalars.int("add").unwrap_err()).contains(r#""parameter":"add""#));
-        assert!(Scalars::new(&query, b"[]").is_err());
-        assert!(Scalars::new(&query, b"").is_ok());
+        let mut scalars = QueryOrBodyParams::new(&query, br#"{"add":5,"for":60,"on_limit":"clamp"}"#).unwrap();
+        assert_eq!(scalars.take_int("add").unwrap(), Some(5));
+        assert_eq!(scalars.take_duration("for").unwrap(), Some(Duration::from_secs(60)));
+        assert_eq!(scalars.take_choice("on_limit", &[("fail", 0), ("clamp", 1)]).unwrap(), Some(1));
+        scalars.reject_unknown_fields().unwrap();
+        let mut scalars = QueryOrBodyParams::new(&query, br#"{"add":6}"#).unwrap();
+        assert!(problem_to_json(scalars.take_int("add").unwrap_err()).contains(r#""parameter":"add""#));
+        assert!(QueryOrBodyParams::new(&query, b"[]").is_err());
+        assert!(QueryOrBodyParams::new(&query, b"").is_ok());
     }
 }

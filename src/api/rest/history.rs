@@ -2,9 +2,9 @@
 
 use super::dto;
 use super::keys::KEY_ENCODING;
-use super::kv::not_found;
-use super::query::Names;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, read_options};
+use super::kv::key_not_found_error;
+use super::query::AllowedParams;
+use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, parse_read_options};
 use crate::api::json::Writer;
 use crate::model::limits::{HISTORY_PAGE_DEFAULT, HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX};
 use crate::model::{Failure, HistoryItem, HistoryOp, HistoryPage, KeyValue, Revision};
@@ -12,26 +12,27 @@ use crate::service::{Answer, Consistency, Context, ReadOptions, Service};
 use hyper::StatusCode;
 
 /// How many versions are read at a time, between checks of the page's size.
-const STEP: u64 = 16;
+const VERSIONS_PER_READ: u64 = 16;
 
-const GET: Names = Names { allowed: &[&["limit", "before", "keys_only"], READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
+const GET: AllowedParams =
+    AllowedParams { allowed: &[&["limit", "before", "keys_only"], READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
-    let query = call.query(&GET)?;
-    let key = call.key(&query)?;
-    call.accepts(&["application/json"])?;
-    let context = call.context(&query)?;
-    let read = read_options(&query)?;
-    let keys_only = query.flag("keys_only")?;
-    let limit = query.count("limit")?.unwrap_or(HISTORY_PAGE_DEFAULT).min(HISTORY_PAGE_MAX);
-    let before = query.point("before")?;
-    let before = if before.is_some() { Some(call.locate(&context, read, before).await?) } else { None };
+    let query = call.parse_query(&GET)?;
+    let key = call.decode_key(&query)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let context = call.build_context(&query)?;
+    let read = parse_read_options(&query)?;
+    let keys_only = query.get_flag("keys_only")?;
+    let limit = query.get_positive_int("limit")?.unwrap_or(HISTORY_PAGE_DEFAULT).min(HISTORY_PAGE_MAX);
+    let before = query.get_revision_or_time("before")?;
+    let before = if before.is_some() { Some(call.resolve_revision(&context, read, before).await?) } else { None };
     let request = HistoryOp { key: key.clone(), limit, before, keys_only };
     let answer = read_page(&call.service, &context, read, request).await?;
-    let Some(page) = answer.body else { return Err(not_found(&key).header(answer.header)) };
-    let mut json = Writer::with_capacity(512 + bytes(&page.items));
-    write(&mut json, answer.header.revision, &key, &page, keys_only);
-    call.json(StatusCode::OK, Some(answer.header), json)
+    let Some(page) = answer.body else { return Err(key_not_found_error(&key).with_header(answer.header)) };
+    let mut json = Writer::with_capacity(512 + estimate_json_size(&page.items));
+    write_page(&mut json, answer.header.revision, &key, &page, keys_only);
+    call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
 /// Reads a page in steps and stops when it is full, because every version may hold a value of the maximum size.
@@ -42,31 +43,31 @@ async fn read_page(
     request: HistoryOp,
 ) -> Result<Answer<Option<HistoryPage>>, Failure> {
     let limit = request.limit;
-    let mut step = HistoryOp { limit: limit.min(STEP), ..request };
+    let mut step = HistoryOp { limit: limit.min(VERSIONS_PER_READ), ..request };
     let mut answer = service.kv().list_versions(context, read, step.clone()).await?;
     let Some(page) = &mut answer.body else { return Ok(answer) };
-    end_where_full(page);
+    truncate_to_page_bytes(page);
     // History before a revision does not change, so the remaining steps can be stale reads.
     let read = ReadOptions { consistency: Consistency::Stale { max_staleness: None }, min_revision: None };
     while let Some(last) = page.items.last().filter(|_| page.more) {
         let left = limit.saturating_sub(page.items.len() as u64);
-        if left == 0 || bytes(&page.items) >= LIST_PAGE_BYTES_MAX {
+        if left == 0 || estimate_json_size(&page.items) >= LIST_PAGE_BYTES_MAX {
             break;
         }
-        step = HistoryOp { limit: left.min(STEP), before: Some(revision_of(last)), ..step };
+        step = HistoryOp { limit: left.min(VERSIONS_PER_READ), before: Some(item_revision(last)), ..step };
         let further = service.kv().list_versions(context, read, step.clone()).await?.body.unwrap_or_default();
         page.more = further.more;
         page.items.extend(further.items);
-        end_where_full(page);
+        truncate_to_page_bytes(page);
     }
     Ok(answer)
 }
 
 /// Truncates the page after the version that fills it.
-fn end_where_full(page: &mut HistoryPage) {
+fn truncate_to_page_bytes(page: &mut HistoryPage) {
     let mut left = LIST_PAGE_BYTES_MAX;
     let full = page.items.iter().position(|item| {
-        left = left.saturating_sub(bytes(std::slice::from_ref(item)));
+        left = left.saturating_sub(estimate_json_size(std::slice::from_ref(item)));
         left == 0
     });
     if let Some(last) = full.filter(|last| last + 1 < page.items.len()) {
@@ -75,31 +76,31 @@ fn end_where_full(page: &mut HistoryPage) {
     }
 }
 
-fn bytes(items: &[HistoryItem]) -> usize {
+fn estimate_json_size(items: &[HistoryItem]) -> usize {
     items.iter().map(|item| if let HistoryItem::Put(kv, _) = item { kv.value.len() + 128 } else { 96 }).sum()
 }
 
-fn write(json: &mut Writer, revision: Revision, key: &[u8], page: &HistoryPage, keys_only: bool) {
-    json.open();
-    json.int("revision", revision);
-    json.key(key);
-    json.int("compacted_before", page.compacted_revision);
-    json.name("items");
-    json.open_list();
+fn write_page(json: &mut Writer, revision: Revision, key: &[u8], page: &HistoryPage, keys_only: bool) {
+    json.begin_object();
+    json.write_i64("revision", revision);
+    json.write_store_key(key);
+    json.write_i64("compacted_before", page.compacted_revision);
+    json.write_field_name("items");
+    json.begin_array();
     for item in &page.items {
-        json.open();
+        json.begin_object();
         write_item(json, item, keys_only);
-        json.close();
+        json.end_object();
     }
-    json.close_list();
-    json.bool("more", page.more);
+    json.end_array();
+    json.write_bool("more", page.more);
     if let Some(last) = page.items.last().filter(|_| page.more) {
-        json.int("next_before", revision_of(last));
+        json.write_i64("next_before", item_revision(last));
     }
-    json.close();
+    json.end_object();
 }
 
-fn revision_of(item: &HistoryItem) -> Revision {
+fn item_revision(item: &HistoryItem) -> Revision {
     match item {
         HistoryItem::Put(kv, _) => kv.mod_revision,
         HistoryItem::Delete { revision, .. } => *revision,
@@ -110,29 +111,29 @@ pub(super) fn write_item(json: &mut Writer, item: &HistoryItem, keys_only: bool)
     match item {
         HistoryItem::Put(kv, stamp) => {
             write_put(json, kv, keys_only);
-            dto::stamp(json, stamp);
+            dto::write_time_and_author(json, stamp);
         }
         HistoryItem::Delete { revision, reason, stamp } => {
-            json.text("type", "delete");
-            json.int("revision", *revision);
-            json.int("version", 0);
-            json.text("reason", dto::reason(*reason));
-            dto::stamp(json, stamp);
+            json.write_string("type", "delete");
+            json.write_i64("revision", *revision);
+            json.write_i64("version", 0);
+            json.write_string("reason", dto::delete_reason_name(*reason));
+            dto::write_time_and_author(json, stamp);
         }
     }
 }
 
 fn write_put(json: &mut Writer, kv: &KeyValue, keys_only: bool) {
-    json.text("type", "put");
-    json.int("revision", kv.mod_revision);
-    json.int("version", kv.version);
+    json.write_string("type", "put");
+    json.write_i64("revision", kv.mod_revision);
+    json.write_i64("version", kv.version);
     if keys_only {
-        json.count("size", kv.value_size);
+        json.write_u64("size", kv.value_size);
     } else {
-        json.bytes("value", "value_base64", &kv.value);
+        json.write_utf8_or_base64("value", "value_base64", &kv.value);
     }
     if let Some(content_type) = &kv.content_type {
-        json.text("content_type", content_type);
+        json.write_string("content_type", content_type);
     }
 }
 
@@ -142,7 +143,7 @@ mod tests {
     use crate::model::{DeleteReason, Stamp};
 
     #[test]
-    fn a_page_reads_as_documented_and_says_where_to_go_on() {
+    fn page_json_matches_the_docs_and_includes_next_before() {
         let kv = KeyValue {
             key: "a".into(),
             value: "1".into(),
@@ -158,7 +159,7 @@ mod tests {
         let items = vec![expired, HistoryItem::Put(kv, stamp)];
         let page = HistoryPage { compacted_revision: 1, items, more: true };
         let mut json = Writer::default();
-        write(&mut json, 9, b"a", &page, false);
+        write_page(&mut json, 9, b"a", &page, false);
         let expected = concat!(
             r#"{"revision":9,"key":"a","compacted_before":1,"items":["#,
             r#"{"type":"delete","revision":5,"version":0,"reason":"expired"},"#,

@@ -15,25 +15,36 @@ use sha2::{Digest, Sha256};
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
 pub(crate) const IDEMPOTENCY_REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
 
-pub(crate) fn mark(headers: &mut HeaderMap, replayed: bool) {
+pub(crate) fn set_replayed_header(headers: &mut HeaderMap, replayed: bool) {
     if replayed {
         headers.insert(IDEMPOTENCY_REPLAYED, HeaderValue::from_static("true"));
     }
 }
 
 /// Builds the JSON response to a write, and sets `Idempotency-Replayed` if it is a replay.
-pub(crate) fn written(call: &mut Call, status: StatusCode, header: Header, replayed: bool, json: Writer) -> Outcome {
-    let mut answered = call.json(status, Some(header), json)?;
-    mark(answered.response.headers_mut(), replayed);
+pub(crate) fn respond_to_write(
+    call: &mut Call,
+    status: StatusCode,
+    header: Header,
+    replayed: bool,
+    json: Writer,
+) -> Outcome {
+    let mut answered = call.json_response(status, Some(header), json)?;
+    set_replayed_header(answered.response.headers_mut(), replayed);
     Ok(answered)
 }
 
 /// Returns the request's idempotency key and fingerprint, if it has a key.
-pub(crate) fn of(call: &Call, query: &Query, body: &[u8], caller: &Caller) -> Result<Option<Idempotency>, Problem> {
+pub(crate) fn from_request(
+    call: &Call,
+    query: &Query,
+    body: &[u8],
+    caller: &Caller,
+) -> Result<Option<Idempotency>, Problem> {
     let Some(key) = call.header_text(IDEMPOTENCY_KEY)? else { return Ok(None) };
     if key.is_empty() || key.len() > IDEMPOTENCY_KEY_BYTES_MAX {
         let limit = format!("`Idempotency-Key` has 1 to {IDEMPOTENCY_KEY_BYTES_MAX} characters");
-        return Err(Problem::parameter(IDEMPOTENCY_KEY, limit));
+        return Err(Problem::invalid_parameter(IDEMPOTENCY_KEY, limit));
     }
     let header = |name: HeaderName| call.parts.headers.get(name).map_or(&b""[..], HeaderValue::as_bytes);
     let mut parts: Vec<&[u8]> = vec![
@@ -57,16 +68,16 @@ pub(crate) fn of(call: &Call, query: &Query, body: &[u8], caller: &Caller) -> Re
         Caller::Tenant { name, .. } => parts.extend([&b"tenant"[..], name.as_bytes()]),
         Caller::External { name, .. } => parts.extend([&b"external"[..], name.as_bytes()]),
     }
-    parts.extend(query.canonical().into_iter().flat_map(|(name, value)| [name.as_bytes(), value]));
+    parts.extend(query.canonical_pairs().into_iter().flat_map(|(name, value)| [name.as_bytes(), value]));
     parts.push(body);
-    Ok(Some(Idempotency { key: key.to_owned(), fingerprint: fingerprint(&parts) }))
+    Ok(Some(Idempotency { key: key.to_owned(), fingerprint: compute_fingerprint(&parts) }))
 }
 
 /// Refuses an `Idempotency-Key` on an operation that cannot honour it, rather than ignoring it.
-pub(crate) fn refuse(call: &Call) -> Result<(), Problem> {
+pub(crate) fn reject_if_present(call: &Call) -> Result<(), Problem> {
     match call.header_text(IDEMPOTENCY_KEY)? {
         None => Ok(()),
-        Some(_) => Err(Problem::parameter(
+        Some(_) => Err(Problem::invalid_parameter(
             IDEMPOTENCY_KEY,
             "this operation is many transactions and takes no `Idempotency-Key`",
         )),
@@ -74,7 +85,7 @@ pub(crate) fn refuse(call: &Call) -> Result<(), Problem> {
 }
 
 /// Returns the first 16 bytes of the SHA-256 of the length-prefixed parts.
-fn fingerprint(parts: &[&[u8]]) -> [u8; 16] {
+fn compute_fingerprint(parts: &[&[u8]]) -> [u8; 16] {
     let mut digest = Sha256::new();
     for part in parts {
         digest.update((part.len() as u64).to_be_bytes());
@@ -90,12 +101,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fingerprints_tell_requests_apart_and_stay_the_same_over_releases() {
+    fn fingerprints_are_distinct_and_stable_across_releases() {
         let parts: [&[u8]; 3] = [b"PUT", b"/v1/kv/a", b"1"];
-        assert_eq!(fingerprint(&parts), fingerprint(&parts));
-        assert_ne!(fingerprint(&parts), fingerprint(&[b"PUT", b"/v1/kv/a1", b""]));
+        assert_eq!(compute_fingerprint(&parts), compute_fingerprint(&parts));
+        assert_ne!(compute_fingerprint(&parts), compute_fingerprint(&[b"PUT", b"/v1/kv/a1", b""]));
         // Records survive upgrades, so the digest is part of the stored format.
-        let hex: String = fingerprint(&[b"a"]).iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex: String = compute_fingerprint(&[b"a"]).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, "3b196fd4907bedf51c3090e9835f2f7c");
     }
 }

@@ -9,47 +9,48 @@ use base64::alphabet::{STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
 
-const LENIENT: GeneralPurposeConfig =
+const OPTIONAL_PADDING: GeneralPurposeConfig =
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent);
 /// Accepts input with or without padding, because shells tend to strip it and libraries tend to add it.
-const BASE64URL: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, LENIENT);
-const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, LENIENT);
+const BASE64URL: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, OPTIONAL_PADDING);
+const BASE64: GeneralPurpose = GeneralPurpose::new(&STANDARD, OPTIONAL_PADDING);
 
 pub(crate) const KEY_ENCODING: &[&str] = &["key_encoding"];
 
 /// Decodes the key that follows the route's fixed part.
-pub(crate) fn from_path(raw: &str, query: &Query) -> Result<Bytes, Problem> {
-    let is_base64 = is_base64(query, "key_encoding")?;
+pub(crate) fn decode_key_from_path(raw: &str, query: &Query) -> Result<Bytes, Problem> {
+    let is_base64 = is_base64_requested(query, "key_encoding")?;
     let key = if raw.contains('%') {
         let decoded = percent_decode(raw);
-        Bytes::from(decoded.ok_or_else(|| Problem::parameter("key", "the key has a malformed percent escape"))?)
+        Bytes::from(decoded.ok_or_else(|| Problem::invalid_parameter("key", "the key has a malformed percent escape"))?)
     } else {
         Bytes::copy_from_slice(raw.as_bytes())
     };
     if !is_base64 {
-        return checked(key);
+        return validate_key(key);
     }
-    let key = BASE64URL.decode(&key).map_err(|_| Problem::parameter("key", "the key is not base64url"))?;
-    checked(key.into())
+    let key = BASE64URL.decode(&key).map_err(|_| Problem::invalid_parameter("key", "the key is not base64url"))?;
+    validate_key(key.into())
 }
 
-fn is_base64(query: &Query, parameter: &str) -> Result<bool, Problem> {
-    Ok(query.choice(parameter, &[("percent", false), ("base64url", true)])?.unwrap_or(false))
+fn is_base64_requested(query: &Query, parameter: &str) -> Result<bool, Problem> {
+    Ok(query.get_choice(parameter, &[("percent", false), ("base64url", true)])?.unwrap_or(false))
 }
 
 /// Decodes a name from one path segment, using the `name_encoding` in the raw query.
 pub(crate) fn decode_name(segment: &str, raw_query: Option<&str>, parameter: &str) -> Result<String, Problem> {
     let bytes = percent_decode(segment);
-    let (bytes, encoding) = if is_base64(&Query::parse_one(raw_query, "name_encoding")?, "name_encoding")? {
-        (bytes.and_then(|bytes| BASE64URL.decode(bytes).ok()), "base64url")
-    } else {
-        (bytes, "percent")
-    };
+    let (bytes, encoding) =
+        if is_base64_requested(&Query::parse_single_param(raw_query, "name_encoding")?, "name_encoding")? {
+            (bytes.and_then(|bytes| BASE64URL.decode(bytes).ok()), "base64url")
+        } else {
+            (bytes, "percent")
+        };
     let name = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-    name.ok_or_else(|| Problem::parameter(parameter, format!("the name is not {encoding}-encoded UTF-8")))
+    name.ok_or_else(|| Problem::invalid_parameter(parameter, format!("the name is not {encoding}-encoded UTF-8")))
 }
 
-pub(crate) fn checked(key: Bytes) -> Result<Bytes, Problem> {
+pub(crate) fn validate_key(key: Bytes) -> Result<Bytes, Problem> {
     if key.is_empty() {
         return Err(Rejection::EmptyKey.into());
     }
@@ -74,20 +75,20 @@ pub(crate) fn from_base64url(text: &str) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::query::Names;
+    use super::super::query::AllowedParams;
     use super::*;
     use crate::api::status::Code;
     use proptest::prelude::*;
 
-    const NAMES: Names = Names { allowed: &[KEY_ENCODING] };
+    const NAMES: AllowedParams = AllowedParams { allowed: &[KEY_ENCODING] };
 
-    fn key(raw: &str, query: &str) -> Result<Vec<u8>, Code> {
+    fn decode_test_key(raw: &str, query: &str) -> Result<Vec<u8>, Code> {
         let query = Query::parse(Some(query), &NAMES).unwrap();
-        from_path(raw, &query).map(|key| key.to_vec()).map_err(|problem| problem.code())
+        decode_key_from_path(raw, &query).map(|key| key.to_vec()).map_err(|problem| problem.code())
     }
 
     #[test]
-    fn every_byte_arrives_as_it_was_sent() {
+    fn path_keys_are_decoded_without_normalization() {
         let table: [(&str, &[u8]); 8] = [
             ("app/db/host", b"app/db/host"),
             ("app%2Fdb", b"app/db"),
@@ -99,36 +100,36 @@ mod tests {
             ("ä", "ä".as_bytes()),
         ];
         for (raw, expected) in table {
-            assert_eq!(key(raw, ""), Ok(expected.to_vec()), "{raw}");
+            assert_eq!(decode_test_key(raw, ""), Ok(expected.to_vec()), "{raw}");
         }
     }
 
     #[test]
-    fn bad_keys_are_refused_each_with_its_code() {
-        assert_eq!(key("", ""), Err(Code::EmptyKey));
-        assert_eq!(key("a%", ""), Err(Code::InvalidParameter));
-        assert_eq!(key("%g0", ""), Err(Code::InvalidParameter));
-        assert_eq!(key(&"a".repeat(4096), "").map(|key| key.len()), Ok(4096));
-        assert_eq!(key(&"a".repeat(4097), ""), Err(Code::KeyTooLong));
-        assert_eq!(key(&"%61".repeat(4096), "").map(|key| key.len()), Ok(4096), "decoded bytes count");
-        assert_eq!(key("a", "key_encoding=hex"), Err(Code::InvalidParameter));
+    fn invalid_keys_are_rejected_with_specific_codes() {
+        assert_eq!(decode_test_key("", ""), Err(Code::EmptyKey));
+        assert_eq!(decode_test_key("a%", ""), Err(Code::InvalidParameter));
+        assert_eq!(decode_test_key("%g0", ""), Err(Code::InvalidParameter));
+        assert_eq!(decode_test_key(&"a".repeat(4096), "").map(|key| key.len()), Ok(4096));
+        assert_eq!(decode_test_key(&"a".repeat(4097), ""), Err(Code::KeyTooLong));
+        assert_eq!(decode_test_key(&"%61".repeat(4096), "").map(|key| key.len()), Ok(4096), "decoded bytes count");
+        assert_eq!(decode_test_key("a", "key_encoding=hex"), Err(Code::InvalidParameter));
     }
 
     #[test]
-    fn base64url_takes_padding_or_not_and_nothing_else() {
-        assert_eq!(key("L3JlZ2lzdHJ5Ly4uL3g", "key_encoding=base64url"), Ok(b"/registry/../x".to_vec()));
-        assert_eq!(key("YQ%3D%3D", "key_encoding=base64url"), Ok(b"a".to_vec()));
-        assert_eq!(key("YQ==", "key_encoding=base64url"), Ok(b"a".to_vec()));
-        assert_eq!(key("a/b", "key_encoding=base64url"), Err(Code::InvalidParameter));
-        assert_eq!(key("", "key_encoding=base64url"), Err(Code::EmptyKey));
+    fn base64url_padding_is_optional_and_bad_input_rejected() {
+        assert_eq!(decode_test_key("L3JlZ2lzdHJ5Ly4uL3g", "key_encoding=base64url"), Ok(b"/registry/../x".to_vec()));
+        assert_eq!(decode_test_key("YQ%3D%3D", "key_encoding=base64url"), Ok(b"a".to_vec()));
+        assert_eq!(decode_test_key("YQ==", "key_encoding=base64url"), Ok(b"a".to_vec()));
+        assert_eq!(decode_test_key("a/b", "key_encoding=base64url"), Err(Code::InvalidParameter));
+        assert_eq!(decode_test_key("", "key_encoding=base64url"), Err(Code::EmptyKey));
     }
 
     proptest! {
         #[test]
-        fn both_encodings_carry_any_key(bytes in prop::collection::vec(any::<u8>(), 1..64)) {
+        fn any_key_round_trips_in_percent_and_base64url(bytes in prop::collection::vec(any::<u8>(), 1..64)) {
             let escaped: String = bytes.iter().map(|byte| format!("%{byte:02X}")).collect();
-            prop_assert_eq!(key(&escaped, ""), Ok(bytes.clone()));
-            prop_assert_eq!(key(&to_base64url(&bytes), "key_encoding=base64url"), Ok(bytes));
+            prop_assert_eq!(decode_test_key(&escaped, ""), Ok(bytes.clone()));
+            prop_assert_eq!(decode_test_key(&to_base64url(&bytes), "key_encoding=base64url"), Ok(bytes));
         }
     }
 }

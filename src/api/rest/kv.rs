@@ -1,14 +1,14 @@
 //! Operations on a single key: `/v1/kv/{key}`.
 
-use super::conditions::{Conditions, Tags, etag, header_tags, weak_etag};
-use super::fields::unmarked;
+use super::conditions::{Conditions, ETagList, parse_etag_header, strong_etag, weak_etag};
+use super::fields::strip_byte_order_mark;
 use super::keys::KEY_ENCODING;
-use super::media::{EXPECTED, is_media_type};
-use super::query::{Names, Query};
-use super::ttl::{CHOICE, choice_by_query, key_expires_at};
+use super::media::{EXPECTED_MEDIA_TYPE, is_media_type};
+use super::query::{AllowedParams, Query};
+use super::ttl::{LEASE_PARAMS, format_lease_expiry, lease_choice_from_query};
 use super::{dto, idempotency};
 use crate::api::body::Body;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, WRITE, read_options};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, WRITE, parse_read_options};
 use crate::api::json::{Writer, parse};
 use crate::api::problem::Problem;
 use crate::api::receive;
@@ -38,10 +38,13 @@ const ACCEPT_PATCH: HeaderName = HeaderName::from_static("accept-patch");
 const MERGE_PATCH: &str = "application/merge-patch+json";
 const TENURE_TTL_MS: HeaderName = HeaderName::from_static("tenure-ttl-ms");
 
-const GET: Names = Names { allowed: &[&["revision", "at", "format", "wait"], READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
-const HEAD: Names = Names { allowed: &[&["revision", "at", "format"], READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
-const PUT: Names = Names { allowed: &[&["cas", "prev"], CHOICE, KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
-const DELETE: Names = Names { allowed: &[&["cas", "prev"], KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
+const GET: AllowedParams =
+    AllowedParams { allowed: &[&["revision", "at", "format", "wait"], READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
+const HEAD: AllowedParams =
+    AllowedParams { allowed: &[&["revision", "at", "format"], READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
+const PUT: AllowedParams =
+    AllowedParams { allowed: &[&["cas", "prev"], LEASE_PARAMS, KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
+const DELETE: AllowedParams = AllowedParams { allowed: &[&["cas", "prev"], KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Format {
@@ -51,53 +54,53 @@ enum Format {
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
     let is_head = call.parts.method == hyper::Method::HEAD;
-    let query = call.query(if is_head { &HEAD } else { &GET })?;
-    let key = call.key(&query)?;
-    let context = call.context(&query)?;
-    let read = read_options(&query)?;
-    let format = query.choice("format", &[("raw", Format::Raw), ("json", Format::Json)])?.unwrap_or(Format::Raw);
-    let revision = call.locate(&context, read, query.read_at()?).await?;
-    let (matches, none_match) = (header_tags(call, &IF_MATCH)?, header_tags(call, &IF_NONE_MATCH)?);
-    let wait = query.duration("wait")?.map(|wait| wait.min(Duration::from_millis(WAIT_MAX_MS)));
+    let query = call.parse_query(if is_head { &HEAD } else { &GET })?;
+    let key = call.decode_key(&query)?;
+    let context = call.build_context(&query)?;
+    let read = parse_read_options(&query)?;
+    let format = query.get_choice("format", &[("raw", Format::Raw), ("json", Format::Json)])?.unwrap_or(Format::Raw);
+    let revision = call.resolve_revision(&context, read, query.get_read_revision_or_time()?).await?;
+    let (matches, none_match) = (parse_etag_header(call, &IF_MATCH)?, parse_etag_header(call, &IF_NONE_MATCH)?);
+    let wait = query.get_duration("wait")?.map(|wait| wait.min(Duration::from_millis(WAIT_MAX_MS)));
     let answer = match wait {
         None => {
-            let range = RangeOp { revision, ..RangeOp::newest(KeyRange::key(key.clone())) };
+            let range = RangeOp { revision, ..RangeOp::at_latest_revision(KeyRange::key(key.clone())) };
             call.service.kv().range(&context, read, range).await?
         }
         Some(_) if revision != 0 => {
-            return Err(Problem::parameter("wait", "`wait` watches the newest state: leave `revision` out"));
+            return Err(Problem::invalid_parameter("wait", "`wait` watches the newest state: leave `revision` out"));
         }
         Some(wait) => wait_for_change(call, context, read, key.clone(), none_match.as_ref(), wait).await?,
     };
     let header = answer.header;
     let Some(mut kv) = answer.body.kvs.into_iter().next() else {
         let missing = match revision {
-            0 => not_found(&key),
+            0 => key_not_found_error(&key),
             _ => {
                 let detail = format!("{} did not exist at revision {revision}", String::from_utf8_lossy(&key));
-                Problem::new(Code::KeyNotFound, detail).key(&key)
+                Problem::new(Code::KeyNotFound, detail).with_store_key(&key)
             }
         };
-        return Err(missing.header(header));
+        return Err(missing.with_header(header));
     };
-    if matches.is_some_and(|tags| !tags.hold(&kv)) {
+    if matches.is_some_and(|tags| !tags.matches_entry(&kv)) {
         let key = String::from_utf8_lossy(&key);
         let detail = format!("{key} is at revision {}, which is none that `If-Match` names", kv.mod_revision);
-        return Err(Problem::new(Code::PreconditionFailed, detail).header(header));
+        return Err(Problem::new(Code::PreconditionFailed, detail).with_header(header));
     }
-    let unchanged = none_match.is_some_and(|tags| tags.hold(&kv));
+    let unchanged = none_match.is_some_and(|tags| tags.matches_entry(&kv));
     let ttl_ms = call.service.lease().ttl_ms(kv.lease);
     let mut answered = match (unchanged, format) {
-        (true, _) => not_modified(header),
-        (false, Format::Raw) => raw(call, header, &mut kv)?,
+        (true, _) => not_modified_response(header),
+        (false, Format::Raw) => raw_value_response(call, header, &mut kv)?,
         (false, Format::Json) => {
             let mut json = Writer::with_capacity(kv.value.len() + kv.key.len() + 160);
-            dto::entry_with_ttl(&mut json, &kv, dto::Values::Shown, ttl_ms);
-            call.json(StatusCode::OK, Some(header), json)?
+            dto::write_entry_with_ttl(&mut json, &kv, dto::ValueDisplay::Shown, ttl_ms);
+            call.json_response(StatusCode::OK, Some(header), json)?
         }
     };
     let headers = answered.response.headers_mut();
-    describe(headers, &kv);
+    add_entry_headers(headers, &kv);
     if revision != 0 {
         headers.insert(TENURE_READ_REVISION, revision.into());
     }
@@ -114,8 +117,8 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     Ok(answered)
 }
 
-pub(super) fn not_found(key: &Bytes) -> Problem {
-    Problem::new(Code::KeyNotFound, format!("{} does not exist", String::from_utf8_lossy(key))).key(key)
+pub(super) fn key_not_found_error(key: &Bytes) -> Problem {
+    Problem::new(Code::KeyNotFound, format!("{} does not exist", String::from_utf8_lossy(key))).with_store_key(key)
 }
 
 async fn wait_for_change(
@@ -123,13 +126,15 @@ async fn wait_for_change(
     mut context: Context,
     read: ReadOptions,
     key: Bytes,
-    none_match: Option<&Tags>,
+    none_match: Option<&ETagList>,
     wait: Duration,
 ) -> Result<Answer<crate::model::RangeReply>, Problem> {
     let known = match none_match {
         None => None,
-        Some(Tags::Of(revisions)) if revisions.len() <= 1 => revisions.first().copied(),
-        Some(_) => return Err(Problem::parameter("if-none-match", "with `wait`, give the one ETag that is known")),
+        Some(ETagList::Revisions(revisions)) if revisions.len() <= 1 => revisions.first().copied(),
+        Some(_) => {
+            return Err(Problem::invalid_parameter("if-none-match", "with `wait`, give the one ETag that is known"));
+        }
     };
     context.timeout += wait;
     let waited = call.service.kv().wait_for_change(&context, read, WaitOp { key, known, wait });
@@ -141,15 +146,15 @@ async fn wait_for_change(
 
 /// Responds with the raw value, moved out of `kv`, and its stored content type. The sandbox policy keeps a stored web
 /// page from running with this origin.
-fn raw(call: &Call, header: Header, kv: &mut KeyValue) -> Outcome {
-    let admission = call.admit_answer(kv.value.len())?;
+fn raw_value_response(call: &Call, header: Header, kv: &mut KeyValue) -> Outcome {
+    let admission = call.reserve_response_budget(kv.value.len())?;
     let declared = kv.content_type.as_deref().and_then(|declared| HeaderValue::try_from(declared).ok());
     let undeclared = || match std::str::from_utf8(&kv.value) {
         Ok(_) => HeaderValue::from_static("text/plain; charset=utf-8"),
         Err(_) => HeaderValue::from_static("application/octet-stream"),
     };
     let content_type = declared.unwrap_or_else(undeclared);
-    let mut response = Response::new(Body::full(mem::take(&mut kv.value)).admitted(Some(admission)));
+    let mut response = Response::new(Body::from_bytes(mem::take(&mut kv.value)).with_admission(Some(admission)));
     let headers = response.headers_mut();
     headers.reserve(16);
     headers.insert(CONTENT_TYPE, content_type);
@@ -159,15 +164,15 @@ fn raw(call: &Call, header: Header, kv: &mut KeyValue) -> Outcome {
     Ok(Answered { header: Some(header), response })
 }
 
-pub(super) fn not_modified(header: Header) -> Answered {
+pub(super) fn not_modified_response(header: Header) -> Answered {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NOT_MODIFIED;
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     Answered { header: Some(header), response }
 }
 
-fn describe(headers: &mut HeaderMap, kv: &KeyValue) {
-    headers.insert(ETAG, etag(kv.mod_revision));
+fn add_entry_headers(headers: &mut HeaderMap, kv: &KeyValue) {
+    headers.insert(ETAG, strong_etag(kv.mod_revision));
     headers.insert(TENURE_CREATE_REVISION, kv.create_revision.into());
     headers.insert(TENURE_VERSION, kv.version.into());
     if kv.lease != 0
@@ -178,67 +183,69 @@ fn describe(headers: &mut HeaderMap, kv: &KeyValue) {
 }
 
 /// Returns the content type to store. The default of `curl -d` counts as no type.
-fn declared_type(call: &Call) -> Result<Option<String>, Problem> {
+fn parse_content_type(call: &Call) -> Result<Option<String>, Problem> {
     match call.header_text(CONTENT_TYPE.as_str())? {
         None | Some("" | "application/x-www-form-urlencoded") => Ok(None),
         Some(declared) if is_media_type(declared) => Ok(Some(declared.to_owned())),
-        Some(_) => Err(Problem::parameter("content-type", format!("`Content-Type` is not {EXPECTED}"))),
+        Some(_) => {
+            Err(Problem::invalid_parameter("content-type", format!("`Content-Type` is not {EXPECTED_MEDIA_TYPE}")))
+        }
     }
 }
 
 pub(crate) async fn put(call: &mut Call) -> Outcome {
-    let query = call.query(&PUT)?;
-    let key = call.key(&query)?;
-    let content_type = declared_type(call)?;
-    let write = Write::prepare(call, &query, key.clone())?;
-    let value = receive::whole(call).await?;
-    let idempotency = idempotency::of(call, &query, &value, &write.context.caller)?;
-    let lease = choice_by_query(call, &query)?;
+    let query = call.parse_query(&PUT)?;
+    let key = call.decode_key(&query)?;
+    let content_type = parse_content_type(call)?;
+    let write = ConditionalWrite::prepare(call, &query, key.clone())?;
+    let value = receive::read_whole_body(call).await?;
+    let idempotency = idempotency::from_request(call, &query, &value, &write.context.caller)?;
+    let lease = lease_choice_from_query(call, &query)?;
     let op = Op::Put(PutOp { key, value, content_type, lease, prev_kv: write.prev_kv, ignore_value: false });
     write.run(call, op, idempotency).await
 }
 
 pub(crate) async fn patch(call: &mut Call) -> Outcome {
-    let query = call.query(&PUT)?;
-    let key = call.key(&query)?;
+    let query = call.parse_query(&PUT)?;
+    let key = call.decode_key(&query)?;
     let given = call.header_text(CONTENT_TYPE.as_str())?.unwrap_or_default();
     let essence = given.split(';').next().unwrap_or_default().trim();
     if !essence.eq_ignore_ascii_case(MERGE_PATCH) {
         return Err(Problem::new(Code::UnsupportedMediaType, format!("a patch of type `{given}` is not known"))
-            .hint("send an RFC 7396 patch as Content-Type: application/merge-patch+json")
-            .possible(ACCEPT_PATCH, &[MERGE_PATCH]));
+            .with_hint("send an RFC 7396 patch as Content-Type: application/merge-patch+json")
+            .with_alternatives(ACCEPT_PATCH, &[MERGE_PATCH]));
     }
-    let write = Write::prepare(call, &query, key.clone())?;
-    let patch = receive::whole(call).await?;
-    let patch = patch.slice_ref(unmarked(&patch));
-    parse(&patch).map_err(|error| Problem::body(format!("the patch is not acceptable JSON: {error}")))?;
-    let idempotency = idempotency::of(call, &query, &patch, &write.context.caller)?;
-    let op = Op::MergePatch { key, patch, prev_kv: write.prev_kv, lease: choice_by_query(call, &query)? };
+    let write = ConditionalWrite::prepare(call, &query, key.clone())?;
+    let patch = receive::read_whole_body(call).await?;
+    let patch = patch.slice_ref(strip_byte_order_mark(&patch));
+    parse(&patch).map_err(|error| Problem::invalid_body(format!("the patch is not acceptable JSON: {error}")))?;
+    let idempotency = idempotency::from_request(call, &query, &patch, &write.context.caller)?;
+    let op = Op::MergePatch { key, patch, prev_kv: write.prev_kv, lease: lease_choice_from_query(call, &query)? };
     write.run(call, op, idempotency).await
 }
 
 pub(crate) async fn delete(call: &mut Call) -> Outcome {
-    let query = call.query(&DELETE)?;
-    let key = call.key(&query)?;
-    let write = Write::prepare(call, &query, key.clone())?;
-    let idempotency = idempotency::of(call, &query, b"", &write.context.caller)?;
+    let query = call.parse_query(&DELETE)?;
+    let key = call.decode_key(&query)?;
+    let write = ConditionalWrite::prepare(call, &query, key.clone())?;
+    let idempotency = idempotency::from_request(call, &query, b"", &write.context.caller)?;
     let op = Op::Delete { range: KeyRange::key(key), prev_kv: write.prev_kv };
     write.run(call, op, idempotency).await
 }
 
 /// A conditional write of one key.
-struct Write {
+struct ConditionalWrite {
     key: Bytes,
     prev_kv: bool,
     context: Context,
     conditions: Conditions,
 }
 
-impl Write {
+impl ConditionalWrite {
     /// Runs every check that does not need the body.
     fn prepare(call: &Call, query: &Query, key: Bytes) -> Result<Self, Problem> {
-        let conditions = Conditions::of_write(call, query.revision("cas")?, &key)?;
-        Ok(Self { context: call.context(query)?, prev_kv: query.flag("prev")?, conditions, key })
+        let conditions = Conditions::from_write_request(call, query.get_revision("cas")?, &key)?;
+        Ok(Self { context: call.build_context(query)?, prev_kv: query.get_flag("prev")?, conditions, key })
     }
 
     async fn run(mut self, call: &mut Call, op: Op, idempotency: Option<crate::model::Idempotency>) -> Outcome {
@@ -246,67 +253,73 @@ impl Write {
         // If the condition fails, read the current entry for the error response.
         let failure = match compares.is_empty() {
             true => Vec::new(),
-            false => vec![Op::Range(RangeOp::newest(KeyRange::key(self.key.clone())))],
+            false => vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(self.key.clone())))],
         };
         let txn = Txn { compares, success: vec![op], failure };
         let answer = call.service.kv().txn(&self.context, txn, idempotency).await?;
         let Answer { header, body, replayed } = answer;
         let mut answered = match body {
             Reply::Txn(TxnReply { succeeded: true, revision, results, .. }) => {
-                let result = results.into_iter().next().ok_or_else(|| foreign("an empty transaction"))?;
-                self.done(call, header, revision, result)?
+                let result =
+                    results.into_iter().next().ok_or_else(|| unexpected_reply_error("an empty transaction"))?;
+                self.success_response(call, header, revision, result)?
             }
             Reply::Txn(TxnReply { results, failed_if, .. }) => {
-                return Err(call.refused_with(self.refused(results, &failed_if)).header(header));
+                return Err(call
+                    .charge_problem_to_budget(self.precondition_failed_error(results, &failed_if))
+                    .with_header(header));
             }
             Reply::Outcome { succeeded: true, revision } => {
                 let mut json = Writer::default();
-                dto::outcome_only(&mut json, Some(&self.key), revision);
-                call.json(StatusCode::OK, Some(header), json)?
+                dto::write_outcome_only_replay(&mut json, Some(&self.key), revision);
+                call.json_response(StatusCode::OK, Some(header), json)?
             }
             Reply::Outcome { .. } => {
-                return Err(self.refused(Vec::new(), &[]).header(header));
+                return Err(self.precondition_failed_error(Vec::new(), &[]).with_header(header));
             }
-            _ => return Err(foreign("another command's reply")),
+            _ => return Err(unexpected_reply_error("another command's reply")),
         };
-        idempotency::mark(answered.response.headers_mut(), replayed);
+        idempotency::set_replayed_header(answered.response.headers_mut(), replayed);
         Ok(answered)
     }
 
-    fn done(&self, call: &mut Call, header: Header, revision: Revision, result: OpReply) -> Outcome {
+    fn success_response(&self, call: &mut Call, header: Header, revision: Revision, result: OpReply) -> Outcome {
         let (version, created, lease, prev) = match result {
             OpReply::Put { version, created, lease, prev, .. } => (version, created, lease, prev),
             OpReply::MergePatch { version, lease, prev, .. } => (version, false, lease, prev),
             OpReply::Delete { deleted, prev } => {
                 let mut json = Writer::with_capacity(64);
-                dto::deleted(&mut json, deleted, revision, self.prev_kv.then_some(&prev));
-                return call.json(StatusCode::OK, Some(header), json);
+                dto::write_delete_result(&mut json, deleted, revision, self.prev_kv.then_some(&prev));
+                return call.json_response(StatusCode::OK, Some(header), json);
             }
-            _ => return Err(foreign("another operation's reply")),
+            _ => return Err(unexpected_reply_error("another operation's reply")),
         };
         let mut json = Writer::with_capacity(96 + self.key.len());
-        let (previous, expires_at) = (prev.as_ref(), key_expires_at(call, lease));
+        let (previous, expires_at) = (prev.as_ref(), format_lease_expiry(call, lease));
         let expires_at = expires_at.as_deref();
-        dto::put(&mut json, &dto::Put { key: &self.key, revision, version, created, lease, expires_at, previous });
+        dto::write_put_result(
+            &mut json,
+            &dto::PutResult { key: &self.key, revision, version, created, lease, expires_at, previous },
+        );
         let status = if created { StatusCode::CREATED } else { StatusCode::OK };
-        let mut answered = call.json(status, Some(header), json)?;
+        let mut answered = call.json_response(status, Some(header), json)?;
         let headers = answered.response.headers_mut();
-        headers.insert(ETAG, etag(revision));
+        headers.insert(ETAG, strong_etag(revision));
         if let Some(location) = HeaderValue::try_from(call.parts.uri.path()).ok().filter(|_| created) {
             headers.insert(LOCATION, location);
         }
         Ok(answered)
     }
 
-    fn refused(&self, results: Vec<OpReply>, failed_if: &[u32]) -> Problem {
+    fn precondition_failed_error(&self, results: Vec<OpReply>, failed_if: &[u32]) -> Problem {
         let current = match results.into_iter().next() {
             Some(OpReply::Range(range)) => range.kvs.into_iter().next(),
             _ => None,
         };
-        let detail = self.conditions.why_not(&self.key, current.as_ref(), failed_if);
+        let detail = self.conditions.describe_failure(&self.key, current.as_ref(), failed_if);
         let problem = Problem::new(Code::PreconditionFailed, detail);
         match current {
-            Some(kv) => problem.raw("current", &dto::entry_bytes(&kv)),
+            Some(kv) => problem.with_json_field("current", &dto::entry_to_json(&kv)),
             None => problem,
         }
     }
@@ -314,7 +327,7 @@ impl Write {
 
 /// Reports that the state machine returned the wrong kind of reply. That is a bug on our side, and the write has
 /// already happened.
-pub(super) fn foreign(what: &str) -> Problem {
+pub(super) fn unexpected_reply_error(what: &str) -> Problem {
     tracing::error!(what, "the state machine returned an unexpected reply");
     Failure::from(Fault::Invariant(format!("{what} was answered"))).into()
 }

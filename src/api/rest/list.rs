@@ -1,23 +1,23 @@
 //! Operations on key ranges at `/v1/kv`: paged JSON listings, streamed NDJSON listings and range deletes.
 
-use super::cursor::{Cursor, FilterHash, filter_hash};
-use super::dto::{self, Values};
+use super::cursor::{Cursor, FilterHash, hash_filter_parts};
+use super::dto::{self, ValueDisplay};
 use super::idempotency;
-use super::kv::foreign;
-use super::query::{Names, Query};
+use super::kv::unexpected_reply_error;
+use super::query::{AllowedParams, Query};
 use super::streaming::{NDJSON, reply_with_stream};
-use super::trial::write_keys;
+use super::trial::write_keys_and_watchers;
 use crate::api::body::Body;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, read_options};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, parse_read_options};
 use crate::api::json::Writer;
-use crate::api::problem::{Around, Problem};
+use crate::api::problem::{Problem, ProblemContext};
 use crate::api::status::Code;
 use crate::model::limits::{DRY_RUN_KEYS_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
 use crate::model::{
     Caller, Command, Delimiter, Failure, KeyRange, KeyValue, ListOp, ListPage, Op, OpReply, RangeSort, Reply, Revision,
     SortOrder, Txn, TxnReply, Why,
 };
-use crate::service::{Admission, Context, KeyChange, Point, ReadOptions, Service, Tried, TriedKey};
+use crate::service::{Admission, Context, DryRunEffects, DryRunKey, KeyChange, Point, ReadOptions, Service};
 use bytes::Bytes;
 use futures_util::Stream;
 use hyper::StatusCode;
@@ -27,11 +27,11 @@ use std::sync::Arc;
 
 const TENURE_COUNT: HeaderName = HeaderName::from_static("tenure-count");
 /// Entries per page of a stream: large enough to be efficient, small enough to be served quickly.
-const STREAM_PAGE: u64 = 1000;
+const STREAM_PAGE_ENTRIES: u64 = 1000;
 /// The minimum share of the byte budget for a stream of several pages, however small its first page is.
 const STREAM_BYTES_MIN: usize = 256 << 10;
 
-const GET: Names = Names {
+const GET: AllowedParams = AllowedParams {
     allowed: &[
         &["prefix", "start", "end", "limit", "cursor", "keys_only", "count_only", "count", "delimiter"],
         &["revision", "at", "modified_after", "order", "sort"],
@@ -40,42 +40,43 @@ const GET: Names = Names {
         ALWAYS,
     ],
 };
-const DELETE: Names = Names { allowed: &[&["prefix", "start", "end", "all", "dry_run", "prev"], NAMESPACE, ALWAYS] };
+const DELETE: AllowedParams =
+    AllowedParams { allowed: &[&["prefix", "start", "end", "all", "dry_run", "prev"], NAMESPACE, ALWAYS] };
 
 /// Reads `start` and `end`, which must be given together.
-pub(super) fn span(query: &Query) -> Result<Option<KeyRange>, Problem> {
-    match (query.bytes("start"), query.bytes("end")) {
+pub(super) fn parse_start_and_end(query: &Query) -> Result<Option<KeyRange>, Problem> {
+    match (query.get_bytes("start"), query.get_bytes("end")) {
         (None, None) => Ok(None),
         (Some(start), Some(end)) if !end.is_empty() => {
             Ok(Some(KeyRange { start: Bytes::copy_from_slice(start), end: Some(Bytes::copy_from_slice(end)) }))
         }
-        (Some(_), Some(_)) => Err(Problem::parameter("end", "`end` is empty: use `prefix` for an open range")),
-        (Some(_), None) => Err(Problem::parameter("end", "`start` needs `end`")),
-        (None, Some(_)) => Err(Problem::parameter("start", "`end` needs `start`")),
+        (Some(_), Some(_)) => Err(Problem::invalid_parameter("end", "`end` is empty: use `prefix` for an open range")),
+        (Some(_), None) => Err(Problem::invalid_parameter("end", "`start` needs `end`")),
+        (None, Some(_)) => Err(Problem::invalid_parameter("start", "`end` needs `start`")),
     }
 }
 
-pub(super) fn range(query: &Query) -> Result<KeyRange, Problem> {
-    match (query.bytes("prefix"), span(query)?) {
-        (Some(_), Some(_)) => Err(Problem::parameter("prefix", "give either `prefix`, or `start` and `end`")),
+pub(super) fn parse_key_range(query: &Query) -> Result<KeyRange, Problem> {
+    match (query.get_bytes("prefix"), parse_start_and_end(query)?) {
+        (Some(_), Some(_)) => Err(Problem::invalid_parameter("prefix", "give either `prefix`, or `start` and `end`")),
         (None, Some(range)) => Ok(range),
         (prefix, None) => Ok(KeyRange::prefix(prefix.unwrap_or_default().to_vec())),
     }
 }
 
 /// A parsed listing request, with the hash that ties cursors to it.
-struct Listing {
+struct ListRequest {
     op: ListOp,
     filter: FilterHash,
     limit: Option<u64>,
     ndjson: bool,
 }
 
-impl Listing {
-    fn of(query: &Query, ndjson: bool) -> Result<Self, Problem> {
-        let range = range(query)?;
+impl ListRequest {
+    fn from_query(query: &Query, ndjson: bool) -> Result<Self, Problem> {
+        let range = parse_key_range(query)?;
         let sort = query
-            .choice(
+            .get_choice(
                 "sort",
                 &[
                     ("key", RangeSort::Key),
@@ -85,35 +86,35 @@ impl Listing {
                 ],
             )?
             .unwrap_or_default();
-        let order = query.choice("order", &[("asc", SortOrder::Ascending), ("desc", SortOrder::Descending)])?;
-        let prefix_len = query.bytes("prefix").map_or(0, <[u8]>::len);
-        let delimiter = match query.bytes("delimiter") {
-            Some([]) => return Err(Problem::parameter("delimiter", "`delimiter` is empty")),
+        let order = query.get_choice("order", &[("asc", SortOrder::Ascending), ("desc", SortOrder::Descending)])?;
+        let prefix_len = query.get_bytes("prefix").map_or(0, <[u8]>::len);
+        let delimiter = match query.get_bytes("delimiter") {
+            Some([]) => return Err(Problem::invalid_parameter("delimiter", "`delimiter` is empty")),
             delimiter => delimiter.map(|bytes| Delimiter { bytes: Bytes::copy_from_slice(bytes), prefix_len }),
         };
-        let limit = query.count("limit")?;
+        let limit = query.get_positive_int("limit")?;
         let op = ListOp {
             range,
             resume: None,
-            revision: numbered(query.read_at()?).unwrap_or(0),
+            revision: as_explicit_revision(query.get_read_revision_or_time()?).unwrap_or(0),
             limit: limit.unwrap_or(LIST_PAGE_DEFAULT).min(LIST_PAGE_MAX),
             bytes_max: LIST_PAGE_BYTES_MAX,
-            keys_only: query.flag("keys_only")?,
-            count: query.flag("count")?,
-            count_only: query.flag("count_only")?,
+            keys_only: query.get_flag("keys_only")?,
+            count: query.get_flag("count")?,
+            count_only: query.get_flag("count_only")?,
             delimiter,
-            modified_after: numbered(query.point("modified_after")?),
+            modified_after: as_explicit_revision(query.get_revision_or_time("modified_after")?),
             order: order.unwrap_or_default(),
             sort,
         };
-        let mut listing = Self { filter: filter(query), op, limit, ndjson };
-        listing.check(query)?;
-        listing.resume(query)?;
+        let mut listing = Self { filter: hash_query_params(query), op, limit, ndjson };
+        listing.validate_parameters(query)?;
+        listing.apply_cursor(query)?;
         Ok(listing)
     }
 
     /// Resolves times in the query to revisions. Later pages keep the first page's revision.
-    async fn locate(
+    async fn resolve_times_to_revisions(
         &mut self,
         call: &Call,
         query: &Query,
@@ -121,32 +122,32 @@ impl Listing {
         read: ReadOptions,
     ) -> Result<(), Problem> {
         if self.op.revision == 0 {
-            self.op.revision = call.locate(context, read, query.read_at()?).await?;
+            self.op.revision = call.resolve_revision(context, read, query.get_read_revision_or_time()?).await?;
         }
-        if let (None, Some(point)) = (self.op.modified_after, query.point("modified_after")?) {
-            self.op.modified_after = Some(call.locate(context, read, Some(point)).await?);
+        if let (None, Some(point)) = (self.op.modified_after, query.get_revision_or_time("modified_after")?) {
+            self.op.modified_after = Some(call.resolve_revision(context, read, Some(point)).await?);
         }
         Ok(())
     }
 
-    fn check(&self, query: &Query) -> Result<(), Problem> {
-        let refuse = |name: &str, why: &str| Err(Problem::parameter(name, format!("`{name}` {why}")));
+    fn validate_parameters(&self, query: &Query) -> Result<(), Problem> {
+        let refuse = |name: &str, why: &str| Err(Problem::invalid_parameter(name, format!("`{name}` {why}")));
         let sorted = self.op.sort != RangeSort::Key;
-        if sorted && query.has("cursor") {
+        if sorted && query.contains("cursor") {
             return refuse("cursor", "cannot be used with `sort`: only listings by key have pages");
         }
         if sorted && self.op.delimiter.is_some() {
             return refuse("delimiter", "cannot be used with `sort`");
         }
         if self.ndjson && (sorted || self.op.delimiter.is_some() || self.op.count || self.op.count_only) {
-            let name = ["sort", "delimiter", "count_only", "count"].into_iter().find(|name| query.has(name));
+            let name = ["sort", "delimiter", "count_only", "count"].into_iter().find(|name| query.contains(name));
             return refuse(name.unwrap_or("sort"), "cannot be used with NDJSON, which is one entry per line by key");
         }
         Ok(())
     }
 
-    fn resume(&mut self, query: &Query) -> Result<(), Problem> {
-        let Some(text) = query.text("cursor")? else { return Ok(()) };
+    fn apply_cursor(&mut self, query: &Query) -> Result<(), Problem> {
+        let Some(text) = query.get_string("cursor")? else { return Ok(()) };
         let cursor = Cursor::decode(text, self.filter)?;
         if self.op.revision != 0 && self.op.revision != cursor.revision {
             return Err(Problem::new(Code::BadCursor, "the cursor belongs to another `revision`"));
@@ -165,80 +166,85 @@ impl Listing {
     }
 }
 
-fn numbered(point: Option<Point>) -> Option<Revision> {
+fn as_explicit_revision(point: Option<Point>) -> Option<Revision> {
     if let Some(Point::Revision(revision)) = point { Some(revision) } else { None }
 }
 
 /// Hashes the parameters that must not change between pages. The page size may change.
-fn filter(query: &Query) -> FilterHash {
+fn hash_query_params(query: &Query) -> FilterHash {
     let kept = ["prefix", "start", "end", "delimiter", "modified_after", "order"];
     let parts = kept.iter().flat_map(|name| {
-        let value = query.bytes(name);
+        let value = query.get_bytes(name);
         // Distinguish an absent parameter from an empty one.
         [if value.is_some() { name.as_bytes() } else { b"" }, value.unwrap_or_default()]
     });
-    filter_hash(parts)
+    hash_filter_parts(parts)
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
-    let query = call.query(&GET)?;
-    let ndjson = call.accepted(&["application/json", NDJSON])? == NDJSON;
-    let mut listing = Listing::of(&query, ndjson)?;
-    let context = call.context(&query)?;
-    let read = read_options(&query)?;
-    listing.locate(call, &query, &context, read).await?;
+    let query = call.parse_query(&GET)?;
+    let ndjson = call.negotiate_media_type(&["application/json", NDJSON])? == NDJSON;
+    let mut listing = ListRequest::from_query(&query, ndjson)?;
+    let context = call.build_context(&query)?;
+    let read = parse_read_options(&query)?;
+    listing.resolve_times_to_revisions(call, &query, &context, read).await?;
     if ndjson {
-        return stream(call, context, read, listing).await;
+        return stream_listing(call, context, read, listing).await;
     }
     let answer = call.service.kv().list(&context, read, listing.op.clone()).await?;
     let page = answer.body;
     let next = listing.next_cursor(&page);
-    let mut json = Writer::with_capacity(1024 + dto::room(&page.items));
-    write(&mut json, &listing.op, &page, next.as_deref(), &call.service);
-    let mut answered = call.json(StatusCode::OK, Some(answer.header), json)?;
-    link_next(call, next.as_deref(), &mut answered);
+    let mut json = Writer::with_capacity(1024 + dto::estimate_json_size(&page.items));
+    write_page(&mut json, &listing.op, &page, next.as_deref(), &call.service);
+    let mut answered = call.json_response(StatusCode::OK, Some(answer.header), json)?;
+    add_next_page_link(call, next.as_deref(), &mut answered);
     Ok(answered)
 }
 
-fn write(json: &mut Writer, op: &ListOp, page: &ListPage, next: Option<&str>, service: &Service) {
-    json.open();
-    json.int("revision", page.revision);
+fn write_page(json: &mut Writer, op: &ListOp, page: &ListPage, next: Option<&str>, service: &Service) {
+    json.begin_object();
+    json.write_i64("revision", page.revision);
     if !op.count_only {
-        json.name("items");
-        json.open_list();
+        json.write_field_name("items");
+        json.begin_array();
         for kv in &page.items {
-            dto::entry_with_ttl(json, kv, Values::unless(op.keys_only), service.lease().ttl_ms(kv.lease));
+            dto::write_entry_with_ttl(
+                json,
+                kv,
+                ValueDisplay::from_keys_only(op.keys_only),
+                service.lease().ttl_ms(kv.lease),
+            );
         }
-        json.close_list();
+        json.end_array();
         if op.delimiter.is_some() {
-            json.name("prefixes");
-            json.open_list();
+            json.write_field_name("prefixes");
+            json.begin_array();
             // A prefix that is not UTF-8 cannot be shown exactly. List without a delimiter to find its keys.
-            page.prefixes.iter().for_each(|prefix| json.item_text(&String::from_utf8_lossy(prefix)));
-            json.close_list();
+            page.prefixes.iter().for_each(|prefix| json.write_string_item(&String::from_utf8_lossy(prefix)));
+            json.end_array();
         }
     }
     if let Some(count) = page.count {
-        json.count("count", count);
+        json.write_u64("count", count);
     }
     if !op.count_only {
-        json.bool("more", page.next.is_some());
+        json.write_bool("more", page.next.is_some());
         if let Some(next) = next {
-            json.text("next", next);
+            json.write_string("next", next);
         }
     }
-    json.close();
+    json.end_object();
 }
 
 /// Adds a `Link` header for the next page, if there is one.
-pub(super) fn link_next(call: &Call, next: Option<&str>, answered: &mut Answered) {
-    if let Some(link) = next.and_then(|next| HeaderValue::try_from(link(call, next)).ok()) {
+pub(super) fn add_next_page_link(call: &Call, next: Option<&str>, answered: &mut Answered) {
+    if let Some(link) = next.and_then(|next| HeaderValue::try_from(format_next_page_link(call, next)).ok()) {
         answered.response.headers_mut().insert(LINK, link);
     }
 }
 
 /// Returns the `Link` value: the same query with the next page's cursor.
-fn link(call: &Call, cursor: &str) -> String {
+fn format_next_page_link(call: &Call, cursor: &str) -> String {
     let mut link = format!("<{}?", call.parts.uri.path());
     for part in call.parts.uri.query().unwrap_or_default().split('&') {
         if !part.is_empty() && part != "cursor" && !part.starts_with("cursor=") {
@@ -250,9 +256,9 @@ fn link(call: &Call, cursor: &str) -> String {
 }
 
 /// Streams the whole range at one revision, a page at a time, as fast as the client reads.
-async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: Listing) -> Outcome {
+async fn stream_listing(call: &mut Call, context: Context, read: ReadOptions, listing: ListRequest) -> Outcome {
     let mut op = listing.op;
-    op.limit = STREAM_PAGE.min(listing.limit.unwrap_or(u64::MAX));
+    op.limit = STREAM_PAGE_ENTRIES.min(listing.limit.unwrap_or(u64::MAX));
     // The count lets clients detect a truncated stream. It covers the whole range, so it is left out if
     // `modified_after` or a cursor skips keys.
     let answer = call
@@ -263,69 +269,74 @@ async fn stream(call: &mut Call, context: Context, read: ReadOptions, listing: L
     let count = answer.body.count.map(|count| count.min(listing.limit.unwrap_or(u64::MAX)));
     let header = answer.header.clone();
     op.revision = answer.body.revision;
-    let first = lines(&call.service, &answer.body, op.keys_only);
+    let first = page_to_ndjson(&call.service, &answer.body, op.keys_only);
     // The first page's share of the budget covers every later page: only one is held at a time, and none is larger.
     let share = if answer.body.next.is_some() { first.len().max(STREAM_BYTES_MIN) } else { first.len() };
-    let admission = Arc::new(call.admit_answer(share)?);
+    let admission = Arc::new(call.reserve_response_budget(share)?);
     op.bytes_max = share.min(LIST_PAGE_BYTES_MAX);
     let left = listing.limit.map(|limit| limit.saturating_sub(answer.body.items.len() as u64));
-    let pages = Pages {
+    let pages = PageStream {
         service: call.service.clone(),
         context,
         read,
         op,
-        left,
+        entries_left: left,
         resume: answer.body.next,
-        first: Some(first),
+        first_page: Some(first),
         request_id: call.request_id.clone(),
         admission,
     };
-    let mut reply = reply_with_stream(header, Body::stream(pages.into_stream()), NDJSON);
+    let mut reply = reply_with_stream(header, Body::from_stream(pages.into_stream()), NDJSON);
     reply.response.headers_mut().extend(count.map(|count| (TENURE_COUNT, HeaderValue::from(count))));
     Ok(reply)
 }
 
-fn lines(service: &Service, page: &ListPage, keys_only: bool) -> Bytes {
-    let mut json = Writer::with_capacity(dto::room(&page.items));
+fn page_to_ndjson(service: &Service, page: &ListPage, keys_only: bool) -> Bytes {
+    let mut json = Writer::with_capacity(dto::estimate_json_size(&page.items));
     for kv in &page.items {
-        dto::entry_with_ttl(&mut json, kv, Values::unless(keys_only), service.lease().ttl_ms(kv.lease));
-        json.newline();
+        dto::write_entry_with_ttl(
+            &mut json,
+            kv,
+            ValueDisplay::from_keys_only(keys_only),
+            service.lease().ttl_ms(kv.lease),
+        );
+        json.end_line();
     }
     json.into_bytes().into()
 }
 
 /// The remaining pages of a streamed listing.
-struct Pages {
+struct PageStream {
     service: Service,
     context: Context,
     read: ReadOptions,
     op: ListOp,
     /// How many more entries the request's `limit` allows.
-    left: Option<u64>,
+    entries_left: Option<u64>,
     resume: Option<Bytes>,
-    first: Option<Bytes>,
+    first_page: Option<Bytes>,
     request_id: String,
     admission: Arc<Admission>,
 }
 
-impl Pages {
+impl PageStream {
     fn into_stream(self) -> impl Stream<Item = io::Result<Bytes>> + Send {
         futures_util::stream::unfold(self, |mut pages| async move {
             let chunk = pages.next_chunk().await?;
-            Some((Ok(pages.admission.hold_next(chunk)), pages))
+            Some((Ok(pages.admission.attach_to_chunk(chunk)), pages))
         })
     }
 
     async fn next_chunk(&mut self) -> Option<Bytes> {
-        if let Some(first) = self.first.take().filter(|first| !first.is_empty()) {
+        if let Some(first) = self.first_page.take().filter(|first| !first.is_empty()) {
             return Some(first);
         }
         let resume = self.resume.take()?;
-        if self.left == Some(0) {
+        if self.entries_left == Some(0) {
             return None;
         }
         self.op.resume = Some(resume);
-        self.op.limit = STREAM_PAGE.min(self.left.unwrap_or(u64::MAX));
+        self.op.limit = STREAM_PAGE_ENTRIES.min(self.entries_left.unwrap_or(u64::MAX));
         let page = self.service.kv().list(&self.context, self.read, self.op.clone());
         let stopping = self.service.stopping();
         let page = match stopping.run_until_cancelled(page).await {
@@ -334,18 +345,18 @@ impl Pages {
         };
         match page {
             Ok(page) => {
-                self.left = self.left.map(|left| left.saturating_sub(page.items.len() as u64));
+                self.entries_left = self.entries_left.map(|left| left.saturating_sub(page.items.len() as u64));
                 self.resume = page.next.clone();
-                Some(lines(&self.service, &page, self.op.keys_only))
+                Some(page_to_ndjson(&self.service, &page, self.op.keys_only))
             }
-            Err(failure) => Some(self.problem_line(failure)),
+            Err(failure) => Some(self.format_problem_line(failure)),
         }
     }
 
     /// Formats a failure as the stream's last line, because the status code has already been sent.
-    fn problem_line(&self, failure: Failure) -> Bytes {
+    fn format_problem_line(&self, failure: Failure) -> Bytes {
         let revision = Some(self.service.header().revision);
-        let around = Around { mutates: false, revision, request_id: &self.request_id, pretty: false };
+        let around = ProblemContext { is_write: false, revision, request_id: &self.request_id, pretty: false };
         let mut line = br#"{"type":"problem","problem":"#.to_vec();
         line.extend_from_slice(&Problem::from(failure).to_json(around));
         line.extend_from_slice(b"}\n");
@@ -354,35 +365,35 @@ impl Pages {
 }
 
 pub(crate) async fn delete(call: &mut Call) -> Outcome {
-    let query = call.query(&DELETE)?;
-    let range = delete_range(&query)?;
-    let context = call.context(&query)?;
-    let prev_kv = query.flag("prev")?;
-    if query.flag("dry_run")? {
-        return dry_run(call, &context, range, prev_kv).await;
+    let query = call.parse_query(&DELETE)?;
+    let range = parse_delete_range(&query)?;
+    let context = call.build_context(&query)?;
+    let prev_kv = query.get_flag("prev")?;
+    if query.get_flag("dry_run")? {
+        return dry_run_delete(call, &context, range, prev_kv).await;
     }
-    let idempotency = idempotency::of(call, &query, b"", &context.caller)?;
+    let idempotency = idempotency::from_request(call, &query, b"", &context.caller)?;
     let op = Op::Delete { range, prev_kv };
     let answer = call.service.kv().run_op(&context, op, idempotency).await?;
     let mut json = Writer::with_capacity(64);
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {
             Some(OpReply::Delete { deleted, prev }) => {
-                dto::deleted(&mut json, *deleted, revision, prev_kv.then_some(prev));
+                dto::write_delete_result(&mut json, *deleted, revision, prev_kv.then_some(prev));
             }
-            _ => return Err(foreign("another operation's reply")),
+            _ => return Err(unexpected_reply_error("another operation's reply")),
         },
-        Reply::Outcome { revision, .. } => dto::outcome_only(&mut json, None, revision),
-        _ => return Err(foreign("another command's reply")),
+        Reply::Outcome { revision, .. } => dto::write_outcome_only_replay(&mut json, None, revision),
+        _ => return Err(unexpected_reply_error("another command's reply")),
     }
-    idempotency::written(call, StatusCode::OK, answer.header, answer.replayed, json)
+    idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
 /// Reads the range to delete. It must be given in exactly one way, and omitting it never means all keys.
-fn delete_range(query: &Query) -> Result<KeyRange, Problem> {
-    let prefix = query.bytes("prefix");
-    let span = span(query)?;
-    let all = query.flag("all")?;
+fn parse_delete_range(query: &Query) -> Result<KeyRange, Problem> {
+    let prefix = query.get_bytes("prefix");
+    let span = parse_start_and_end(query)?;
+    let all = query.get_flag("all")?;
     match (prefix, span, all) {
         (Some(prefix), None, false) if !prefix.is_empty() => Ok(KeyRange::prefix(prefix.to_vec())),
         (None, Some(range), false) => Ok(range),
@@ -394,39 +405,39 @@ fn delete_range(query: &Query) -> Result<KeyRange, Problem> {
 }
 
 /// Counts the keys for a dry run, which costs far less than simulating the delete.
-async fn dry_run(call: &mut Call, context: &Context, range: KeyRange, prev_kv: bool) -> Outcome {
+async fn dry_run_delete(call: &mut Call, context: &Context, range: KeyRange, prev_kv: bool) -> Outcome {
     let delete = Txn { success: vec![Op::Delete { range: range.clone(), prev_kv }], ..Txn::default() };
     let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(Command::Txn(delete)) };
-    call.service.confirm(context).await?;
+    call.service.read_barrier(context).await?;
     call.service.auth().authorize(&context.caller, &command)?;
     let context = &Context { caller: Caller::System, ..context.clone() };
-    let op = ListOp { keys_only: true, count: true, ..ListOp::newest(range, DRY_RUN_KEYS_MAX as u64) };
+    let op = ListOp { keys_only: true, count: true, ..ListOp::at_latest_revision(range, DRY_RUN_KEYS_MAX as u64) };
     let answer = call.service.kv().list(context, ReadOptions::default(), op).await?;
     let page = answer.body;
-    let key = |kv: KeyValue| TriedKey { key: kv.key, change: KeyChange::Deleted };
+    let key = |kv: KeyValue| DryRunKey { key: kv.key, change: KeyChange::Deleted };
     let deleted = page.count.unwrap_or(0);
-    let tried = Tried { deleted, keys: page.items.into_iter().map(key).collect(), ..Tried::default() };
+    let tried = DryRunEffects { deleted, keys: page.items.into_iter().map(key).collect(), ..DryRunEffects::default() };
     let mut json = Writer::with_capacity(256);
-    json.open();
-    json.count("deleted", deleted);
-    json.int("revision", page.revision);
-    json.bool("dry_run", true);
-    write_keys(call, &mut json, &tried).await;
-    json.close();
-    call.json(StatusCode::OK, Some(answer.header), json)
+    json.begin_object();
+    json.write_u64("deleted", deleted);
+    json.write_i64("revision", page.revision);
+    json.write_bool("dry_run", true);
+    write_keys_and_watchers(call, &mut json, &tried).await;
+    json.end_object();
+    call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn query(raw: &str, names: &Names) -> Query {
+    fn parse_query(raw: &str, names: &AllowedParams) -> Query {
         Query::parse(Some(raw), names).unwrap()
     }
 
     #[test]
-    fn a_range_delete_says_what_in_exactly_one_way() {
-        let range = |raw: &str| delete_range(&query(raw, &DELETE)).map_err(|problem| problem.code());
+    fn range_delete_needs_exactly_one_range_selector() {
+        let range = |raw: &str| parse_delete_range(&parse_query(raw, &DELETE)).map_err(|problem| problem.code());
         assert_eq!(range("prefix=a"), Ok(KeyRange::prefix("a")));
         assert_eq!(range("all"), Ok(KeyRange::all()));
         assert_eq!(range("start=a&end=b"), Ok(KeyRange { start: "a".into(), end: Some("b".into()) }));
@@ -441,11 +452,11 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_continues_its_own_query_only() {
-        let first = Listing::of(&query("prefix=a/&limit=2", &GET), false).unwrap();
+    fn cursor_is_valid_only_for_its_own_query() {
+        let first = ListRequest::from_query(&parse_query("prefix=a/&limit=2", &GET), false).unwrap();
         let page = ListPage { next: Some("a/2".into()), revision: 9, ..ListPage::default() };
         let cursor = first.next_cursor(&page).unwrap();
-        let next = |raw: &str| Listing::of(&query(&format!("{raw}&cursor={cursor}"), &GET), false);
+        let next = |raw: &str| ListRequest::from_query(&parse_query(&format!("{raw}&cursor={cursor}"), &GET), false);
         let second = next("prefix=a/&limit=500").unwrap();
         assert_eq!((second.op.revision, second.op.resume.as_deref()), (9, Some(&b"a/2"[..])));
         for other in ["prefix=a", "prefix=a/&order=desc", "prefix=a/&delimiter=/", "prefix=a/&revision=8"] {
@@ -455,8 +466,9 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_clamped_and_senseless_mixtures_refused() {
-        let limit = |raw: &str| Listing::of(&query(raw, &GET), false).map(|listing| listing.op.limit).ok();
+    fn limits_are_clamped_and_conflicting_options_rejected() {
+        let limit =
+            |raw: &str| ListRequest::from_query(&parse_query(raw, &GET), false).map(|listing| listing.op.limit).ok();
         assert_eq!(limit(""), Some(1000));
         assert_eq!(limit("limit=20000"), Some(10_000));
         assert_eq!(limit("limit=0"), None);
@@ -467,7 +479,7 @@ mod tests {
             ("count", true),
             ("prefix=a&start=a&end=b", false),
         ] {
-            assert!(Listing::of(&query(raw, &GET), ndjson).is_err(), "{raw}");
+            assert!(ListRequest::from_query(&parse_query(raw, &GET), ndjson).is_err(), "{raw}");
         }
     }
 }

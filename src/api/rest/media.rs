@@ -4,32 +4,32 @@
 use crate::model::limits::CONTENT_TYPE_BYTES_MAX;
 
 /// Describes a valid content type, for error messages.
-pub(super) const EXPECTED: &str = "a media type such as `text/plain; charset=utf-8`, at most 256 bytes";
+pub(super) const EXPECTED_MEDIA_TYPE: &str = "a media type such as `text/plain; charset=utf-8`, at most 256 bytes";
 
 pub(super) fn is_media_type(text: &str) -> bool {
-    text.len() <= CONTENT_TYPE_BYTES_MAX && media_type(text.as_bytes()).is_some()
+    text.len() <= CONTENT_TYPE_BYTES_MAX && validate_media_type(text.as_bytes()).is_some()
 }
 
-fn media_type(text: &[u8]) -> Option<()> {
-    let rest = token(text)?.strip_prefix(b"/")?;
-    let mut rest = token(rest)?;
+fn validate_media_type(text: &[u8]) -> Option<()> {
+    let rest = skip_token(text)?.strip_prefix(b"/")?;
+    let mut rest = skip_token(rest)?;
     while !rest.is_empty() {
-        rest = parameter(blanks(blanks(rest).strip_prefix(b";")?))?;
+        rest = skip_parameter(skip_whitespace(skip_whitespace(rest).strip_prefix(b";")?))?;
     }
     Some(())
 }
 
 /// Skips one `name=value` parameter, or an empty one as between two semicolons, and returns the rest.
-fn parameter(text: &[u8]) -> Option<&[u8]> {
-    let Some(rest) = token(text) else { return Some(text).filter(|text| text.is_empty() || text[0] == b';') };
+fn skip_parameter(text: &[u8]) -> Option<&[u8]> {
+    let Some(rest) = skip_token(text) else { return Some(text).filter(|text| text.is_empty() || text[0] == b';') };
     let rest = rest.strip_prefix(b"=")?;
     match rest.strip_prefix(b"\"") {
-        Some(quoted) => end_of_quoted(quoted),
-        None => token(rest),
+        Some(quoted) => skip_quoted_string(quoted),
+        None => skip_token(rest),
     }
 }
 
-fn end_of_quoted(mut text: &[u8]) -> Option<&[u8]> {
+fn skip_quoted_string(mut text: &[u8]) -> Option<&[u8]> {
     loop {
         text = match text {
             [b'"', rest @ ..] => return Some(rest),
@@ -41,13 +41,13 @@ fn end_of_quoted(mut text: &[u8]) -> Option<&[u8]> {
     }
 }
 
-fn blanks(text: &[u8]) -> &[u8] {
+fn skip_whitespace(text: &[u8]) -> &[u8] {
     let end = text.iter().position(|byte| !matches!(byte, b' ' | b'\t')).unwrap_or(text.len());
     &text[end..]
 }
 
 /// Skips a token of at least one character and returns the rest.
-fn token(text: &[u8]) -> Option<&[u8]> {
+fn skip_token(text: &[u8]) -> Option<&[u8]> {
     let in_token = |byte: &u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(byte);
     let end = text.iter().position(|byte| !in_token(byte)).unwrap_or(text.len());
     (end > 0).then(|| &text[end..])
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn media_types_are_told_from_other_text() {
+    fn only_well_formed_media_types_are_accepted() {
         for fine in [
             "text/plain",
             "application/vnd.api+json",

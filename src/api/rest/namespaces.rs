@@ -1,9 +1,12 @@
 //! `/v1/namespaces`: namespaces, their usage and their limits.
 
-use super::accounts::{change, deleted, list, located, maybe_text, members, missing, one, strings, texts};
+use super::accounts::{
+    missing_field_error, parse_body_fields, read_write_request, respond_deleted, respond_with_json, respond_with_list,
+    take_string_array, with_location_header, write_string_array, write_string_or_null,
+};
 use super::fields::Fields;
-use super::query::Names;
-use crate::api::call::{ALWAYS, Call, Outcome, READ, WRITE, read_options};
+use super::query::AllowedParams;
+use crate::api::call::{ALWAYS, Call, Outcome, READ, WRITE, parse_read_options};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::status::Code;
@@ -12,12 +15,12 @@ use crate::service::{NamespaceInfo, NamespaceSettings};
 use hyper::StatusCode;
 use std::time::Duration;
 
-const READS: Names = Names { allowed: &[READ, ALWAYS] };
-const DELETE: Names = Names { allowed: &[&["confirm"], WRITE, ALWAYS] };
+const GET_PARAMS: AllowedParams = AllowedParams { allowed: &[READ, ALWAYS] };
+const DELETE: AllowedParams = AllowedParams { allowed: &[&["confirm"], WRITE, ALWAYS] };
 
 /// The settings that a request changes. `None` leaves a setting as it is.
 #[derive(Debug, Default)]
-struct Wanted {
+struct SettingsPatch {
     bytes: Option<u64>,
     keys: Option<Option<u64>>,
     leases: Option<Option<u64>>,
@@ -27,18 +30,26 @@ struct Wanted {
     hosts: Option<Vec<String>>,
 }
 
-impl Wanted {
-    fn read(fields: &mut Fields<'_>) -> Result<Self, Problem> {
-        let bytes = match limit(fields, "max_bytes", Fields::int)? {
-            Some(None) => return Err(fields.wrong("max_bytes", "a number: a namespace always has a quota")),
+impl SettingsPatch {
+    fn from_fields(fields: &mut Fields<'_>) -> Result<Self, Problem> {
+        let bytes = match take_limit_field(fields, "max_bytes", Fields::take_int)? {
+            Some(None) => {
+                return Err(fields.invalid_field_error("max_bytes", "a number: a namespace always has a quota"));
+            }
             bytes => bytes.flatten(),
         };
-        let (keys, leases) = (limit(fields, "max_keys", Fields::int)?, limit(fields, "max_leases", Fields::int)?);
+        let (keys, leases) = (
+            take_limit_field(fields, "max_keys", Fields::take_int)?,
+            take_limit_field(fields, "max_leases", Fields::take_int)?,
+        );
         let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
-        let history_ms = limit(fields, "max_history", |fields, name| Ok(fields.duration(name)?.map(millis)))?;
-        let (requests, watches) =
-            (limit(fields, "max_requests", Fields::int)?, limit(fields, "max_watches", Fields::int)?);
-        let hosts = strings(fields, "hosts")?;
+        let history_ms =
+            take_limit_field(fields, "max_history", |fields, name| Ok(fields.take_duration(name)?.map(millis)))?;
+        let (requests, watches) = (
+            take_limit_field(fields, "max_requests", Fields::take_int)?,
+            take_limit_field(fields, "max_watches", Fields::take_int)?,
+        );
+        let hosts = take_string_array(fields, "hosts")?;
         Ok(Self { bytes, keys, leases, history_ms, requests, watches, hosts })
     }
 
@@ -57,7 +68,7 @@ impl Wanted {
 }
 
 /// Reads a limit. Returns `None` if the field is absent, and `Some(None)` for `null`, which removes the limit.
-fn limit<'a>(
+fn take_limit_field<'a>(
     fields: &mut Fields<'a>,
     name: &'static str,
     read: impl FnOnce(&mut Fields<'a>, &'static str) -> Result<Option<i64>, Problem>,
@@ -65,7 +76,7 @@ fn limit<'a>(
     if fields.take_null(name) {
         return Ok(Some(None));
     }
-    let wrong = fields.wrong(name, "greater than 0, or null for no limit");
+    let wrong = fields.invalid_field_error(name, "greater than 0, or null for no limit");
     match read(fields, name)? {
         None => Ok(None),
         Some(limit) => u64::try_from(limit).ok().filter(|limit| *limit > 0).map(|limit| Some(Some(limit))).ok_or(wrong),
@@ -73,86 +84,91 @@ fn limit<'a>(
 }
 
 /// Formats a duration in the largest unit that divides it evenly.
-fn duration(ms: u64) -> String {
+fn format_duration(ms: u64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
     let whole = units.into_iter().find(|(unit_ms, _)| ms.is_multiple_of(*unit_ms));
     whole.map_or_else(|| format!("{ms}ms"), |(unit_ms, name)| format!("{}{name}", ms / unit_ms))
 }
 
-fn write(json: &mut Writer, NamespaceInfo { name, limits, hosts, usage, is_stopped }: &NamespaceInfo) {
+fn write_namespace(json: &mut Writer, NamespaceInfo { name, limits, hosts, usage, is_stopped }: &NamespaceInfo) {
     let maybe = |json: &mut Writer, name: &str, count: Option<u64>| match count {
-        Some(count) => json.count(name, count),
-        None => json.raw(name, b"null"),
+        Some(count) => json.write_u64(name, count),
+        None => json.write_raw_json(name, b"null"),
     };
-    json.open();
-    json.text("name", name);
-    json.int("revision", usage.revision);
-    json.int("compacted_revision", usage.compacted_revision);
-    json.count("keys", usage.keys);
-    json.count("bytes", usage.bytes);
-    json.count("leases", usage.leases);
+    json.begin_object();
+    json.write_string("name", name);
+    json.write_i64("revision", usage.revision);
+    json.write_i64("compacted_revision", usage.compacted_revision);
+    json.write_u64("keys", usage.keys);
+    json.write_u64("bytes", usage.bytes);
+    json.write_u64("leases", usage.leases);
     maybe(json, "max_keys", limits.keys);
-    json.count("max_bytes", limits.bytes);
+    json.write_u64("max_bytes", limits.bytes);
     maybe(json, "max_leases", limits.leases);
-    maybe_text(json, "max_history", limits.history_ms.map(duration).as_deref());
+    write_string_or_null(json, "max_history", limits.history_ms.map(format_duration).as_deref());
     maybe(json, "max_requests", limits.requests);
     maybe(json, "max_watches", limits.watches);
-    texts(json, "hosts", hosts);
+    write_string_array(json, "hosts", hosts);
     if *is_stopped {
-        json.bool("stopped", true);
+        json.write_bool("stopped", true);
     }
-    json.close();
+    json.end_object();
 }
 
-pub(crate) async fn get_all(call: &mut Call) -> Outcome {
-    let query = call.query(&READS)?;
-    call.accepts(&["application/json"])?;
-    let answer = call.service.namespace_table().list(&call.context(&query)?, read_options(&query)?).await?;
-    list(call, "namespaces", &answer, write)
+pub(crate) async fn list_namespaces(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&GET_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let answer = call.service.namespace_table().list(&call.build_context(&query)?, parse_read_options(&query)?).await?;
+    respond_with_list(call, "namespaces", &answer, write_namespace)
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
-    let query = call.query(&READS)?;
-    call.accepts(&["application/json"])?;
+    let query = call.parse_query(&GET_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
     let name = call.require_name("name", "namespace")?;
-    let answer = call.service.namespace_table().describe(&call.context(&query)?, read_options(&query)?, &name).await?;
-    one(call, StatusCode::OK, answer.header, |json| write(json, &answer.body))
+    let answer = call
+        .service
+        .namespace_table()
+        .describe(&call.build_context(&query)?, parse_read_options(&query)?, &name)
+        .await?;
+    respond_with_json(call, StatusCode::OK, answer.header, |json| write_namespace(json, &answer.body))
 }
 
 pub(crate) async fn add(call: &mut Call) -> Outcome {
-    let (context, body) = change(call).await?;
-    let mut fields = members(&body)?;
-    let name = fields.text("name")?.ok_or_else(|| missing("name"))?.into_owned();
-    let wanted = Wanted::read(&mut fields)?;
-    fields.finish()?;
+    let (context, body) = read_write_request(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let name = fields.take_string("name")?.ok_or_else(|| missing_field_error("name"))?.into_owned();
+    let wanted = SettingsPatch::from_fields(&mut fields)?;
+    fields.reject_unknown_fields()?;
     let answer = call.service.namespace_table().create(&context, &name, |now| wanted.apply_to(now)).await?;
-    let reply = one(call, StatusCode::CREATED, answer.header, |json| write(json, &answer.body))?;
-    Ok(located(reply, "namespaces", &name))
+    let reply =
+        respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_namespace(json, &answer.body))?;
+    Ok(with_location_header(reply, "namespaces", &name))
 }
 
 pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let name = call.require_name("name", "namespace")?;
-    let (context, body) = change(call).await?;
-    let mut fields = members(&body)?;
-    let wanted = Wanted::read(&mut fields)?;
-    fields.finish()?;
+    let (context, body) = read_write_request(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let wanted = SettingsPatch::from_fields(&mut fields)?;
+    fields.reject_unknown_fields()?;
     let answer = call.service.namespace_table().update(&context, &name, |now| wanted.apply_to(now)).await?;
-    one(call, StatusCode::OK, answer.header, |json| write(json, &answer.body))
+    respond_with_json(call, StatusCode::OK, answer.header, |json| write_namespace(json, &answer.body))
 }
 
 pub(crate) async fn delete(call: &mut Call) -> Outcome {
     let name = call.require_name("name", "namespace")?;
-    let query = call.query(&DELETE)?;
-    super::idempotency::refuse(call)?;
-    let context = call.context(&query)?;
-    if query.text("confirm")? != Some(&*name) {
-        let info = call.service.namespace_table().describe(&context, read_options(&query)?, &name).await?.body;
+    let query = call.parse_query(&DELETE)?;
+    super::idempotency::reject_if_present(call)?;
+    let context = call.build_context(&query)?;
+    if query.get_string("confirm")? != Some(&*name) {
+        let info = call.service.namespace_table().describe(&context, parse_read_options(&query)?, &name).await?.body;
         let detail = format!("this deletes the namespace {name} with its {} keys, for good", info.usage.keys);
         let hint = format!("add confirm={name} to the query if that is what you want");
-        return Err(Problem::new(Code::PreconditionFailed, detail).hint(hint));
+        return Err(Problem::new(Code::PreconditionFailed, detail).with_hint(hint));
     }
     let answer = call.service.namespace_table().delete(&context, &name).await?;
-    deleted(call, answer.header)
+    respond_deleted(call, answer.header)
 }
 
 #[cfg(test)]
@@ -160,8 +176,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_shown_as_they_are_typed() {
-        let shown = [604_800_000, 5_400_000, 60_000, 1_000, 1_500].map(duration);
+    fn durations_are_formatted_in_the_largest_whole_unit() {
+        let shown = [604_800_000, 5_400_000, 60_000, 1_000, 1_500].map(format_duration);
         assert_eq!(shown, ["7d", "90m", "1m", "1s", "1500ms"]);
     }
 }

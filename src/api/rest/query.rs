@@ -8,18 +8,18 @@ use std::time::Duration;
 
 /// The parameter names that one operation accepts.
 #[derive(Debug)]
-pub(crate) struct Names {
+pub(crate) struct AllowedParams {
     pub(crate) allowed: &'static [&'static [&'static str]],
 }
 
 /// Extracts `ns` from a raw query, before the operation's other parameters are known.
-pub(crate) fn namespace(raw: Option<&str>) -> Result<Option<String>, Problem> {
+pub(crate) fn parse_namespace_param(raw: Option<&str>) -> Result<Option<String>, Problem> {
     for part in raw.unwrap_or_default().split('&') {
         let (name, value) = part.split_once('=').unwrap_or((part, ""));
         if form_decode(name).is_some_and(|name| name == b"ns") {
             let named = form_decode(value).and_then(|value| String::from_utf8(value).ok());
             let named = named.filter(|name| !name.is_empty());
-            return named.map(Some).ok_or_else(|| Problem::parameter("ns", "`ns` names no namespace"));
+            return named.map(Some).ok_or_else(|| Problem::invalid_parameter("ns", "`ns` names no namespace"));
         }
     }
     Ok(None)
@@ -33,21 +33,26 @@ pub(crate) struct Query {
 
 impl Query {
     #[cfg(test)]
-    pub(crate) fn parse(raw: Option<&str>, names: &Names) -> Result<Self, Problem> {
-        Self::parse_with(raw, names, &[], &[])
+    pub(crate) fn parse(raw: Option<&str>, names: &AllowedParams) -> Result<Self, Problem> {
+        Self::parse_with_extra_names(raw, names, &[], &[])
     }
 
     /// Parses one parameter, and ignores all others.
-    pub(super) fn parse_one(raw: Option<&str>, name: &str) -> Result<Self, Problem> {
+    pub(super) fn parse_single_param(raw: Option<&str>, name: &str) -> Result<Self, Problem> {
         let is_wanted =
             |part: &&str| part.split('=').next().and_then(form_decode).is_some_and(|found| found == name.as_bytes());
-        Self::parse_with(raw.unwrap_or_default().split('&').find(is_wanted), &Names { allowed: &[] }, &[name], &[])
+        Self::parse_with_extra_names(
+            raw.unwrap_or_default().split('&').find(is_wanted),
+            &AllowedParams { allowed: &[] },
+            &[name],
+            &[],
+        )
     }
 
     /// Accepts `names` and `more_names`. Only those in `repeatable` may be given more than once.
-    pub(crate) fn parse_with(
+    pub(crate) fn parse_with_extra_names(
         raw: Option<&str>,
-        names: &Names,
+        names: &AllowedParams,
         more_names: &[&str],
         repeatable: &[&str],
     ) -> Result<Self, Problem> {
@@ -59,19 +64,19 @@ impl Query {
                 None => (part, None),
             };
             let name = form_decode(name).and_then(|name| String::from_utf8(name).ok());
-            let name =
-                name.ok_or_else(|| Problem::parameter(part, "a parameter's name is not valid percent-encoded UTF-8"))?;
+            let name = name.ok_or_else(|| {
+                Problem::invalid_parameter(part, "a parameter's name is not valid percent-encoded UTF-8")
+            })?;
             if !names.allowed.iter().any(|group| group.contains(&&*name)) && !more_names.contains(&&*name) {
-                return Err(unknown(&name, names.allowed.iter().copied().flatten().copied()));
+                return Err(unknown_name_error(&name, names.allowed.iter().copied().flatten().copied()));
             }
             if !repeatable.contains(&&*name) && query.pairs.iter().any(|(known, _)| *known == name) {
-                return Err(Problem::parameter(&name, format!("`{name}` is given more than once")));
+                return Err(Problem::invalid_parameter(&name, format!("`{name}` is given more than once")));
             }
             let value = match value {
-                Some(value) => Some(
-                    form_decode(value)
-                        .ok_or_else(|| Problem::parameter(&name, format!("`{name}` has a malformed percent escape")))?,
-                ),
+                Some(value) => Some(form_decode(value).ok_or_else(|| {
+                    Problem::invalid_parameter(&name, format!("`{name}` has a malformed percent escape"))
+                })?),
                 None => None,
             };
             query.pairs.push((name, value));
@@ -83,33 +88,33 @@ impl Query {
         self.pairs.iter().find(|(known, _)| known == name).map(|(_, value)| value)
     }
 
-    pub(crate) fn has(&self, name: &str) -> bool {
+    pub(crate) fn contains(&self, name: &str) -> bool {
         self.find(name).is_some()
     }
 
     /// Returns a parameter's value, which is empty for a bare name.
-    pub(crate) fn bytes(&self, name: &str) -> Option<&[u8]> {
+    pub(crate) fn get_bytes(&self, name: &str) -> Option<&[u8]> {
         self.find(name).map(|value| value.as_deref().unwrap_or_default())
     }
 
     /// Returns every value of a repeatable parameter, in order.
-    pub(crate) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
+    pub(crate) fn get_all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         let named = self.pairs.iter().filter(move |(known, _)| known == name);
         named.map(|(_, value)| value.as_deref().unwrap_or_default())
     }
 
-    pub(crate) fn text(&self, name: &str) -> Result<Option<&str>, Problem> {
-        let Some(bytes) = self.bytes(name) else { return Ok(None) };
+    pub(crate) fn get_string(&self, name: &str) -> Result<Option<&str>, Problem> {
+        let Some(bytes) = self.get_bytes(name) else { return Ok(None) };
         let text = std::str::from_utf8(bytes);
-        text.map(Some).map_err(|_| Problem::parameter(name, format!("`{name}` is not UTF-8")))
+        text.map(Some).map_err(|_| Problem::invalid_parameter(name, format!("`{name}` is not UTF-8")))
     }
 
     /// Returns true for a bare name or `true`, and false for an absent one or `false`.
-    pub(crate) fn flag(&self, name: &str) -> Result<bool, Problem> {
-        Ok(self.maybe_flag(name)?.unwrap_or(false))
+    pub(crate) fn get_flag(&self, name: &str) -> Result<bool, Problem> {
+        Ok(self.get_optional_flag(name)?.unwrap_or(false))
     }
 
-    pub(crate) fn maybe_flag(&self, name: &str) -> Result<Option<bool>, Problem> {
+    pub(crate) fn get_optional_flag(&self, name: &str) -> Result<Option<bool>, Problem> {
         match self.find(name) {
             None => Ok(None),
             Some(None) => Ok(Some(true)),
@@ -117,46 +122,46 @@ impl Query {
                 // Libraries write a parameter without a value as `name=`.
                 b"true" | b"" => Ok(Some(true)),
                 b"false" => Ok(Some(false)),
-                _ => Err(Problem::parameter(name, format!("`{name}` is `true` or `false`"))),
+                _ => Err(Problem::invalid_parameter(name, format!("`{name}` is `true` or `false`"))),
             },
         }
     }
 
-    pub(crate) fn int(&self, name: &str) -> Result<Option<i64>, Problem> {
-        let Some(text) = self.text(name)? else { return Ok(None) };
+    pub(crate) fn get_int(&self, name: &str) -> Result<Option<i64>, Problem> {
+        let Some(text) = self.get_string(name)? else { return Ok(None) };
         let value = text.parse().ok().filter(|_| !text.starts_with('+'));
-        value.map(Some).ok_or_else(|| Problem::parameter(name, format!("`{name}` is not a 64-bit integer")))
+        value.map(Some).ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is not a 64-bit integer")))
     }
 
-    pub(crate) fn revision(&self, name: &str) -> Result<Option<Revision>, Problem> {
-        match self.int(name)? {
+    pub(crate) fn get_revision(&self, name: &str) -> Result<Option<Revision>, Problem> {
+        match self.get_int(name)? {
             Some(outside) if !(0..=REVISION_MAX).contains(&outside) => {
-                Err(Problem::parameter(name, format!("`{name}` is a revision, from 0 to {REVISION_MAX}")))
+                Err(Problem::invalid_parameter(name, format!("`{name}` is a revision, from 0 to {REVISION_MAX}")))
             }
             revision => Ok(revision),
         }
     }
 
     /// Reads an integer that must be at least 1.
-    pub(crate) fn count(&self, name: &str) -> Result<Option<u64>, Problem> {
-        let Some(value) = self.int(name)? else { return Ok(None) };
+    pub(crate) fn get_positive_int(&self, name: &str) -> Result<Option<u64>, Problem> {
+        let Some(value) = self.get_int(name)? else { return Ok(None) };
         let count = u64::try_from(value).ok().filter(|count| *count > 0);
-        count.map(Some).ok_or_else(|| Problem::parameter(name, format!("`{name}` is at least 1")))
+        count.map(Some).ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is at least 1")))
     }
 
-    pub(crate) fn duration(&self, name: &str) -> Result<Option<Duration>, Problem> {
-        let Some(text) = self.text(name)? else { return Ok(None) };
-        parse_duration(text).map(Some).ok_or_else(|| not_a_duration(name))
+    pub(crate) fn get_duration(&self, name: &str) -> Result<Option<Duration>, Problem> {
+        let Some(text) = self.get_string(name)? else { return Ok(None) };
+        parse_duration(text).map(Some).ok_or_else(|| invalid_duration_error(name))
     }
 
-    pub(crate) fn choice<T: Copy>(&self, name: &str, choices: &[(&str, T)]) -> Result<Option<T>, Problem> {
-        let Some(text) = self.text(name)? else { return Ok(None) };
-        choose(name, text, choices).map(Some)
+    pub(crate) fn get_choice<T: Copy>(&self, name: &str, choices: &[(&str, T)]) -> Result<Option<T>, Problem> {
+        let Some(text) = self.get_string(name)? else { return Ok(None) };
+        parse_choice(name, text, choices).map(Some)
     }
 
     /// Returns the parameters in sorted order, without `timeout` and `pretty`, which do not change what a request
     /// means.
-    pub(crate) fn canonical(&self) -> Vec<(&str, &[u8])> {
+    pub(crate) fn canonical_pairs(&self) -> Vec<(&str, &[u8])> {
         let mut pairs: Vec<(&str, &[u8])> = self
             .pairs
             .iter()
@@ -168,48 +173,50 @@ impl Query {
     }
 }
 
-pub(crate) fn not_a_duration(name: &str) -> Problem {
-    Problem::parameter(name, format!("`{name}` is a duration like 500ms, 30s, 5m or 24h, or whole seconds"))
+pub(crate) fn invalid_duration_error(name: &str) -> Problem {
+    Problem::invalid_parameter(name, format!("`{name}` is a duration like 500ms, 30s, 5m or 24h, or whole seconds"))
 }
 
-pub(crate) fn choose<T: Copy>(name: &str, text: &str, choices: &[(&str, T)]) -> Result<T, Problem> {
+pub(crate) fn parse_choice<T: Copy>(name: &str, text: &str, choices: &[(&str, T)]) -> Result<T, Problem> {
     match choices.iter().find(|(choice, _)| *choice == text) {
         Some((_, value)) => Ok(*value),
         None => {
             let all: Vec<_> = choices.iter().map(|(choice, _)| format!("`{choice}`")).collect();
-            Err(Problem::parameter(name, format!("`{name}` is one of {}", all.join(", "))))
+            Err(Problem::invalid_parameter(name, format!("`{name}` is one of {}", all.join(", "))))
         }
     }
 }
 
 /// Builds the error for an unknown name, and suggests a known name if one is close.
-pub(crate) fn unknown<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Problem {
+pub(crate) fn unknown_name_error<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Problem {
     if name == "ns" {
         let problem = "`ns` is not known here: a request for keys, leases or claims has one, in its query";
-        return Problem::parameter(name, problem);
+        return Problem::invalid_parameter(name, problem);
     }
-    let problem = Problem::parameter(name, format!("`{name}` is not known here"));
-    match nearest(name, known) {
-        Some(suggestion) => problem.hint(format!("did you mean `{suggestion}`?")).text("suggestion", suggestion),
+    let problem = Problem::invalid_parameter(name, format!("`{name}` is not known here"));
+    match find_closest_name(name, known) {
+        Some(suggestion) => {
+            problem.with_hint(format!("did you mean `{suggestion}`?")).with_string_field("suggestion", suggestion)
+        }
         None => problem,
     }
 }
 
-fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+fn find_closest_name<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     // Edit distance is quadratic, so skip very long names.
     if name.len() > 64 {
         return None;
     }
     let allowed = (name.chars().count() / 3).clamp(1, 3);
     known
-        .map(|candidate| (distance(name, candidate), candidate))
+        .map(|candidate| (edit_distance(name, candidate), candidate))
         .filter(|(distance, _)| *distance <= allowed)
         .min()
         .map(|(_, candidate)| candidate)
 }
 
 /// Returns the edit distance (optimal string alignment): insertions, deletions, substitutions and adjacent swaps.
-fn distance(a: &str, b: &str) -> usize {
+fn edit_distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     let mut rows: Vec<Vec<usize>> = vec![vec![0; b.len() + 1]; a.len() + 1];
     for (i, row) in rows.iter_mut().enumerate() {
@@ -287,15 +294,16 @@ pub(crate) fn percent_decode(text: &str) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::problem::Around;
+    use crate::api::problem::ProblemContext;
     use proptest::prelude::*;
 
-    const NAMES: Names = Names { allowed: &[&["prefix", "limit", "keys_only", "wait"], &["timeout", "pretty"]] };
+    const NAMES: AllowedParams =
+        AllowedParams { allowed: &[&["prefix", "limit", "keys_only", "wait"], &["timeout", "pretty"]] };
 
     #[test]
-    fn a_namespace_is_found_however_it_is_encoded() {
-        let found = |raw| namespace(Some(raw)).map_err(|_| ());
-        assert_eq!((namespace(None).ok(), found("prefix=ns&nsx=1")), (Some(None), Ok(None)));
+    fn ns_parameter_is_found_in_any_percent_encoding() {
+        let found = |raw| parse_namespace_param(Some(raw)).map_err(|_| ());
+        assert_eq!((parse_namespace_param(None).ok(), found("prefix=ns&nsx=1")), (Some(None), Ok(None)));
         for raw in ["ns=team-a", "a=b&ns=team-a", "n%73=team%2da", "ns=team-a&ns=other"] {
             assert_eq!(found(raw), Ok(Some("team-a".to_owned())), "{raw}");
         }
@@ -308,67 +316,69 @@ mod tests {
         Query::parse(Some(raw), &NAMES)
     }
 
-    fn text(problem: Problem) -> String {
-        let around = Around { mutates: false, revision: None, request_id: "", pretty: false };
+    fn problem_to_json(problem: Problem) -> String {
+        let around = ProblemContext { is_write: false, revision: None, request_id: "", pretty: false };
         String::from_utf8(problem.to_json(around)).unwrap()
     }
 
     #[test]
-    fn a_typo_is_refused_with_a_suggestion() {
+    fn typo_is_rejected_with_a_suggestion() {
         for (typo, meant) in
             [("prefx=a", "prefix"), ("perfix=a", "prefix"), ("key_only", "keys_only"), ("limits=1", "limit")]
         {
-            let problem = text(parse(typo).unwrap_err());
+            let problem = problem_to_json(parse(typo).unwrap_err());
             assert!(problem.contains(&format!(r#""suggestion":"{meant}""#)), "{typo}: {problem}");
         }
-        let problem = text(parse("zzz=1").unwrap_err());
+        let problem = problem_to_json(parse("zzz=1").unwrap_err());
         assert!(!problem.contains("suggestion"), "{problem}");
-        assert!(!text(parse(&"p".repeat(100_000)).unwrap_err()).contains("suggestion"));
+        assert!(!problem_to_json(parse(&"p".repeat(100_000)).unwrap_err()).contains("suggestion"));
     }
 
     #[test]
-    fn duplicates_escapes_and_names_of_later_versions_are_refused() {
-        assert!(text(parse("limit=1&limit=1").unwrap_err()).contains("more than once"));
+    fn duplicate_parameters_and_bad_escapes_are_rejected() {
+        assert!(problem_to_json(parse("limit=1&limit=1").unwrap_err()).contains("more than once"));
         for malformed in ["prefix=%", "prefix=%4", "prefix=%zz", "prefix=a%2", "%ff=1", "%zz"] {
             assert!(parse(malformed).is_err(), "{malformed}");
         }
     }
 
     #[test]
-    fn only_what_may_be_repeated_is() {
-        let query = Query::parse_with(Some("prefix=a&limit=1&prefix=&prefix"), &NAMES, &[], &["prefix"]).unwrap();
-        assert_eq!(query.all("prefix").collect::<Vec<_>>(), [&b"a"[..], b"", b""]);
-        assert!(Query::parse_with(Some("limit=1&limit=1"), &NAMES, &[], &["prefix"]).is_err());
+    fn only_repeatable_parameters_may_repeat() {
+        let query =
+            Query::parse_with_extra_names(Some("prefix=a&limit=1&prefix=&prefix"), &NAMES, &[], &["prefix"]).unwrap();
+        assert_eq!(query.get_all("prefix").collect::<Vec<_>>(), [&b"a"[..], b"", b""]);
+        assert!(Query::parse_with_extra_names(Some("limit=1&limit=1"), &NAMES, &[], &["prefix"]).is_err());
     }
 
     #[test]
     fn values_are_decoded_to_bytes() {
         let query = parse("prefix=%ff%2F+a%2Bb&&keys_only").unwrap();
-        assert_eq!(query.bytes("prefix"), Some(&b"\xff/ a+b"[..]));
-        assert!(query.text("prefix").is_err());
-        assert!(query.flag("keys_only").unwrap());
-        assert!(!query.flag("pretty").unwrap());
-        assert!(parse("keys_only=maybe").unwrap().flag("keys_only").is_err());
-        assert!(!parse("keys_only=false").unwrap().flag("keys_only").unwrap());
+        assert_eq!(query.get_bytes("prefix"), Some(&b"\xff/ a+b"[..]));
+        assert!(query.get_string("prefix").is_err());
+        assert!(query.get_flag("keys_only").unwrap());
+        assert!(!query.get_flag("pretty").unwrap());
+        assert!(parse("keys_only=maybe").unwrap().get_flag("keys_only").is_err());
+        assert!(!parse("keys_only=false").unwrap().get_flag("keys_only").unwrap());
     }
 
     #[test]
-    fn numbers_name_their_parameter() {
+    fn invalid_number_errors_name_the_parameter() {
         for number in ["99999999999999999999", "-1", "1.5", "", "+1", "0x1", "1e3"] {
-            let problem =
-                text(parse(&format!("limit={number}").replace('+', "%2B")).unwrap().count("limit").unwrap_err());
+            let problem = problem_to_json(
+                parse(&format!("limit={number}").replace('+', "%2B")).unwrap().get_positive_int("limit").unwrap_err(),
+            );
             assert!(problem.contains(r#""parameter":"limit""#), "{number}: {problem}");
         }
         for revision in ["-1", "9007199254740992"] {
-            assert!(parse(&format!("limit={revision}")).unwrap().revision("limit").is_err(), "{revision}");
+            assert!(parse(&format!("limit={revision}")).unwrap().get_revision("limit").is_err(), "{revision}");
         }
-        assert_eq!(parse("limit=9007199254740991").unwrap().revision("limit").unwrap(), Some(REVISION_MAX));
-        assert_eq!(parse("limit=0").unwrap().count("limit").ok(), None);
-        assert_eq!(parse("limit=7").unwrap().count("limit").unwrap(), Some(7));
+        assert_eq!(parse("limit=9007199254740991").unwrap().get_revision("limit").unwrap(), Some(REVISION_MAX));
+        assert_eq!(parse("limit=0").unwrap().get_positive_int("limit").ok(), None);
+        assert_eq!(parse("limit=7").unwrap().get_positive_int("limit").unwrap(), Some(7));
     }
 
     #[test]
-    fn durations() {
+    fn durations_are_parsed_and_invalid_ones_rejected() {
         let table = [
             ("500ms", Some(500)),
             ("30s", Some(30_000)),
@@ -394,10 +404,10 @@ mod tests {
     }
 
     #[test]
-    fn the_canonical_form_ignores_order_and_what_does_not_change_the_meaning() {
+    fn canonical_form_ignores_order_timeout_and_pretty() {
         let (a, b) = (parse("limit=1&prefix=a%2Fb&timeout=1s").unwrap(), parse("prefix=a/b&limit=1&pretty").unwrap());
-        assert_eq!(a.canonical(), b.canonical());
-        assert_ne!(a.canonical(), parse("prefix=a/b&limit=2").unwrap().canonical());
+        assert_eq!(a.canonical_pairs(), b.canonical_pairs());
+        assert_ne!(a.canonical_pairs(), parse("prefix=a/b&limit=2").unwrap().canonical_pairs());
     }
 
     proptest! {
@@ -409,7 +419,7 @@ mod tests {
 
         #[test]
         fn never_panics(raw in "[%&=+a-z0-9\u{e4}]{0,40}") {
-            let _verdict = parse(&raw).map(|query| query.canonical().len());
+            let _verdict = parse(&raw).map(|query| query.canonical_pairs().len());
             let _duration = parse_duration(&raw);
         }
     }

@@ -1,10 +1,10 @@
 //! Rate limits: `/v1/ratelimits/{key}`. Each request carries the policy. The store keeps only the time at which the
 //! limit is fully refilled.
 
-use super::fields::Scalars;
+use super::fields::QueryOrBodyParams;
 use super::keys::KEY_ENCODING;
-use super::kv::foreign;
-use super::query::{Names, Query};
+use super::kv::unexpected_reply_error;
+use super::query::{AllowedParams, Query};
 use super::{dto, idempotency};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
 use crate::api::json::Writer;
@@ -18,9 +18,10 @@ use hyper::StatusCode;
 use std::time::Duration;
 
 const POLICY: &[&str] = &["limit", "per", "burst"];
-const GET: Names = Names { allowed: &[POLICY, KEY_ENCODING, NAMESPACE, ALWAYS] };
-const TAKE: Names = Names { allowed: &[POLICY, &["cost", "strict"], KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
-const RESET: Names = Names { allowed: &[KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
+const GET: AllowedParams = AllowedParams { allowed: &[POLICY, KEY_ENCODING, NAMESPACE, ALWAYS] };
+const TAKE: AllowedParams =
+    AllowedParams { allowed: &[POLICY, &["cost", "strict"], KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
+const RESET: AllowedParams = AllowedParams { allowed: &[KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
 
 /// The shortest interval between two permits for which the store's arithmetic is accurate to 0.1%.
 const INTERVAL_NS_MIN: u128 = 1_000;
@@ -30,102 +31,109 @@ struct Policy {
     rate: Rate,
 }
 
-fn policy(limit: Option<i64>, per: Option<Duration>, burst: Option<i64>) -> Result<Policy, Problem> {
+fn build_policy(limit: Option<i64>, per: Option<Duration>, burst: Option<i64>) -> Result<Policy, Problem> {
     let positive = |name: &str, value: i64| {
         let number = u64::try_from(value).ok().filter(|number| *number > 0);
-        number.ok_or_else(|| Problem::parameter(name, format!("`{name}` is at least 1")))
+        number.ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is at least 1")))
     };
-    let missing = |name: &str| Problem::parameter(name, format!("`{name}` is missing: as in limit=100&per=1m"));
+    let missing = |name: &str| Problem::invalid_parameter(name, format!("`{name}` is missing: as in limit=100&per=1m"));
     let limit = positive("limit", limit.ok_or_else(|| missing("limit"))?)?;
     let per = per.filter(|per| !per.is_zero()).ok_or_else(|| missing("per"))?;
     if per > Duration::from_millis(LEASE_TTL_MAX_MS) {
-        return Err(Problem::parameter("per", "`per` is at most 365 days"));
+        return Err(Problem::invalid_parameter("per", "`per` is at most 365 days"));
     }
     let burst = burst.map_or(Ok(limit), |burst| positive("burst", burst))?;
     // Round up, so that the rate never exceeds the limit.
     let interval_ns = per.as_nanos().div_ceil(u128::from(limit));
     if interval_ns < INTERVAL_NS_MIN {
-        return Err(Problem::parameter("limit", "`limit` is more than one permit per microsecond"));
+        return Err(Problem::invalid_parameter("limit", "`limit` is more than one permit per microsecond"));
     }
     let rate = Rate { interval_ns: u64::try_from(interval_ns).unwrap_or(u64::MAX), burst };
     match rate.refill_ns().filter(|ns| ns / 1_000_000 <= LEASE_TTL_MAX_MS) {
         Some(_) => Ok(Policy { limit, rate }),
-        None => Err(Problem::parameter("burst", "`burst` takes more than 365 days to refill")),
+        None => Err(Problem::invalid_parameter("burst", "`burst` takes more than 365 days to refill")),
     }
 }
 
-fn write(limit: u64, state: &RateState) -> Writer {
+fn state_to_json(limit: u64, state: &RateState) -> Writer {
     let mut json = Writer::with_capacity(128);
-    json.open();
-    members(&mut json, limit, state);
-    json.close();
+    json.begin_object();
+    write_state_fields(&mut json, limit, state);
+    json.end_object();
     json
 }
 
-fn members(json: &mut Writer, limit: u64, state: &RateState) {
-    json.bool("allowed", state.allowed);
-    json.count("limit", limit);
-    json.count("remaining", state.remaining);
-    json.count("retry_after_ms", state.retry_after_ms);
-    json.count("reset_ms", state.reset_ms);
+fn write_state_fields(json: &mut Writer, limit: u64, state: &RateState) {
+    json.write_bool("allowed", state.allowed);
+    json.write_u64("limit", limit);
+    json.write_u64("remaining", state.remaining);
+    json.write_u64("retry_after_ms", state.retry_after_ms);
+    json.write_u64("reset_ms", state.reset_ms);
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
-    let query: Query = call.query(&GET)?;
-    let key = call.key(&query)?;
-    call.accepts(&["application/json"])?;
-    let Policy { limit, rate } = policy(query.int("limit")?, query.duration("per")?, query.int("burst")?)?;
-    let context = call.context(&query)?;
+    let query: Query = call.parse_query(&GET)?;
+    let key = call.decode_key(&query)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let Policy { limit, rate } =
+        build_policy(query.get_int("limit")?, query.get_duration("per")?, query.get_int("burst")?)?;
+    let context = call.build_context(&query)?;
     let answer = call.service.rate_limit().take(&context, &key, rate, 0, None).await?;
-    call.json(StatusCode::OK, Some(answer.header), write(limit, &answer.body))
+    call.json_response(StatusCode::OK, Some(answer.header), state_to_json(limit, &answer.body))
 }
 
-pub(crate) async fn take(call: &mut Call) -> Outcome {
-    let query = call.query(&TAKE)?;
-    let key = call.key(&query)?;
-    let context = call.context(&query)?;
-    call.body_is(&["application/json"])?;
-    let body = receive::whole(call).await?;
-    let mut scalars = Scalars::new(&query, &body)?;
-    let policy = policy(scalars.int("limit")?, scalars.duration("per")?, scalars.int("burst")?);
-    let cost = scalars.int("cost")?.unwrap_or(1);
-    let strict = scalars.flag("strict")?;
-    scalars.finish()?;
+pub(crate) async fn take_permits(call: &mut Call) -> Outcome {
+    let query = call.parse_query(&TAKE)?;
+    let key = call.decode_key(&query)?;
+    let context = call.build_context(&query)?;
+    call.require_content_type(&["application/json"])?;
+    let body = receive::read_whole_body(call).await?;
+    let mut scalars = QueryOrBodyParams::new(&query, &body)?;
+    let policy = build_policy(scalars.take_int("limit")?, scalars.take_duration("per")?, scalars.take_int("burst")?);
+    let cost = scalars.take_int("cost")?.unwrap_or(1);
+    let strict = scalars.take_flag("strict")?;
+    scalars.reject_unknown_fields()?;
     let Policy { limit, rate } = policy?;
     let cost = u64::try_from(cost).ok().filter(|cost| *cost > 0);
-    let cost = cost.ok_or_else(|| Problem::parameter("cost", "`cost` is at least 1"))?;
+    let cost = cost.ok_or_else(|| Problem::invalid_parameter("cost", "`cost` is at least 1"))?;
     if cost > rate.burst {
         let detail = format!("`cost` is {cost}, but at most {} permits can be had at once", rate.burst);
-        return Err(Problem::new(Code::CostOverBurst, detail).text("parameter", "cost"));
+        return Err(Problem::new(Code::CostOverBurst, detail).with_string_field("parameter", "cost"));
     }
-    let idempotency = idempotency::of(call, &query, &body, &context.caller)?;
+    let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let answer = call.service.rate_limit().take(&context, &key, rate, cost, idempotency).await?;
     if strict && !answer.body.allowed {
         let mut refusal = Writer::default();
-        members(&mut refusal, limit, &answer.body);
+        write_state_fields(&mut refusal, limit, &answer.body);
         let wait = Duration::from_millis(answer.body.retry_after_ms);
         let detail = format!("{} of {cost} permits are left, try again in {wait:?}", answer.body.remaining);
-        let problem = Problem::new(Code::RateLimited, detail).members(&refusal);
-        return Err(problem.retry_after(answer.body.retry_after_ms.div_ceil(1000)).header(answer.header));
+        let problem = Problem::new(Code::RateLimited, detail).with_fields(&refusal);
+        return Err(problem.with_retry_after(answer.body.retry_after_ms.div_ceil(1000)).with_header(answer.header));
     }
-    idempotency::written(call, StatusCode::OK, answer.header, answer.replayed, write(limit, &answer.body))
+    idempotency::respond_to_write(
+        call,
+        StatusCode::OK,
+        answer.header,
+        answer.replayed,
+        state_to_json(limit, &answer.body),
+    )
 }
 
 pub(crate) async fn reset(call: &mut Call) -> Outcome {
-    let query = call.query(&RESET)?;
-    let key = call.key(&query)?;
-    let context = call.context(&query)?;
-    let idempotency = idempotency::of(call, &query, b"", &context.caller)?;
+    let query = call.parse_query(&RESET)?;
+    let key = call.decode_key(&query)?;
+    let context = call.build_context(&query)?;
+    let idempotency = idempotency::from_request(call, &query, b"", &context.caller)?;
     let answer = call.service.rate_limit().reset(&context, &key, idempotency).await?;
     let mut json = Writer::with_capacity(64);
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {
-            Some(OpReply::Delete { deleted, .. }) => dto::deleted(&mut json, *deleted, revision, None),
-            _ => return Err(foreign("another operation's reply")),
+            Some(OpReply::Delete { deleted, .. }) => dto::write_delete_result(&mut json, *deleted, revision, None),
+            _ => return Err(unexpected_reply_error("another operation's reply")),
         },
-        _ => return Err(foreign("another command's reply")),
+        _ => return Err(unexpected_reply_error("another command's reply")),
     }
-    idempotency::written(call, StatusCode::OK, answer.header, answer.replayed, json)
+    idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
 #[cfg(test)]
@@ -133,11 +141,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn policies_are_exact_or_stricter_and_bounded() {
+    fn policy_rounds_to_a_stricter_rate_and_rejects_bad_values() {
         let minute = Some(Duration::from_secs(60));
-        let hundred = policy(Some(100), minute, None).unwrap();
+        let hundred = build_policy(Some(100), minute, None).unwrap();
         assert_eq!(hundred.rate, Rate { interval_ns: 600_000_000, burst: 100 });
-        assert_eq!(policy(Some(7), minute, Some(2)).unwrap().rate, Rate { interval_ns: 8_571_428_572, burst: 2 });
+        assert_eq!(build_policy(Some(7), minute, Some(2)).unwrap().rate, Rate { interval_ns: 8_571_428_572, burst: 2 });
         for (limit, per, burst) in [
             (None, minute, None),
             (Some(1), None, None),
@@ -148,7 +156,7 @@ mod tests {
             (Some(1), minute, Some(i64::MAX)),
             (Some(i64::MAX), minute, None),
         ] {
-            assert!(policy(limit, per, burst).is_err(), "{limit:?} {per:?} {burst:?}");
+            assert!(build_policy(limit, per, burst).is_err(), "{limit:?} {per:?} {burst:?}");
         }
     }
 }

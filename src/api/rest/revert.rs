@@ -1,11 +1,11 @@
 //! `POST /v1/revert`: restores keys to an earlier revision.
 
 use super::changes::write_differences;
-use super::dto::Values;
-use super::fields::Scalars;
+use super::dto::ValueDisplay;
+use super::fields::QueryOrBodyParams;
 use super::idempotency;
-use super::query::Names;
-use super::trial::write_keys;
+use super::query::AllowedParams;
+use super::trial::write_keys_and_watchers;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
@@ -16,7 +16,7 @@ use crate::service::{ReadOptions, RevertOp};
 use hyper::StatusCode;
 use std::sync::Arc;
 
-const POST: Names = Names {
+const POST: AllowedParams = AllowedParams {
     allowed: &[
         &["key", "prefix", "start", "end", "all", "to", "unchanged_since", "leased", "dry_run"],
         NAMESPACE,
@@ -25,18 +25,18 @@ const POST: Names = Names {
 };
 
 pub(crate) async fn post(call: &mut Call) -> Outcome {
-    let query = call.query(&POST)?;
-    let mut context = call.context(&query)?;
-    call.body_is(&["application/json"])?;
-    let body = receive::whole(call).await?;
-    let idempotency = idempotency::of(call, &query, &body, &context.caller)?;
-    let mut scalars = Scalars::new(&query, &body)?;
-    let range = range(&mut scalars)?;
-    let (to, seen) = (scalars.point("to")?, scalars.revision("unchanged_since")?);
-    let (leased, dry_run) = (scalars.flag("leased")?, scalars.flag("dry_run")?);
-    scalars.finish()?;
-    let to = to.ok_or_else(|| Problem::parameter("to", "`to` is missing: a revision or a time"))?;
-    let to = call.locate(&context, ReadOptions::default(), Some(to)).await?;
+    let query = call.parse_query(&POST)?;
+    let mut context = call.build_context(&query)?;
+    call.require_content_type(&["application/json"])?;
+    let body = receive::read_whole_body(call).await?;
+    let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
+    let mut scalars = QueryOrBodyParams::new(&query, &body)?;
+    let range = parse_revert_range(&mut scalars)?;
+    let (to, seen) = (scalars.take_revision_or_time("to")?, scalars.take_non_negative_int("unchanged_since")?);
+    let (leased, dry_run) = (scalars.take_flag("leased")?, scalars.take_flag("dry_run")?);
+    scalars.reject_unknown_fields()?;
+    let to = to.ok_or_else(|| Problem::invalid_parameter("to", "`to` is missing: a revision or a time"))?;
+    let to = call.resolve_revision(&context, ReadOptions::default(), Some(to)).await?;
     // Skip the generic dry-run response, because this handler reports the changes in full.
     call.dry_run = None;
     context.dry_run = dry_run.then(Arc::default);
@@ -44,48 +44,48 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let plan = planned.body;
     let (seen, left) = (plan.seen, plan.left);
     let mut json = Writer::with_capacity(256);
-    json.open();
+    json.begin_object();
     if let Some(dry_run) = context.dry_run.clone() {
         // Run the revert as a dry run, to find out whether it would be refused.
         call.service.past().revert(&context, plan.clone(), None).await?;
         let tried = dry_run.take().unwrap_or_default();
-        json.bool("dry_run", true);
-        json.int("unchanged_since", seen);
-        call.write_revision(&mut json, "to", to);
+        json.write_bool("dry_run", true);
+        json.write_i64("unchanged_since", seen);
+        call.write_revision_with_time(&mut json, "to", to);
         write_counts(&mut json, tried.written, tried.deleted, left);
-        write_differences(&mut json, &plan.changes, Values::Shown);
-        write_keys(call, &mut json, &tried).await;
-        json.close();
-        return call.json(StatusCode::OK, Some(planned.header), json);
+        write_differences(&mut json, &plan.changes, ValueDisplay::Shown);
+        write_keys_and_watchers(call, &mut json, &tried).await;
+        json.end_object();
+        return call.json_response(StatusCode::OK, Some(planned.header), json);
     }
     let answer = call.service.past().revert(&context, plan, idempotency).await?;
-    json.int("revision", answer.body.revision);
-    call.write_revision(&mut json, "to", to);
+    json.write_i64("revision", answer.body.revision);
+    call.write_revision_with_time(&mut json, "to", to);
     write_counts(&mut json, answer.body.written, answer.body.deleted, left);
-    json.close();
-    idempotency::written(call, StatusCode::OK, answer.header, answer.replayed, json)
+    json.end_object();
+    idempotency::respond_to_write(call, StatusCode::OK, answer.header, answer.replayed, json)
 }
 
 fn write_counts(json: &mut Writer, written: u64, deleted: u64, left: u64) {
-    json.count("written", written);
-    json.count("deleted", deleted);
-    json.count("left_alone", left);
+    json.write_u64("written", written);
+    json.write_u64("deleted", deleted);
+    json.write_u64("left_alone", left);
 }
 
 /// Reads the range to revert. It must be given in exactly one way, and omitting it never means all keys.
-fn range(scalars: &mut Scalars<'_, '_>) -> Result<KeyRange, Problem> {
-    let (key, prefix) = (scalars.bytes("key", "key_base64")?, scalars.bytes("prefix", "prefix_base64")?);
-    let span = (scalars.bytes("start", "start_base64")?, scalars.bytes("end", "end_base64")?);
-    let all = scalars.flag("all")?;
+fn parse_revert_range(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<KeyRange, Problem> {
+    let (key, prefix) = (scalars.take_bytes("key", "key_base64")?, scalars.take_bytes("prefix", "prefix_base64")?);
+    let span = (scalars.take_bytes("start", "start_base64")?, scalars.take_bytes("end", "end_base64")?);
+    let all = scalars.take_flag("all")?;
     match (key, prefix, span, all) {
-        (Some(key), None, (None, None), false) => Ok(KeyRange::key(super::keys::checked(key)?)),
+        (Some(key), None, (None, None), false) => Ok(KeyRange::key(super::keys::validate_key(key)?)),
         (None, Some(prefix), (None, None), false) if !prefix.is_empty() => Ok(KeyRange::prefix(prefix)),
         (None, None, (Some(start), Some(end)), false) if !end.is_empty() => Ok(KeyRange { start, end: Some(end) }),
         (None, None, (None, None), true) => Ok(KeyRange::all()),
         _ => {
             let detail = "it is not said, or in more than one way, which keys to revert";
             let hint = "give `key`, `prefix`, `start` and `end`, or `all`";
-            Err(Problem::new(Code::RangeRequired, detail).hint(hint))
+            Err(Problem::new(Code::RangeRequired, detail).with_hint(hint))
         }
     }
 }

@@ -8,37 +8,40 @@ use crate::api::json::{Node, Value, Writer};
 use crate::api::problem::Problem;
 use crate::model::auth::ON_CALL;
 use crate::model::rule::{Action, CLAIM_KINDS, Rule, Target};
-use crate::model::{Access, KeyRange, Permission, ReadyRole};
+use crate::model::{Access, BuiltinRole, KeyRange, Permission};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
 /// Replaces an empty start with `\0`. A permission must start at a valid key, and keys are never empty.
-fn begin_with_a_key(range: &mut KeyRange) {
+fn replace_empty_range_start(range: &mut KeyRange) {
     if range.start.is_empty() {
         range.start = Bytes::from_static(b"\0");
     }
 }
 
 /// Reads the target that an object's fields name: a key, a range or claims. Returns `None` if they name none.
-pub(super) fn target(fields: &mut Fields<'_>) -> Result<Option<Target>, Problem> {
+pub(super) fn parse_target(fields: &mut Fields<'_>) -> Result<Option<Target>, Problem> {
     let mut found = Vec::new();
-    found.extend(fields.key()?.map(KeyRange::key));
-    found.extend(fields.bytes("prefix", "prefix_base64")?.map(KeyRange::prefix));
-    let (start, end) = (fields.bytes("start", "start_base64")?, fields.bytes("end", "end_base64")?);
+    found.extend(fields.take_key()?.map(KeyRange::key));
+    found.extend(fields.take_bytes("prefix", "prefix_base64")?.map(KeyRange::prefix));
+    let (start, end) = (fields.take_bytes("start", "start_base64")?, fields.take_bytes("end", "end_base64")?);
     if start.is_some() || end.is_some() {
         found.push(KeyRange { start: start.unwrap_or_default(), end });
     }
-    if fields.bool("all")? == Some(true) {
+    if fields.take_bool("all")? == Some(true) {
         found.push(KeyRange::all());
     }
-    found.iter_mut().for_each(begin_with_a_key);
+    found.iter_mut().for_each(replace_empty_range_start);
     let mut found: Vec<Target> = found.into_iter().map(Target::Keys).collect();
     for kind in CLAIM_KINDS {
-        found.extend(fields.text(kind.plural())?.map(|text| Target::Claims { kind, pattern: text.into_owned() }));
+        found
+            .extend(fields.take_string(kind.plural())?.map(|text| Target::Claims { kind, pattern: text.into_owned() }));
     }
     if found.len() > 1 {
         let problem = "only one of `key`, `prefix`, `start` and `end`, `all`, `locks`, `semaphores` and `elections`";
-        return Err(Problem::body(format!("give {problem}")).text("parameter", &fields.path("key")));
+        return Err(
+            Problem::invalid_body(format!("give {problem}")).with_string_field("parameter", &fields.field_path("key"))
+        );
     }
     Ok(found.pop())
 }
@@ -55,20 +58,22 @@ pub(super) fn parse_action(action: &str, target: &Target) -> Option<Action> {
 }
 
 /// Converts a list of rules to permissions. Error messages refer to the list as `name`.
-pub(super) fn read(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<Permission>, Problem> {
+pub(super) fn parse_permissions(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<Permission>, Problem> {
     let mut permissions: BTreeMap<KeyRange, (bool, bool)> = BTreeMap::new();
     for (index, rule) in rules.into_iter().enumerate() {
-        let mut fields = Fields::of(rule, format!("{name}[{index}]"))?;
-        let actions = fields.list("actions")?;
-        let target = target(&mut fields)?;
-        let place = fields.path("actions");
-        let wrong = |problem: String| Problem::body(format!("`{place}`: {problem}")).text("parameter", &place);
+        let mut fields = Fields::from_object(rule, format!("{name}[{index}]"))?;
+        let actions = fields.take_array("actions")?;
+        let target = parse_target(&mut fields)?;
+        let place = fields.field_path("actions");
+        let wrong = |problem: String| {
+            Problem::invalid_body(format!("`{place}`: {problem}")).with_string_field("parameter", &place)
+        };
         if actions.is_empty() {
             return Err(wrong("say what may be done: `read`, `write`, `take` or `lock`".to_owned()));
         }
         for action in actions {
             let Value::String(action) = action.value else { return Err(wrong("each is a string".to_owned())) };
-            if let Some(role) = whole(&action) {
+            if let Some(role) = role_for_global_action(&action) {
                 return Err(wrong(format!("`{action}` is not of any keys: give the user the role `{role}` instead")));
             }
             let Some(target) = &target else {
@@ -85,11 +90,11 @@ pub(super) fn read(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<Permission>, 
             })?;
             for Permission { range, access } in action.to_permissions(target) {
                 let (reads, writes) = permissions.entry(range).or_default();
-                *reads |= access.reads();
-                *writes |= access.writes();
+                *reads |= access.allows_read();
+                *writes |= access.allows_write();
             }
         }
-        fields.finish()?;
+        fields.reject_unknown_fields()?;
     }
     let access = |reads, writes| match (reads, writes) {
         (true, true) => Access::ReadWrite,
@@ -101,45 +106,45 @@ pub(super) fn read(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<Permission>, 
 }
 
 /// Returns the role that grants a global action, or `None` for any other action.
-fn whole(action: &str) -> Option<&'static str> {
+fn role_for_global_action(action: &str) -> Option<&'static str> {
     match action {
         "admin" => Some("root"),
         ON_CALL => Some(ON_CALL),
-        "backup" => Some(ReadyRole::Backup.name()),
-        "operate" => Some(ReadyRole::Operator.name()),
+        "backup" => Some(BuiltinRole::Backup.name()),
+        "operate" => Some(BuiltinRole::Operator.name()),
         _ => None,
     }
 }
 
-pub(super) fn write(json: &mut Writer, rules: impl IntoIterator<Item = Rule>) {
-    json.open_list();
+pub(super) fn write_rules(json: &mut Writer, rules: impl IntoIterator<Item = Rule>) {
+    json.begin_array();
     for rule in rules {
-        json.open();
-        json.name("actions");
-        json.open_list();
-        rule.name_actions().iter().for_each(|action| json.item_text(action));
-        json.close_list();
+        json.begin_object();
+        json.write_field_name("actions");
+        json.begin_array();
+        rule.action_names().iter().for_each(|action| json.write_string_item(action));
+        json.end_array();
         match rule {
-            Rule::On { target: Target::Claims { kind, pattern }, .. } => json.text(kind.plural(), &pattern),
-            Rule::On { target: Target::Keys(range), .. } => keys(json, &range),
+            Rule::On { target: Target::Claims { kind, pattern }, .. } => json.write_string(kind.plural(), &pattern),
+            Rule::On { target: Target::Keys(range), .. } => write_key_range(json, &range),
             Rule::Global(_) => {}
         }
-        json.close();
+        json.end_object();
     }
-    json.close_list();
+    json.end_array();
 }
 
-fn keys(json: &mut Writer, range: &KeyRange) {
+fn write_key_range(json: &mut Writer, range: &KeyRange) {
     if range.start[..] <= b"\0"[..] && range.end.is_none() {
-        json.bool("all", true);
+        json.write_bool("all", true);
     } else if let Some(key) = range.single_key() {
-        json.key(key);
+        json.write_store_key(key);
     } else if *range == KeyRange::prefix(range.start.clone()) {
-        json.bytes("prefix", "prefix_base64", &range.start);
+        json.write_utf8_or_base64("prefix", "prefix_base64", &range.start);
     } else {
-        json.bytes("start", "start_base64", &range.start);
+        json.write_utf8_or_base64("start", "start_base64", &range.start);
         if let Some(end) = &range.end {
-            json.bytes("end", "end_base64", end);
+            json.write_utf8_or_base64("end", "end_base64", end);
         }
     }
 }
@@ -150,21 +155,21 @@ mod tests {
     use crate::api::json::parse;
     use proptest::prelude::*;
 
-    fn permissions(rules: &str) -> Result<Vec<Permission>, Problem> {
+    fn parse_rules_json(rules: &str) -> Result<Vec<Permission>, Problem> {
         match parse(rules.as_bytes()).unwrap().value {
-            Value::Array(rules) => read("rules", rules),
+            Value::Array(rules) => parse_permissions("rules", rules),
             _ => panic!("an array"),
         }
     }
 
-    fn written(permissions: &[Permission]) -> String {
+    fn permissions_to_json(permissions: &[Permission]) -> String {
         let mut json = Writer::default();
-        write(&mut json, crate::model::rule::list_rules(permissions));
+        write_rules(&mut json, crate::model::rule::list_rules(permissions));
         String::from_utf8(json.into_bytes()).unwrap()
     }
 
     #[test]
-    fn rules_read_as_they_are_written() {
+    fn rules_round_trip_through_permissions() {
         let rules = concat!(
             r#"[{"actions":["read"],"all":true},{"actions":["lock"],"elections":"*"},{"actions":["read"],"locks":"a/b"},"#,
             r#"{"actions":["lock"],"locks":"deploy*"},{"actions":["lock"],"semaphores":"builds"},"#,
@@ -172,14 +177,17 @@ mod tests {
             r#"{"actions":["read","write"],"prefix":"app/"},{"actions":["write"],"key":"b"},"#,
             r#"{"actions":["read"],"start":"c","end":"e"},{"actions":["read"],"start":"x"}]"#
         );
-        let found = permissions(rules).unwrap_or_else(|problem| panic!("{problem:?}"));
-        assert_eq!(written(&found), rules);
+        let found = parse_rules_json(rules).unwrap_or_else(|problem| panic!("{problem:?}"));
+        assert_eq!(permissions_to_json(&found), rules);
         let twice = r#"[{"actions":["read"],"key":"b"},{"actions":["write"],"key":"b"}]"#;
-        assert_eq!(written(&permissions(twice).unwrap()), r#"[{"actions":["read","write"],"key":"b"}]"#);
+        assert_eq!(
+            permissions_to_json(&parse_rules_json(twice).unwrap()),
+            r#"[{"actions":["read","write"],"key":"b"}]"#
+        );
     }
 
     #[test]
-    fn what_a_rule_lacks_is_said() {
+    fn invalid_rule_errors_explain_the_problem() {
         for (rules, said) in [
             (r#"[{"prefix":"a"}]"#, "say what may be done"),
             (r#"[{"actions":["read"]}]"#, "say of what"),
@@ -190,14 +198,14 @@ mod tests {
             (r#"[{"actions":["read"],"prefx":"a"}]"#, "say of what"),
             (r#"[{"actions":["read"],"key":"a","locs":"a"}]"#, "`locs`"),
         ] {
-            let problem = format!("{:?}", permissions(rules).unwrap_err());
+            let problem = format!("{:?}", parse_rules_json(rules).unwrap_err());
             assert!(problem.contains(said), "{rules}: {problem}");
         }
     }
 
     proptest! {
         #[test]
-        fn every_permission_reads_as_itself(
+        fn any_permission_round_trips_through_rules(
             start in prop_oneof![
                 "[a/*%]{0,6}".prop_map(String::into_bytes),
                 "(_tenure/take/)?_tenure/(locks|semaphores|elections)/[a/*%2F]{0,6}".prop_map(String::into_bytes),
@@ -211,9 +219,9 @@ mod tests {
                 1 => KeyRange::prefix(start),
                 _ => KeyRange { end: Some([&start[..], b"~"].concat().into()), start: start.into() },
             };
-            begin_with_a_key(&mut range);
+            replace_empty_range_start(&mut range);
             let permission = vec![Permission { range, access }];
-            prop_assert_eq!(&permissions(&written(&permission)).unwrap(), &permission);
+            prop_assert_eq!(&parse_rules_json(&permissions_to_json(&permission)).unwrap(), &permission);
         }
     }
 }

@@ -8,8 +8,8 @@ mod poll;
 mod stream;
 
 use super::keys;
-use super::list::span;
-use super::query::{Names, Query, choose};
+use super::list::parse_start_and_end;
+use super::query::{AllowedParams, Query, parse_choice};
 use super::streaming::{NDJSON, SSE};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::api::problem::Problem;
@@ -20,13 +20,13 @@ use crate::model::limits::{
 use crate::model::{KeyRange, Revision};
 use crate::service::{Context, Kinds, OnCompacted, Point, ReadOptions, WatchRequest, WatchStart};
 use bytes::Bytes;
-use encode::{Format, Shape};
+use encode::{EventOptions, Format};
 use std::time::Duration;
 
 const LAST_EVENT_ID: &str = "last-event-id";
 const REPEATABLE: &[&str] = &["key", "prefix"];
 
-const GET: Names = Names {
+const GET: AllowedParams = AllowedParams {
     allowed: &[
         &["key", "prefix", "start", "end", "after", "initial", "types", "values", "prev", "bookmarks"],
         &["wait", "limit", "on_compacted", "format", "min_revision"],
@@ -36,117 +36,122 @@ const GET: Names = Names {
 };
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
-    let query = call.query_repeating(&GET, REPEATABLE)?;
-    let (mut request, shape) = read(call, &query)?;
-    let timeout = query.duration("timeout")?;
+    let query = call.parse_query_with_repeats(&GET, REPEATABLE)?;
+    let (mut request, shape) = parse_watch_request(call, &query)?;
+    let timeout = query.get_duration("timeout")?;
     if timeout.is_some_and(|timeout| timeout.is_zero()) {
-        return Err(Problem::parameter("timeout", "`timeout` is at least 1ms"));
+        return Err(Problem::invalid_parameter("timeout", "`timeout` is at least 1ms"));
     }
     call.read_fences()?;
     let trail = call.trail.clone();
     let context = Context { trail, ..Context::new(call.caller.clone(), Duration::from_millis(TIMEOUT_DEFAULT_MS)) };
-    if let (WatchStart::Now, Some(point)) = (request.start, query.point("after")?) {
+    if let (WatchStart::Now, Some(point)) = (request.start, query.get_revision_or_time("after")?) {
         let read = ReadOptions { min_revision: request.min_revision, ..ReadOptions::default() };
-        request.start = WatchStart::After(call.locate(&context, read, Some(point)).await?);
+        request.start = WatchStart::After(call.resolve_revision(&context, read, Some(point)).await?);
     }
-    match query.duration("wait")? {
+    match query.get_duration("wait")? {
         Some(wait) => {
-            call.accepts(&["application/json"])?;
+            call.require_acceptable_type(&["application/json"])?;
             let wait = wait.min(Duration::from_millis(WAIT_MAX_MS));
-            let limit = query.count("limit")?.unwrap_or(WATCH_POLL_EVENTS_DEFAULT).min(WATCH_POLL_EVENTS_MAX);
-            poll::answer(call, &context, request, shape, poll::Bounds { wait, limit }).await
+            let limit =
+                query.get_positive_int("limit")?.unwrap_or(WATCH_POLL_EVENTS_DEFAULT).min(WATCH_POLL_EVENTS_MAX);
+            poll::serve_long_poll(call, &context, request, shape, poll::PollLimits { wait, limit }).await
         }
         None => {
-            let format = format(call, &query)?;
-            stream::open(call, &context, request, stream::Manner { format, shape, timeout }).await
+            let format = choose_stream_format(call, &query)?;
+            stream::serve_stream(call, &context, request, stream::StreamOptions { format, shape, timeout }).await
         }
     }
 }
 
-fn read(call: &Call, query: &Query) -> Result<(WatchRequest, Shape), Problem> {
-    let initial = query.flag("initial")?;
-    let polls = query.has("wait");
+fn parse_watch_request(call: &Call, query: &Query) -> Result<(WatchRequest, EventOptions), Problem> {
+    let initial = query.get_flag("initial")?;
+    let polls = query.contains("wait");
     if polls {
-        only_streams(query)?;
-    } else if query.has("limit") {
-        return Err(Problem::parameter("limit", "`limit` is for long-polls: give `wait` too"));
+        reject_stream_only_params(query)?;
+    } else if query.contains("limit") {
+        return Err(Problem::invalid_parameter("limit", "`limit` is for long-polls: give `wait` too"));
     }
     let fallback = if initial { OnCompacted::Resync } else { OnCompacted::Fail };
     let choices = [("fail", OnCompacted::Fail), ("resync", OnCompacted::Resync)];
-    let shape = Shape { values: query.maybe_flag("values")?.unwrap_or(true), prev: query.flag("prev")? };
+    let shape =
+        EventOptions { values: query.get_optional_flag("values")?.unwrap_or(true), prev: query.get_flag("prev")? };
     let request = WatchRequest {
-        targets: targets(query)?,
-        start: start(call, query)?,
+        targets: parse_targets(query)?,
+        start: parse_start(call, query)?,
         initial,
-        on_compacted: query.choice("on_compacted", &choices)?.unwrap_or(fallback),
-        kinds: kinds(query)?,
+        on_compacted: query.get_choice("on_compacted", &choices)?.unwrap_or(fallback),
+        kinds: parse_event_kinds(query)?,
         prev: shape.prev,
         keys_only: !shape.values,
-        progress_every: if polls { None } else { bookmarks(query)? },
-        min_revision: query.revision("min_revision")?,
+        progress_every: if polls { None } else { parse_bookmark_interval(query)? },
+        min_revision: query.get_revision("min_revision")?,
     };
     Ok((request, shape))
 }
 
 /// Refuses the parameters that apply only to streams. Called for long-polls.
-fn only_streams(query: &Query) -> Result<(), Problem> {
+fn reject_stream_only_params(query: &Query) -> Result<(), Problem> {
     for name in ["on_compacted", "bookmarks", "format"] {
-        if query.has(name) {
-            return Err(Problem::parameter(name, format!("`{name}` is for streams: leave it or `wait` out")));
+        if query.contains(name) {
+            return Err(Problem::invalid_parameter(name, format!("`{name}` is for streams: leave it or `wait` out")));
         }
     }
     Ok(())
 }
 
 /// Reads the watched keys, prefixes and at most one range. Without any, the watch covers all keys.
-fn targets(query: &Query) -> Result<Vec<KeyRange>, Problem> {
+fn parse_targets(query: &Query) -> Result<Vec<KeyRange>, Problem> {
     let mut targets = Vec::new();
-    for key in query.all("key") {
-        targets.push(KeyRange::key(keys::checked(Bytes::copy_from_slice(key))?));
+    for key in query.get_all("key") {
+        targets.push(KeyRange::key(keys::validate_key(Bytes::copy_from_slice(key))?));
     }
-    targets.extend(query.all("prefix").map(|prefix| KeyRange::prefix(Bytes::copy_from_slice(prefix))));
-    targets.extend(span(query)?);
+    targets.extend(query.get_all("prefix").map(|prefix| KeyRange::prefix(Bytes::copy_from_slice(prefix))));
+    targets.extend(parse_start_and_end(query)?);
     if targets.is_empty() {
         targets.push(KeyRange::all());
     }
     if targets.len() > WATCH_TARGETS_MAX {
-        let name = if query.has("prefix") { "prefix" } else { "key" };
+        let name = if query.contains("prefix") { "prefix" } else { "key" };
         let detail =
             format!("{} keys, prefixes and ranges are given; one watch follows {WATCH_TARGETS_MAX}", targets.len());
-        return Err(Problem::parameter(name, detail).hint("watch a common prefix, or open several streams"));
+        return Err(
+            Problem::invalid_parameter(name, detail).with_hint("watch a common prefix, or open several streams")
+        );
     }
     Ok(targets)
 }
 
-fn start(call: &Call, query: &Query) -> Result<WatchStart, Problem> {
+fn parse_start(call: &Call, query: &Query) -> Result<WatchStart, Problem> {
     // A time is resolved to a revision later, in `get`.
-    let after = query.point("after")?.and_then(|point| match point {
+    let after = query.get_revision_or_time("after")?.and_then(|point| match point {
         Point::Revision(revision) => Some(revision),
         Point::At(_) | Point::Ago(_) => None,
     });
-    let last = seen_last(call)?;
+    let last = read_last_event_id(call)?;
     // A browser always reconnects with its original URL, so `Last-Event-ID` takes precedence.
     Ok(last.or(after).map_or(WatchStart::Now, WatchStart::After))
 }
 
 /// Returns the revision in `Last-Event-ID`, which is the last one that a reconnecting client saw.
-pub(super) fn seen_last(call: &Call) -> Result<Option<Revision>, Problem> {
+pub(super) fn read_last_event_id(call: &Call) -> Result<Option<Revision>, Problem> {
     match call.header_text(LAST_EVENT_ID)?.map(str::trim) {
         None | Some("") => Ok(None),
-        Some(id) => last_event_id(id).map(Some),
+        Some(id) => parse_last_event_id(id).map(Some),
     }
 }
 
-fn last_event_id(id: &str) -> Result<Revision, Problem> {
+fn parse_last_event_id(id: &str) -> Result<Revision, Problem> {
     let revision = id.parse().ok().filter(|revision| (0..=REVISION_MAX).contains(revision) && !id.starts_with('+'));
-    revision.ok_or_else(|| Problem::parameter(LAST_EVENT_ID, "`Last-Event-ID` is not a revision that a watch gave"))
+    revision
+        .ok_or_else(|| Problem::invalid_parameter(LAST_EVENT_ID, "`Last-Event-ID` is not a revision that a watch gave"))
 }
 
-fn kinds(query: &Query) -> Result<Kinds, Problem> {
-    let Some(text) = query.text("types")? else { return Ok(Kinds::ALL) };
+fn parse_event_kinds(query: &Query) -> Result<Kinds, Problem> {
+    let Some(text) = query.get_string("types")? else { return Ok(Kinds::ALL) };
     let mut kinds = Kinds { puts: false, deletes: false };
     for kind in text.split(',') {
-        if choose("types", kind, &[("put", true), ("delete", false)])? {
+        if parse_choice("types", kind, &[("put", true), ("delete", false)])? {
             kinds.puts = true;
         } else {
             kinds.deletes = true;
@@ -155,25 +160,25 @@ fn kinds(query: &Query) -> Result<Kinds, Problem> {
     Ok(kinds)
 }
 
-fn bookmarks(query: &Query) -> Result<Option<Duration>, Problem> {
-    if query.bytes("bookmarks") == Some(b"off") {
+fn parse_bookmark_interval(query: &Query) -> Result<Option<Duration>, Problem> {
+    if query.get_bytes("bookmarks") == Some(b"off") {
         return Ok(None);
     }
-    let every = query.duration("bookmarks").map_err(|_| bad_bookmarks())?;
+    let every = query.get_duration("bookmarks").map_err(|_| invalid_bookmarks_error())?;
     let every = every.unwrap_or(Duration::from_millis(BOOKMARK_DEFAULT_MS));
     let allowed = Duration::from_millis(BOOKMARK_MIN_MS)..=Duration::from_millis(BOOKMARK_MAX_MS);
-    if allowed.contains(&every) { Ok(Some(every)) } else { Err(bad_bookmarks()) }
+    if allowed.contains(&every) { Ok(Some(every)) } else { Err(invalid_bookmarks_error()) }
 }
 
-fn bad_bookmarks() -> Problem {
-    Problem::parameter("bookmarks", "`bookmarks` is `off`, or a duration between 1s and 5m")
+fn invalid_bookmarks_error() -> Problem {
+    Problem::invalid_parameter("bookmarks", "`bookmarks` is `off`, or a duration between 1s and 5m")
 }
 
-fn format(call: &Call, query: &Query) -> Result<Format, Problem> {
-    if let Some(format) = query.choice("format", &[("sse", Format::Sse), ("ndjson", Format::Ndjson)])? {
+fn choose_stream_format(call: &Call, query: &Query) -> Result<Format, Problem> {
+    if let Some(format) = query.get_choice("format", &[("sse", Format::Sse), ("ndjson", Format::Ndjson)])? {
         return Ok(format);
     }
-    Ok(if call.accepted(&[NDJSON, SSE])? == SSE { Format::Sse } else { Format::Ndjson })
+    Ok(if call.negotiate_media_type(&[NDJSON, SSE])? == SSE { Format::Sse } else { Format::Ndjson })
 }
 
 #[cfg(test)]
@@ -181,45 +186,45 @@ mod tests {
     use super::*;
     use crate::api::status::Code;
 
-    fn query(raw: &str) -> Query {
-        Query::parse_with(Some(raw), &GET, &[], REPEATABLE).unwrap()
+    fn parse_query(raw: &str) -> Query {
+        Query::parse_with_extra_names(Some(raw), &GET, &[], REPEATABLE).unwrap()
     }
 
     #[test]
-    fn up_to_64_targets_of_all_kinds() {
-        let found = targets(&query("key=a&prefix=b/&key=c&start=x&end=y")).unwrap();
+    fn watch_accepts_up_to_64_keys_prefixes_and_ranges() {
+        let found = parse_targets(&parse_query("key=a&prefix=b/&key=c&start=x&end=y")).unwrap();
         let span = KeyRange { start: "x".into(), end: Some("y".into()) };
         assert_eq!(found, [KeyRange::key("a"), KeyRange::key("c"), KeyRange::prefix("b/"), span]);
-        assert_eq!(targets(&query("")).unwrap(), [KeyRange::all()]);
-        assert_eq!(targets(&query("prefix=")).unwrap(), [KeyRange::all()]);
+        assert_eq!(parse_targets(&parse_query("")).unwrap(), [KeyRange::all()]);
+        assert_eq!(parse_targets(&parse_query("prefix=")).unwrap(), [KeyRange::all()]);
         let keys = |count: usize| (0..count).map(|at| format!("key={at}")).collect::<Vec<_>>().join("&");
-        assert_eq!(targets(&query(&keys(64))).unwrap().len(), 64);
+        assert_eq!(parse_targets(&parse_query(&keys(64))).unwrap().len(), 64);
         for bad in [keys(65), "key=".to_owned(), "start=a".to_owned(), format!("key={}", "k".repeat(4097))] {
-            assert!(targets(&query(&bad)).is_err(), "{bad:.20}");
+            assert!(parse_targets(&parse_query(&bad)).is_err(), "{bad:.20}");
         }
     }
 
     #[test]
-    fn kinds_and_bookmarks() {
-        assert_eq!(kinds(&query("")).unwrap(), Kinds::ALL);
-        assert_eq!(kinds(&query("types=delete,put")).unwrap(), Kinds::ALL);
-        assert_eq!(kinds(&query("types=delete")).unwrap(), Kinds { puts: false, deletes: true });
+    fn event_types_and_bookmark_interval_are_validated() {
+        assert_eq!(parse_event_kinds(&parse_query("")).unwrap(), Kinds::ALL);
+        assert_eq!(parse_event_kinds(&parse_query("types=delete,put")).unwrap(), Kinds::ALL);
+        assert_eq!(parse_event_kinds(&parse_query("types=delete")).unwrap(), Kinds { puts: false, deletes: true });
         for bad in ["types=", "types=PUT", "types=put,", "types=put delete"] {
-            assert_eq!(kinds(&query(bad)).unwrap_err().code(), Code::InvalidParameter, "{bad}");
+            assert_eq!(parse_event_kinds(&parse_query(bad)).unwrap_err().code(), Code::InvalidParameter, "{bad}");
         }
-        assert_eq!(bookmarks(&query("")).unwrap(), Some(Duration::from_secs(5)));
-        assert_eq!(bookmarks(&query("bookmarks=off")).unwrap(), None);
-        assert_eq!(bookmarks(&query("bookmarks=300")).unwrap(), Some(Duration::from_secs(300)));
+        assert_eq!(parse_bookmark_interval(&parse_query("")).unwrap(), Some(Duration::from_secs(5)));
+        assert_eq!(parse_bookmark_interval(&parse_query("bookmarks=off")).unwrap(), None);
+        assert_eq!(parse_bookmark_interval(&parse_query("bookmarks=300")).unwrap(), Some(Duration::from_secs(300)));
         for bad in ["bookmarks", "bookmarks=999ms", "bookmarks=301s", "bookmarks=on"] {
-            assert!(bookmarks(&query(bad)).is_err(), "{bad}");
+            assert!(parse_bookmark_interval(&parse_query(bad)).is_err(), "{bad}");
         }
     }
 
     #[test]
-    fn an_event_id_is_a_revision() {
-        assert_eq!(last_event_id("42").unwrap(), 42);
+    fn last_event_id_must_be_a_revision() {
+        assert_eq!(parse_last_event_id("42").unwrap(), 42);
         for bad in ["-1", "+1", "x", "9007199254740992", "1.0"] {
-            assert!(last_event_id(bad).is_err(), "{bad}");
+            assert!(parse_last_event_id(bad).is_err(), "{bad}");
         }
     }
 }

@@ -4,40 +4,40 @@ use super::query::{Query, parse_duration};
 use crate::api::call::Call;
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
-use crate::env::{moment, parse_moment};
+use crate::env::{format_timestamp, parse_timestamp};
 use crate::model::Revision;
 use crate::model::limits::REVISION_MAX;
 use crate::service::{Context, Point, ReadOptions};
 
 /// Parses a revision (`812`), a time (`2026-12-17T09:00Z`) or an age (`2h`, meaning two hours ago).
-pub(crate) fn parse_point(text: &str) -> Option<Point> {
+pub(crate) fn parse_revision_or_time(text: &str) -> Option<Point> {
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok().filter(|revision| *revision <= REVISION_MAX).map(Point::Revision);
     }
     let ago = parse_duration(text).map(Point::Ago);
-    ago.or_else(|| parse_moment(text).or_else(|| parse_moment(&with_plus(text)?)).map(Point::At))
+    ago.or_else(|| parse_timestamp(text).or_else(|| parse_timestamp(&restore_utc_offset_plus(text)?)).map(Point::At))
 }
 
 /// Restores the `+` of a UTC offset. A query decodes it as a space, and few people write `%2B`.
-fn with_plus(text: &str) -> Option<String> {
+fn restore_utc_offset_plus(text: &str) -> Option<String> {
     text.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"))
 }
 
-pub(crate) fn not_a_point(name: &str) -> Problem {
+pub(crate) fn invalid_revision_or_time_error(name: &str) -> Problem {
     let detail = format!("`{name}` is a revision, a time like 2026-12-17T09:00Z, or how long ago, like 2h");
-    Problem::parameter(name, detail)
+    Problem::invalid_parameter(name, detail)
 }
 
 impl Query {
-    pub(crate) fn point(&self, name: &str) -> Result<Option<Point>, Problem> {
-        let Some(text) = self.text(name)? else { return Ok(None) };
-        parse_point(text).map(Some).ok_or_else(|| not_a_point(name))
+    pub(crate) fn get_revision_or_time(&self, name: &str) -> Result<Option<Point>, Problem> {
+        let Some(text) = self.get_string(name)? else { return Ok(None) };
+        parse_revision_or_time(text).map(Some).ok_or_else(|| invalid_revision_or_time_error(name))
     }
 
     /// Returns the point to read at, from `revision` or its synonym `at`.
-    pub(crate) fn read_at(&self) -> Result<Option<Point>, Problem> {
-        match (self.point("revision")?, self.point("at")?) {
-            (Some(_), Some(_)) => Err(Problem::parameter("at", "give either `at` or `revision`")),
+    pub(crate) fn get_read_revision_or_time(&self) -> Result<Option<Point>, Problem> {
+        match (self.get_revision_or_time("revision")?, self.get_revision_or_time("at")?) {
+            (Some(_), Some(_)) => Err(Problem::invalid_parameter("at", "give either `at` or `revision`")),
             (revision, at) => Ok(revision.or(at)),
         }
     }
@@ -45,7 +45,7 @@ impl Query {
 
 impl Call {
     /// Resolves a point to a revision. Returns 0, meaning the newest, if there is no point.
-    pub(crate) async fn locate(
+    pub(crate) async fn resolve_revision(
         &self,
         context: &Context,
         read: ReadOptions,
@@ -60,14 +60,14 @@ impl Call {
     }
 
     /// Writes a revision as an object, with its time if that is known.
-    pub(crate) fn write_revision(&self, json: &mut Writer, name: &str, revision: Revision) {
-        json.name(name);
-        json.open();
-        json.int("revision", revision);
+    pub(crate) fn write_revision_with_time(&self, json: &mut Writer, name: &str, revision: Revision) {
+        json.write_field_name(name);
+        json.begin_object();
+        json.write_i64("revision", revision);
         if let Some(at_ms) = self.service.past().find_time(revision) {
-            json.text("at", &moment(at_ms));
+            json.write_string("at", &format_timestamp(at_ms));
         }
-        json.close();
+        json.end_object();
     }
 }
 
@@ -77,15 +77,15 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_point_is_a_revision_a_time_or_an_age() {
+    fn revision_timestamp_and_age_are_parsed() {
         let nine = Some(Point::At(1_765_962_000_000));
-        assert_eq!(parse_point("812"), Some(Point::Revision(812)));
-        assert_eq!(parse_point("2h"), Some(Point::Ago(Duration::from_secs(7200))));
+        assert_eq!(parse_revision_or_time("812"), Some(Point::Revision(812)));
+        assert_eq!(parse_revision_or_time("2h"), Some(Point::Ago(Duration::from_secs(7200))));
         for text in ["2025-12-17T09:00Z", "2025-12-17T10:00 01:00", "2025-12-17 10:00 01:00"] {
-            assert_eq!(parse_point(text), nine, "{text}");
+            assert_eq!(parse_revision_or_time(text), nine, "{text}");
         }
         for text in ["", "-1", "9007199254740992", "yesterday", "2025-12-17T09:00", " ", "2 h"] {
-            assert_eq!(parse_point(text), None, "{text}");
+            assert_eq!(parse_revision_or_time(text), None, "{text}");
         }
     }
 }

@@ -1,10 +1,11 @@
 //! Opens an S3 bucket with the settings that the `aws` command would use: variables first, then the profile.
 
-use super::backend::{Backend, Client, build_retry};
+use super::backend::{Backend, Client, build_retry_config};
 use super::credentials::{
-    Cached, Expiring, Source, ask_service, check_printable, parse_json, read_field, read_file, run_program,
+    CachedCredentials, CredentialSource, Expiring, call_token_service, check_printable, parse_json, read_file,
+    require_string_field, run_program,
 };
-use super::http::{Connector, check_endpoint, check_url, read_variable};
+use super::http::{Connector, check_endpoint, check_url, read_env_var};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential, Checksum};
 use object_store::client::HttpClient;
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use std::collections::BTreeMap;
 pub(super) fn open(bucket: &str) -> Result<Backend, String> {
     let profile = Profile::load()?;
     let connector = Connector::new("AWS_CA_BUNDLE", profile.get("ca_bundle"))?;
-    let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(build_retry());
+    let mut builder = AmazonS3Builder::from_env().with_bucket_name(bucket).with_retry(build_retry_config());
     // Not every store supports bulk delete, and it hides which objects are under retention.
     builder = builder.with_config(Key::DisableBulkDelete, "true").with_http_connector(connector.clone());
     let region =
@@ -38,8 +39,7 @@ pub(super) fn open(bucket: &str) -> Result<Backend, String> {
     let checked =
         builder.with_credentials(plain.credentials().clone()).with_checksum_algorithm(Checksum::SHA256).build();
     let mut clients = [checked.map_err(|error| error.to_string())?, plain].map(Client::for_bucket);
-    let wish =
-        read_variable("AWS_REQUEST_CHECKSUM_CALCULATION").or_else(|| profile.get("request_checksum_calculation"));
+    let wish = read_env_var("AWS_REQUEST_CHECKSUM_CALCULATION").or_else(|| profile.get("request_checksum_calculation"));
     if wish.is_some_and(|wish| wish.eq_ignore_ascii_case("when_required")) {
         clients.reverse();
     }
@@ -77,13 +77,13 @@ fn add_credentials(
         .filter(|_| !is_set(Key::ContainerAuthorizationTokenFile) && !is_set(Key::ContainerCredentialsRelativeUri));
     let origin =
         if ["role_arn", "sso_session", "sso_start_url", "login_session"].iter().any(|key| profile.get(key).is_some()) {
-            Origin::AwsCommand(profile.name.clone())
+            CredentialOrigin::AwsCommand(profile.name.clone())
         } else if profile.get("aws_access_key_id").is_some() {
-            Origin::Profile
+            CredentialOrigin::Profile
         } else if let Some(line) = profile.get("credential_process") {
-            Origin::Process(line)
+            CredentialOrigin::Process(line)
         } else if let Some(url) = container {
-            Origin::Container(connector.build_token_client()?, url)
+            CredentialOrigin::Container(connector.build_token_client()?, url)
         } else if profile.name != DEFAULT_PROFILE && profile.settings.is_empty() {
             return Err(format!(
                 "AWS_PROFILE names {}, which is neither in the config file nor in the credentials file",
@@ -92,10 +92,10 @@ fn add_credentials(
         } else {
             return Ok(builder);
         };
-    Ok(builder.with_credentials(Cached::new(origin)))
+    Ok(builder.with_credentials(CachedCredentials::new(origin)))
 }
 
-enum Origin {
+enum CredentialOrigin {
     Profile,
     Process(String),
     /// Single sign-on and chains of roles are left to Amazon's own command.
@@ -103,7 +103,7 @@ enum Origin {
     Container(HttpClient, String),
 }
 
-impl Source for Origin {
+impl CredentialSource for CredentialOrigin {
     type Credential = AwsCredential;
 
     async fn fetch(&self, _now_ms: u64) -> Result<Expiring<AwsCredential>, String> {
@@ -115,16 +115,19 @@ impl Source for Origin {
                     .await?
             }
             Self::Container(client, url) => {
-                let token = read_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN");
+                let token = read_env_var("AWS_CONTAINER_AUTHORIZATION_TOKEN");
                 let header = token.as_deref().map(|token| ("authorization", token));
-                ask_service(client, url, header.as_slice(), String::new()).await?
+                call_token_service(client, url, header.as_slice(), String::new()).await?
             }
         };
         let json = parse_json(&text, "the answer with the credentials")?;
-        let token = read_field(&json, "SessionToken").or_else(|_| read_field(&json, "Token")).ok();
-        let credential =
-            build_credential(read_field(&json, "AccessKeyId")?, read_field(&json, "SecretAccessKey")?, token)?;
-        Ok(Expiring { credential, expiry_ms: json["Expiration"].as_str().and_then(crate::env::parse_moment) })
+        let token = require_string_field(&json, "SessionToken").or_else(|_| require_string_field(&json, "Token")).ok();
+        let credential = build_credential(
+            require_string_field(&json, "AccessKeyId")?,
+            require_string_field(&json, "SecretAccessKey")?,
+            token,
+        )?;
+        Ok(Expiring { credential, expiry_ms: json["Expiration"].as_str().and_then(crate::env::parse_timestamp) })
     }
 }
 
@@ -142,9 +145,9 @@ struct Profile {
 
 impl Profile {
     fn load() -> Result<Self, String> {
-        let name = read_variable("AWS_PROFILE").or_else(|| read_variable("AWS_DEFAULT_PROFILE"));
+        let name = read_env_var("AWS_PROFILE").or_else(|| read_env_var("AWS_DEFAULT_PROFILE"));
         let load = |variable, file| {
-            let path = read_variable(variable).or_else(|| Some(format!("{}/.aws/{file}", read_variable("HOME")?)));
+            let path = read_env_var(variable).or_else(|| Some(format!("{}/.aws/{file}", read_env_var("HOME")?)));
             path.filter(|path| std::path::Path::new(path).is_file()).map_or(Ok(String::new()), |path| read_file(&path))
         };
         let (config, credentials) =
@@ -202,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_profile_takes_its_own_sections_and_the_endpoint_of_s3() {
+    fn profile_reads_only_its_own_sections_and_prefers_the_s3_endpoint() {
         let config = "[default]\r\nregion = one\r\n[profile b] ; note\nservices = own\n# region = two\nendpoint_url = x\n\
                       [services own]\ns3 =\n  endpoint_url = y\nsts =\n  endpoint_url = z\n";
         let profile =

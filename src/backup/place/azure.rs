@@ -1,8 +1,8 @@
 //! Opens a container of Azure Blob Storage with the settings that the `az` command would use.
 
-use super::backend::{Backend, Client, build_retry};
+use super::backend::{Backend, Client, build_retry_config};
 use super::credentials::check_printable;
-use super::http::{Connector, check_endpoint, read_variable};
+use super::http::{Connector, check_endpoint, read_env_var};
 use object_store::azure::{AzureConfigKey as Key, MicrosoftAzureBuilder};
 
 /// The environment variables that `az` reads but the library does not.
@@ -13,9 +13,9 @@ const VARIABLES: [(Key, &str); 3] = [
 ];
 
 pub(super) fn open(container: &str) -> Result<Backend, String> {
-    let mut builder = MicrosoftAzureBuilder::from_env().with_container_name(container).with_retry(build_retry());
-    let connection = read_variable("AZURE_STORAGE_CONNECTION_STRING").unwrap_or_default();
-    let variables = VARIABLES.into_iter().filter_map(|(key, name)| Some((key, read_variable(name)?)));
+    let mut builder = MicrosoftAzureBuilder::from_env().with_container_name(container).with_retry(build_retry_config());
+    let connection = read_env_var("AZURE_STORAGE_CONNECTION_STRING").unwrap_or_default();
+    let variables = VARIABLES.into_iter().filter_map(|(key, name)| Some((key, read_env_var(name)?)));
     // Settings for another account must not be mixed into the one that the library's own variable names.
     let account = builder.get_config_value(&Key::AccountName);
     for settings in [parse_connection_string(&connection), variables.collect()] {
@@ -28,10 +28,12 @@ pub(super) fn open(container: &str) -> Result<Backend, String> {
             }
         }
     }
-    if find_field(&connection, "UseDevelopmentStorage").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+    if find_connection_field(&connection, "UseDevelopmentStorage")
+        .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    {
         builder = builder.with_use_emulator(true);
     }
-    if read_variable("AZURE_STORAGE_AUTH_MODE").is_some_and(|mode| mode == "login") {
+    if read_env_var("AZURE_STORAGE_AUTH_MODE").is_some_and(|mode| mode == "login") {
         builder = builder.with_use_azure_cli(true);
     }
     let account =
@@ -54,14 +56,14 @@ pub(super) fn open(container: &str) -> Result<Backend, String> {
     ))
 }
 
-fn find_field<'a>(connection: &'a str, name: &str) -> Option<&'a str> {
+fn find_connection_field<'a>(connection: &'a str, name: &str) -> Option<&'a str> {
     let mut fields = connection.split(';').filter_map(|field| field.split_once('='));
     fields.find(|(found, _)| found.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }
 
 fn parse_connection_string(connection: &str) -> Vec<(Key, String)> {
-    let find = |name| find_field(connection, name).map(str::to_owned);
-    let scheme = find_field(connection, "DefaultEndpointsProtocol").unwrap_or("https");
+    let find = |name| find_connection_field(connection, name).map(str::to_owned);
+    let scheme = find_connection_field(connection, "DefaultEndpointsProtocol").unwrap_or("https");
     let endpoint = find("BlobEndpoint")
         .or_else(|| Some(format!("{scheme}://{}.blob.{}", find("AccountName")?, find("EndpointSuffix")?)));
     let settings = [

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The library retries a request only briefly. After that, the caller decides.
-pub(super) fn build_retry() -> RetryConfig {
+pub(super) fn build_retry_config() -> RetryConfig {
     RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(5), ..RetryConfig::default() }
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    async fn write(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
+    async fn write_if_absent(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
         if self.is_conditional {
             return self.store.put_opts(path, bytes.clone().into(), PutMode::Create.into()).await.map(drop);
         }
@@ -67,34 +67,40 @@ impl Backend {
             fallback: None,
             uploads_by_fallback: AtomicBool::new(false),
             writer: OnceLock::new(),
-            host: http::find_host(endpoint),
+            host: http::host_and_port(endpoint),
             directory: None,
         }
     }
 
     /// Writes an object unless it exists. The first write detects what the store supports.
-    pub(super) async fn write(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
+    pub(super) async fn write_if_absent(&self, path: &Path, bytes: &Bytes) -> Result<(), Error> {
         if let Some(writer) = self.writer.get() {
-            return writer.write(path, bytes).await;
+            return writer.write_if_absent(path, bytes).await;
         }
-        match (self.find_writer(&self.client, path, bytes).await, &self.fallback) {
+        match (self.write_and_detect_method(&self.client, path, bytes).await, &self.fallback) {
             (Err(error), Some(fallback)) if failure::may_be_unsupported(&error) => {
-                self.find_writer(fallback, path, bytes).await?;
+                self.write_and_detect_method(fallback, path, bytes).await?;
                 self.uploads_by_fallback.store(true, Ordering::Relaxed);
-                tracing::info!("switched the checksum setting of backup writes: {}", failure::describe(&error));
+                tracing::info!(
+                    "switched the checksum setting of backup writes: {}",
+                    failure::describe_store_error(&error)
+                );
                 Ok(())
             }
             (settled, _) => settled,
         }
     }
 
-    async fn find_writer(&self, client: &Client, path: &Path, bytes: &Bytes) -> Result<(), Error> {
+    async fn write_and_detect_method(&self, client: &Client, path: &Path, bytes: &Bytes) -> Result<(), Error> {
         let mut writer = Writer { store: client.objects.clone(), is_conditional: true };
-        match writer.write(path, bytes).await {
+        match writer.write_if_absent(path, bytes).await {
             Err(error) if failure::may_be_unsupported(&error) => {
                 writer.is_conditional = false;
-                writer.write(path, bytes).await?;
-                tracing::info!("the backup store does not support conditional writes: {}", failure::describe(&error));
+                writer.write_if_absent(path, bytes).await?;
+                tracing::info!(
+                    "the backup store does not support conditional writes: {}",
+                    failure::describe_store_error(&error)
+                );
             }
             settled => settled?,
         }

@@ -1,6 +1,6 @@
 //! Helpers that all providers use to find credentials: files, helper programs, token services and renewal.
 
-use super::http::{check_url, find_host};
+use super::http::{check_url, host_and_port};
 use crate::env::{Clock as _, SystemClock};
 use crate::net::root_cause;
 use async_trait::async_trait;
@@ -27,7 +27,7 @@ pub(super) fn parse_json(text: &str, origin: &str) -> Result<Value, String> {
     serde_json::from_str(text).map_err(|error| format!("{origin} is not JSON: {error}"))
 }
 
-pub(super) fn read_field(json: &Value, name: &str) -> Result<String, String> {
+pub(super) fn require_string_field(json: &Value, name: &str) -> Result<String, String> {
     json[name].as_str().map(str::to_owned).ok_or_else(|| format!("the credentials have no field {name}"))
 }
 
@@ -59,14 +59,14 @@ pub(super) async fn run_program(name: &str, program: &str, arguments: &[&str]) -
 }
 
 /// Sends a GET to a token service, or a POST if there is a body.
-pub(super) async fn ask_service(
+pub(super) async fn call_token_service(
     client: &HttpClient,
     url: &str,
     headers: &[(&str, &str)],
     body: String,
 ) -> Result<String, String> {
     check_url(url)?;
-    let host = find_host(url).unwrap_or_default();
+    let host = host_and_port(url).unwrap_or_default();
     let request = build_request(url, headers, body).ok_or_else(|| format!("a header for {host} is malformed"))?;
     let answer = client.execute(request).await.map_err(|error| root_cause(&error))?;
     let status = answer.status();
@@ -96,32 +96,32 @@ pub(super) struct Expiring<C> {
 }
 
 /// Where credentials come from.
-pub(super) trait Source: Send + Sync + 'static {
+pub(super) trait CredentialSource: Send + Sync + 'static {
     type Credential: Send + Sync;
 
     fn fetch(&self, now_ms: u64) -> impl Future<Output = Result<Expiring<Self::Credential>, String>> + Send;
 }
 
 /// Keeps credentials for half of their lifetime.
-pub(super) struct Cached<S: Source> {
+pub(super) struct CachedCredentials<S: CredentialSource> {
     source: S,
     current: Mutex<Option<(Arc<S::Credential>, u64)>>,
 }
 
-impl<S: Source> Cached<S> {
+impl<S: CredentialSource> CachedCredentials<S> {
     pub(super) fn new(source: S) -> Arc<Self> {
         Arc::new(Self { source, current: Mutex::new(None) })
     }
 }
 
-impl<S: Source> fmt::Debug for Cached<S> {
+impl<S: CredentialSource> fmt::Debug for CachedCredentials<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Cached")
     }
 }
 
 #[async_trait]
-impl<S: Source> CredentialProvider for Cached<S> {
+impl<S: CredentialSource> CredentialProvider for CachedCredentials<S> {
     type Credential = S::Credential;
 
     async fn get_credential(&self) -> Result<Arc<S::Credential>, Error> {

@@ -1,6 +1,6 @@
 //! Turns the library's errors into one stable line, and decides which are worth retrying.
 
-use super::http::{Unreachable, find_host};
+use super::http::{Unreachable, host_and_port};
 use object_store::Error;
 use std::error::Error as StdError;
 
@@ -16,13 +16,13 @@ fn find_between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
 
 /// Parses the HTTP status from the error's text, because the library exposes it nowhere else. The bucket tests fail if
 /// that text changes.
-fn find_status(error: &Error) -> Option<u16> {
+fn parse_http_status(error: &Error) -> Option<u16> {
     find_between(&error.to_string(), "non-2xx status code: ", " ")?.parse().ok()
 }
 
 /// Whether the store may accept the same request later.
 pub(super) fn is_transient(error: &Error) -> bool {
-    match find_status(error) {
+    match parse_http_status(error) {
         Some(400) => ["RequestTimeout", "ExpiredToken"].iter().any(|code| error.to_string().contains(code)),
         Some(status) => matches!(status, 408 | 409 | 429 | 500 | 502..),
         None => list_causes(error).any(|cause| cause.is::<object_store::client::HttpError>()),
@@ -33,7 +33,7 @@ pub(super) fn is_transient(error: &Error) -> bool {
 pub(super) fn may_be_unsupported(error: &Error) -> bool {
     !matches!(error, Error::AlreadyExists { .. })
         && !is_transient(error)
-        && matches!(find_status(error), None | Some(400 | 405 | 501))
+        && matches!(parse_http_status(error), None | Some(400 | 405 | 501))
 }
 
 pub(super) fn is_bucket_missing(error: &Error) -> bool {
@@ -42,7 +42,7 @@ pub(super) fn is_bucket_missing(error: &Error) -> bool {
 
 /// Describes an error in one line. Omits the request's duration, so that a repeated failure has the same text and can
 /// be recognised.
-pub(super) fn describe(error: &Error) -> String {
+pub(super) fn describe_store_error(error: &Error) -> String {
     let text = error.to_string();
     if let Some(unreachable) = list_causes(error).find_map(|cause| cause.downcast_ref::<Unreachable>()) {
         let is_metadata = ["169.254.", "metadata.google"].iter().any(|host| unreachable.to_string().contains(host));
@@ -50,11 +50,11 @@ pub(super) fn describe(error: &Error) -> String {
         return format!("{hint}{unreachable}");
     }
     let url = text.split(' ').find(|word| word.starts_with("http://") || word.starts_with("https://"));
-    let host = url.and_then(find_host).unwrap_or_else(|| "the store".to_owned());
+    let host = url.and_then(host_and_port).unwrap_or_else(|| "the store".to_owned());
     if text.contains("redirect without LOCATION") {
         return format!("{host} says that the bucket is in another region: set AWS_REGION");
     }
-    let Some(status) = find_status(error) else { return crate::net::root_cause(error) };
+    let Some(status) = parse_http_status(error) else { return crate::net::root_cause(error) };
     let answer = text.split_once(&format!("status code: {status} ")).map_or("", |(_, answer)| answer);
     let answer = match find_between(answer, "<Code>", "</Code>") {
         Some(code) => format!("{code}: {}", find_between(answer, "<Message>", "</Message>").unwrap_or_default()),

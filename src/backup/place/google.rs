@@ -1,10 +1,11 @@
 //! Opens a bucket of Google Cloud Storage with the settings that Google's tools would use.
 
-use super::backend::{Backend, Client, build_retry};
+use super::backend::{Backend, Client, build_retry_config};
 use super::credentials::{
-    Cached, Expiring, Source, ask_service, check_printable, parse_json, read_field, read_file, run_program,
+    CachedCredentials, CredentialSource, Expiring, call_token_service, check_printable, parse_json, read_file,
+    require_string_field, run_program,
 };
-use super::http::{Connector, check_endpoint, read_variable};
+use super::http::{Connector, check_endpoint, read_env_var};
 use object_store::ClientConfigKey;
 use object_store::client::HttpClient;
 use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder, GoogleConfigKey as Key};
@@ -14,11 +15,11 @@ const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 
 pub(super) fn open(bucket: &str) -> Result<Backend, String> {
     let connector = Connector::new("CLOUDSDK_CORE_CUSTOM_CA_CERTS_FILE", None)?;
-    let mut builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(build_retry());
-    let emulator = read_variable("STORAGE_EMULATOR_HOST")
+    let mut builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(build_retry_config());
+    let emulator = read_env_var("STORAGE_EMULATOR_HOST")
         .map(|host| if host.contains("://") { host } else { format!("http://{host}") });
-    let endpoint = read_variable("GOOGLE_BASE_URL")
-        .or_else(|| read_variable("CLOUDSDK_API_ENDPOINT_OVERRIDES_STORAGE"))
+    let endpoint = read_env_var("GOOGLE_BASE_URL")
+        .or_else(|| read_env_var("CLOUDSDK_API_ENDPOINT_OVERRIDES_STORAGE"))
         .or(emulator.clone());
     if let Some(endpoint) = &endpoint {
         let allows_http = check_endpoint(endpoint, "GOOGLE_ALLOW_HTTP")?;
@@ -43,7 +44,7 @@ fn add_credentials(
     is_emulator: bool,
 ) -> Result<GoogleCloudStorageBuilder, String> {
     let variable = "CLOUDSDK_AUTH_ACCESS_TOKEN";
-    if let Some(token) = read_variable(variable) {
+    if let Some(token) = read_env_var(variable) {
         return Ok(builder.with_config(Key::BearerToken, check_printable(token, variable)?));
     }
     let Some(path) = find_credentials_file() else {
@@ -55,30 +56,30 @@ fn add_credentials(
     let origin = match settings["type"].as_str() {
         Some("service_account" | "authorized_user") | None => return Ok(builder.with_application_credentials(path)),
         Some("external_account") if is_readable => {
-            Origin::Federation(Federation { client: connector.build_token_client()?, settings })
+            CredentialOrigin::Federation(Federation { client: connector.build_token_client()?, settings })
         }
-        Some(_) => Origin::Gcloud(path),
+        Some(_) => CredentialOrigin::Gcloud(path),
     };
-    Ok(builder.with_credentials(Cached::new(origin)))
+    Ok(builder.with_credentials(CachedCredentials::new(origin)))
 }
 
 fn find_credentials_file() -> Option<String> {
-    let named = read_variable("GOOGLE_APPLICATION_CREDENTIALS")
-        .or_else(|| read_variable("CLOUDSDK_AUTH_CREDENTIAL_FILE_OVERRIDE"));
+    let named = read_env_var("GOOGLE_APPLICATION_CREDENTIALS")
+        .or_else(|| read_env_var("CLOUDSDK_AUTH_CREDENTIAL_FILE_OVERRIDE"));
     named.or_else(|| {
         let dir =
-            read_variable("CLOUDSDK_CONFIG").or_else(|| Some(format!("{}/.config/gcloud", read_variable("HOME")?)))?;
+            read_env_var("CLOUDSDK_CONFIG").or_else(|| Some(format!("{}/.config/gcloud", read_env_var("HOME")?)))?;
         Some(format!("{dir}/application_default_credentials.json")).filter(|path| std::path::Path::new(path).is_file())
     })
 }
 
-enum Origin {
+enum CredentialOrigin {
     Federation(Federation),
     /// Rarer kinds of credentials files are left to Google's own command.
     Gcloud(String),
 }
 
-impl Source for Origin {
+impl CredentialSource for CredentialOrigin {
     type Credential = GcpCredential;
 
     async fn fetch(&self, now_ms: u64) -> Result<Expiring<GcpCredential>, String> {
@@ -102,10 +103,10 @@ struct Federation {
 
 impl Federation {
     async fn fetch_token(&self, now_ms: u64) -> Result<Expiring<String>, String> {
-        let form = self.build_exchange(&self.read_subject_token().await?)?;
+        let form = self.build_token_exchange_form(&self.read_subject_token().await?)?;
         let headers = [("content-type", "application/x-www-form-urlencoded")];
-        let answer = self.post(&read_field(&self.settings, "token_url")?, &headers, form).await?;
-        let token = read_field(&answer, "access_token")?;
+        let answer = self.post(&require_string_field(&self.settings, "token_url")?, &headers, form).await?;
+        let token = require_string_field(&answer, "access_token")?;
         let Some(url) = self.settings["service_account_impersonation_url"].as_str() else {
             let expiry_ms = answer["expires_in"].as_u64().map(|secs| now_ms.saturating_add(secs.saturating_mul(1000)));
             return Ok(Expiring { credential: token, expiry_ms });
@@ -113,22 +114,22 @@ impl Federation {
         let bearer = format!("Bearer {token}");
         let headers = [("content-type", "application/json"), ("authorization", &bearer)];
         let answer = self.post(url, &headers, json!({ "scope": [SCOPE] }).to_string()).await?;
-        let expiry_ms = answer["expireTime"].as_str().and_then(crate::env::parse_moment);
-        Ok(Expiring { credential: read_field(&answer, "accessToken")?, expiry_ms })
+        let expiry_ms = answer["expireTime"].as_str().and_then(crate::env::parse_timestamp);
+        Ok(Expiring { credential: require_string_field(&answer, "accessToken")?, expiry_ms })
     }
 
     async fn post(&self, url: &str, headers: &[(&str, &str)], body: String) -> Result<Value, String> {
-        parse_json(&ask_service(&self.client, url, headers, body).await?, "the token service's answer")
+        parse_json(&call_token_service(&self.client, url, headers, body).await?, "the token service's answer")
     }
 
-    fn build_exchange(&self, subject_token: &str) -> Result<String, String> {
+    fn build_token_exchange_form(&self, subject_token: &str) -> Result<String, String> {
         let mut form = url::form_urlencoded::Serializer::new(String::new());
         form.extend_pairs([
             ("grant_type", "urn:ietf:params:oauth:grant-type:token-exchange"),
             ("requested_token_type", "urn:ietf:params:oauth:token-type:access_token"),
             ("scope", SCOPE),
-            ("audience", &read_field(&self.settings, "audience")?),
-            ("subject_token_type", &read_field(&self.settings, "subject_token_type")?),
+            ("audience", &require_string_field(&self.settings, "audience")?),
+            ("subject_token_type", &require_string_field(&self.settings, "subject_token_type")?),
             ("subject_token", subject_token),
         ]);
         if let Some(project) = self.settings["workforce_pool_user_project"].as_str() {
@@ -144,14 +145,14 @@ impl Federation {
         } else {
             let headers = source["headers"].as_object().into_iter().flatten();
             let headers: Vec<_> = headers.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?))).collect();
-            ask_service(&self.client, &read_field(source, "url")?, &headers, String::new()).await?
+            call_token_service(&self.client, &require_string_field(source, "url")?, &headers, String::new()).await?
         };
         if source["format"]["type"] != "json" {
             return Ok(text);
         }
-        read_field(
+        require_string_field(
             &parse_json(&text, "the workload's token")?,
-            &read_field(&source["format"], "subject_token_field_name")?,
+            &require_string_field(&source["format"], "subject_token_field_name")?,
         )
     }
 }

@@ -15,10 +15,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for a request that transfers part of an image or completes an upload. Other requests use the library's
 /// 30 s.
 const LONG_TIMEOUT: Duration = Duration::from_secs(600);
-const LONG_BYTES: usize = 256 << 10;
+const LARGE_BODY_BYTES: usize = 256 << 10;
 
 /// Reads an environment variable. An empty one counts as unset.
-pub(super) fn read_variable(name: &str) -> Option<String> {
+pub(super) fn read_env_var(name: &str) -> Option<String> {
     std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Connector {
 impl Connector {
     /// Trusts the CA file that `bundle_variable` names, or `fallback` if the variable is not set.
     pub(super) fn new(bundle_variable: &'static str, fallback: Option<String>) -> Result<Self, String> {
-        let bundle = read_variable(bundle_variable).or(fallback).map(|file| ClientTls::load_bundle(Path::new(&file)));
+        let bundle = read_env_var(bundle_variable).or(fallback).map(|file| ClientTls::load_bundle(Path::new(&file)));
         let bundle = bundle.transpose().map_err(|error| format!("{bundle_variable}: {error}"))?;
         Ok(Self { bundle, bundle_variable })
     }
@@ -51,28 +51,28 @@ impl Connector {
     }
 
     fn build_client(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let trusts_all = is_on(options, ClientConfigKey::AllowInvalidCertificates);
+        let trusts_all = is_option_enabled(options, ClientConfigKey::AllowInvalidCertificates);
         match self.bundle.as_ref().filter(|_| !trusts_all) {
             None => ReqwestConnector::default().connect(options),
-            Some(bundle) => build_trusting_client(bundle, options)
+            Some(bundle) => build_client_with_ca_bundle(bundle, options)
                 .map_err(|error| object_store::Error::Generic { store: "HTTP", source: error.into() }),
         }
     }
 }
 
-fn is_on(options: &ClientOptions, key: ClientConfigKey) -> bool {
-    options.get_config_value(&key).is_some_and(|value| is_true(&value))
+fn is_option_enabled(options: &ClientOptions, key: ClientConfigKey) -> bool {
+    options.get_config_value(&key).is_some_and(|value| is_truthy(&value))
 }
 
-fn is_true(value: &str) -> bool {
+fn is_truthy(value: &str) -> bool {
     ["1", "true", "on", "yes", "y"].contains(&value.to_ascii_lowercase().as_str())
 }
 
-fn build_trusting_client(bundle: &ClientTls, options: &ClientOptions) -> reqwest::Result<HttpClient> {
+fn build_client_with_ca_bundle(bundle: &ClientTls, options: &ClientOptions) -> reqwest::Result<HttpClient> {
     let read_limit = |key| humantime::parse_duration(&options.get_config_value(&key)?).ok();
     let mut builder = reqwest::Client::builder()
-        .tls_backend_preconfigured(bundle.http1().config())
-        .https_only(!is_on(options, ClientConfigKey::AllowHttp))
+        .tls_backend_preconfigured(bundle.to_http1().config())
+        .https_only(!is_option_enabled(options, ClientConfigKey::AllowHttp))
         .connect_timeout(read_limit(ClientConfigKey::ConnectTimeout).unwrap_or(CONNECT_TIMEOUT))
         .timeout(read_limit(ClientConfigKey::Timeout).unwrap_or(LONG_TIMEOUT));
     if let Some(proxy) = options.get_config_value(&ClientConfigKey::ProxyUrl) {
@@ -87,9 +87,9 @@ fn build_trusting_client(bundle: &ClientTls, options: &ClientOptions) -> reqwest
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         Ok(HttpClient::new(Connection {
-            short: self.build_client(options)?,
-            long: self.build_client(&options.clone().with_timeout(LONG_TIMEOUT))?,
-            allows_http: is_on(options, ClientConfigKey::AllowHttp),
+            short_timeout_client: self.build_client(options)?,
+            long_timeout_client: self.build_client(&options.clone().with_timeout(LONG_TIMEOUT))?,
+            allows_http: is_option_enabled(options, ClientConfigKey::AllowHttp),
             bundle_variable: self.bundle_variable,
         }))
     }
@@ -97,14 +97,14 @@ impl HttpConnector for Connector {
 
 #[derive(Debug)]
 struct Connection {
-    short: HttpClient,
-    long: HttpClient,
+    short_timeout_client: HttpClient,
+    long_timeout_client: HttpClient,
     allows_http: bool,
     bundle_variable: &'static str,
 }
 
 impl Connection {
-    fn explain(&self, error: &HttpError, is_plain: bool) -> String {
+    fn explain_error(&self, error: &HttpError, is_plain: bool) -> String {
         let cause = root_cause(error);
         if is_plain && !self.allows_http {
             "plain HTTP is not allowed for this service; use https://".to_owned()
@@ -123,19 +123,20 @@ impl HttpService for Connection {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let uri = request.uri().clone();
         let joins_parts = request.method() == "POST" && uri.query().is_some_and(|query| query.contains("uploadId"));
-        let is_long =
-            joins_parts || request.body().content_length() > LONG_BYTES || request.headers().contains_key("range");
-        let client = if is_long { &self.long } else { &self.short };
+        let is_long = joins_parts
+            || request.body().content_length() > LARGE_BODY_BYTES
+            || request.headers().contains_key("range");
+        let client = if is_long { &self.long_timeout_client } else { &self.short_timeout_client };
         client.execute(request).await.map_err(|error| {
-            let host = find_host(&uri.to_string()).unwrap_or_default();
-            let cause = self.explain(&error, uri.scheme_str() == Some("http"));
+            let host = host_and_port(&uri.to_string()).unwrap_or_default();
+            let cause = self.explain_error(&error, uri.scheme_str() == Some("http"));
             HttpError::new(error.kind(), Unreachable { host, cause })
         })
     }
 }
 
 /// Returns only the host and port, because the rest of a URL may hold a secret.
-pub(super) fn find_host(url: &str) -> Option<String> {
+pub(super) fn host_and_port(url: &str) -> Option<String> {
     let url = Url::parse(url).ok()?;
     Some(url[url::Position::BeforeHost..url::Position::AfterPort].to_owned())
 }
@@ -157,7 +158,7 @@ pub(super) fn check_url(url: &str) -> Result<(), String> {
 pub(super) fn check_endpoint(endpoint: &str, variable: &str) -> Result<bool, String> {
     check_url(endpoint)?;
     let is_plain = endpoint.to_ascii_lowercase().starts_with("http://");
-    match read_variable(variable).map(|value| is_true(&value)) {
+    match read_env_var(variable).map(|value| is_truthy(&value)) {
         Some(false) if is_plain => {
             Err(format!("the endpoint uses plain HTTP, and {variable} forbids that: unset it, or use https://"))
         }

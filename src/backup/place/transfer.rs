@@ -29,17 +29,17 @@ const PAUSE_STEP: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// A callback for each attempt. It gets the error, or `None` on success.
-pub(in crate::backup) type Observer<'a> = &'a (dyn Fn(Option<&BackupError>) + Sync);
+pub(in crate::backup) type AttemptObserver<'a> = &'a (dyn Fn(Option<&BackupError>) + Sync);
 
 /// Cuts a stream into parts. All but the last have the same size, as Cloudflare R2 requires.
-pub(in crate::backup) struct Parts {
+pub(in crate::backup) struct PartSplitter {
     chunks: mpsc::Receiver<Result<Bytes, BackupError>>,
     rest: Bytes,
     part_bytes: usize,
     total_bytes: u64,
 }
 
-impl Parts {
+impl PartSplitter {
     pub(in crate::backup) fn new(chunks: mpsc::Receiver<Result<Bytes, BackupError>>, expected_bytes: u64) -> Self {
         let part_bytes = expected_bytes.div_ceil(PARTS_MAX).next_multiple_of(1 << 20).max(PART_BYTES_MIN);
         Self {
@@ -50,7 +50,7 @@ impl Parts {
         }
     }
 
-    async fn next(&mut self) -> Result<Option<PutPayload>, BackupError> {
+    async fn next_part(&mut self) -> Result<Option<PutPayload>, BackupError> {
         let (mut pieces, mut missing) = (Vec::new(), self.part_bytes);
         while missing > 0 {
             if self.rest.is_empty() {
@@ -71,8 +71,8 @@ impl Place {
     pub(in crate::backup) async fn upload(
         &self,
         name: &str,
-        mut parts: Parts,
-        observer: Observer<'_>,
+        mut parts: PartSplitter,
+        observer: AttemptObserver<'_>,
     ) -> Result<u64, BackupError> {
         let fallback =
             self.backend.fallback.as_ref().filter(|_| self.backend.uploads_by_fallback.load(Ordering::Relaxed));
@@ -88,10 +88,10 @@ impl Place {
     }
 
     /// Writes the parts to a file in a directory. If this fails, the library removes the unfinished file.
-    async fn write_file(&self, name: &str, parts: &mut Parts) -> Result<(), BackupError> {
-        let failed = |error| self.failed(name, &error);
-        let mut upload = self.store().put_multipart(&self.path(name)).await.map_err(failed)?;
-        while let Some(part) = parts.next().await? {
+    async fn write_file(&self, name: &str, parts: &mut PartSplitter) -> Result<(), BackupError> {
+        let failed = |error| self.to_backup_error(name, &error);
+        let mut upload = self.object_store().put_multipart(&self.object_path(name)).await.map_err(failed)?;
+        while let Some(part) = parts.next_part().await? {
             upload.put_part(part).await.map_err(failed)?;
         }
         upload.complete().await.map(drop).map_err(failed)
@@ -102,9 +102,9 @@ impl Place {
         let name = marker.strip_suffix(MARKER_SUFFIX).and_then(|name| name.rsplit_once('.'));
         let (Some(uploads), Some((name, _))) = (&self.backend.client.uploads, name) else { return Ok(()) };
         let Some(id) = self.get(marker).await? else { return Ok(()) };
-        match uploads.abort_multipart(&self.path(name), &String::from_utf8_lossy(&id).into_owned()).await {
+        match uploads.abort_multipart(&self.object_path(name), &String::from_utf8_lossy(&id).into_owned()).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
-            Err(error) => Err(self.failed(name, &error)),
+            Err(error) => Err(self.to_backup_error(name, &error)),
         }
     }
 
@@ -128,15 +128,15 @@ impl Place {
     /// Fetches an object into a new file.
     pub(in crate::backup) async fn download(&self, name: &str, file: &std::path::Path) -> Result<(), BackupError> {
         let local = |error: std::io::Error| BackupError::store(&file.display().to_string(), error);
-        let path = &self.path(name);
-        let length = self.store().head(path).await.map_err(|error| self.failed(name, &error))?.size;
+        let path = &self.object_path(name);
+        let length = self.object_store().head(path).await.map_err(|error| self.to_backup_error(name, &error))?.size;
         let parts = (0..length.div_ceil(PART_BYTES_MIN)).map(|part| {
             let range = part * PART_BYTES_MIN..length.min((part + 1) * PART_BYTES_MIN);
-            retry(DOWNLOAD_TRIES, move || self.store().get_range(path, range.clone()), |_| ())
+            retry(DOWNLOAD_TRIES, move || self.object_store().get_range(path, range.clone()), |_| ())
         });
         let mut parts = stream::iter(parts).buffered(DOWNLOADS_AHEAD);
         let mut file = tokio::fs::File::create(file).await.map_err(local)?;
-        while let Some(part) = parts.try_next().await.map_err(|error| self.failed(name, &error))? {
+        while let Some(part) = parts.try_next().await.map_err(|error| self.to_backup_error(name, &error))? {
             file.write_all(&part).await.map_err(local)?;
         }
         file.flush().await.map_err(local)
@@ -164,14 +164,14 @@ struct Upload<'a> {
     place: &'a Place,
     uploads: &'a dyn MultipartStore,
     name: &'a str,
-    observer: Observer<'a>,
+    observer: AttemptObserver<'a>,
     is_fallback: bool,
 }
 
 impl Upload<'_> {
-    async fn run(&self, parts: &mut Parts) -> Result<(), BackupError> {
-        let path = self.place.path(self.name);
-        let id = self.send(|| self.uploads.create_multipart(&path)).await?;
+    async fn run(&self, parts: &mut PartSplitter) -> Result<(), BackupError> {
+        let path = self.place.object_path(self.name);
+        let id = self.send_with_retries(|| self.uploads.create_multipart(&path)).await?;
         let marker = format!("{}.{:08x}{MARKER_SUFFIX}", self.name, crc32c::crc32c(id.as_bytes()));
         let sent = self.send_parts(&id, &marker, parts).await;
         if sent.is_ok() || self.uploads.abort_multipart(&path, &id).await.is_ok() {
@@ -181,26 +181,30 @@ impl Upload<'_> {
         sent
     }
 
-    async fn send_parts(&self, id: &MultipartId, marker: &str, parts: &mut Parts) -> Result<(), BackupError> {
-        self.place.put(marker, id.clone().into()).await?;
-        let (path, mut sent) = (self.place.path(self.name), Vec::new());
-        while let Some(part) = parts.next().await? {
+    async fn send_parts(&self, id: &MultipartId, marker: &str, parts: &mut PartSplitter) -> Result<(), BackupError> {
+        self.place.put_if_absent(marker, id.clone().into()).await?;
+        let (path, mut sent) = (self.place.object_path(self.name), Vec::new());
+        while let Some(part) = parts.next_part().await? {
             let number = sent.len();
-            sent.push(self.send(|| self.uploads.put_part(&path, id, number, part.clone())).await?);
+            sent.push(self.send_with_retries(|| self.uploads.put_part(&path, id, number, part.clone())).await?);
         }
-        self.send(|| self.uploads.complete_multipart(&path, id, sent.clone())).await.map(drop)
+        self.send_with_retries(|| self.uploads.complete_multipart(&path, id, sent.clone())).await.map(drop)
     }
 
-    async fn send<T, F: Future<Output = Result<T, Error>>>(&self, request: impl Fn() -> F) -> Result<T, BackupError> {
+    async fn send_with_retries<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        request: impl Fn() -> F,
+    ) -> Result<T, BackupError> {
         let answer =
-            retry(UPLOAD_TRIES, request, |error| (self.observer)(Some(&self.place.failed(self.name, error)))).await;
+            retry(UPLOAD_TRIES, request, |error| (self.observer)(Some(&self.place.to_backup_error(self.name, error))))
+                .await;
         (self.observer)(None);
         answer.map_err(|error| {
             // Some stores accept checksums on small objects but not on parts. The next upload tries the other setting.
             if may_be_unsupported(&error) {
                 self.place.backend.uploads_by_fallback.store(!self.is_fallback, Ordering::Relaxed);
             }
-            self.place.failed(self.name, &error)
+            self.place.to_backup_error(self.name, &error)
         })
     }
 }
@@ -212,7 +216,7 @@ mod tests {
     #[test]
     fn an_encrypted_image_of_any_size_fits_into_ten_thousand_parts() {
         for bytes in [0, 1 << 20, 9_000 * PART_BYTES_MIN, 49 << 30, 4 << 40] {
-            let part_bytes = Parts::new(mpsc::channel(1).1, bytes).part_bytes as u64;
+            let part_bytes = PartSplitter::new(mpsc::channel(1).1, bytes).part_bytes as u64;
             assert!((5 << 20..5 << 30).contains(&part_bytes));
             assert!((bytes + bytes / 100).div_ceil(part_bytes) <= 10_000, "{bytes}");
         }

@@ -12,12 +12,12 @@ pub(super) enum Key {
     /// as passphrases.
     Passphrase {
         text: SecretString,
-        misread: Option<&'static str>,
+        foreign_file_kind: Option<&'static str>,
     },
 }
 
 /// Prefixes of the first line that identify other kinds of files, each with a description.
-const FOREIGN: &[(&str, &str)] = &[
+const FOREIGN_FILE_PREFIXES: &[(&str, &str)] = &[
     ("-----BEGIN OPENSSH", "an SSH private key"),
     ("---- BEGIN SSH2", "an SSH key"),
     ("PuTTY-User-Key-File", "an SSH key of PuTTY"),
@@ -30,22 +30,22 @@ const FOREIGN: &[(&str, &str)] = &[
     ("Public key: age1", "the public part of an age identity"),
 ];
 
-fn recognise(line: &str) -> Option<&'static str> {
+fn detect_foreign_file_kind(line: &str) -> Option<&'static str> {
     if ["ssh-", "ecdsa-", "sk-"].iter().any(|start| line.starts_with(start)) && line.contains(" AAAA") {
         return Some("an SSH public key");
     }
     if ["{", "---"].contains(&line) {
         return Some("a JSON or YAML document");
     }
-    FOREIGN.iter().find(|(start, _)| line.starts_with(start)).map(|(_, kind)| *kind)
+    FOREIGN_FILE_PREFIXES.iter().find(|(start, _)| line.starts_with(start)).map(|(_, kind)| *kind)
 }
 
-pub(super) fn refuse(file: &Path, kind: &str) -> BackupError {
+pub(super) fn unusable_key_error(file: &Path, kind: &str) -> BackupError {
     let fix = "make a key with `age-keygen -o FILE`, or put a passphrase on the file's first line";
     BackupError::Wanted(format!("{} is {kind}, which cannot encrypt backups: {fix}", file.display()))
 }
 
-pub(super) fn describe_weakness(file: &Path, kind: &str) -> String {
+pub(super) fn format_weak_key_warning(file: &Path, kind: &str) -> String {
     format!(
         "{} is {kind}, and only its first line protects these backups, so others may be able to decrypt them. Make a key \
          with `age-keygen -o FILE`, restart the members with it as --backup-key-file and with a new --backup-to, then \
@@ -58,16 +58,16 @@ pub(super) fn read(file: &Path) -> Result<Key, BackupError> {
     let wanted = |why: &str| BackupError::Wanted(format!("{}: {why}", file.display()));
     let bytes = crate::env::read_small_file(file).map_err(|error| wanted(&error.to_string()))?;
     let Ok(text) = std::str::from_utf8(&bytes) else {
-        return Err(refuse(
+        return Err(unusable_key_error(
             file,
-            recognise(&String::from_utf8_lossy(&bytes)).unwrap_or("something other than UTF-8 text"),
+            detect_foreign_file_kind(&String::from_utf8_lossy(&bytes)).unwrap_or("something other than UTF-8 text"),
         ));
     };
     let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
     let line =
         lines.find(|line| !line.is_empty() && !line.starts_with('#')).ok_or_else(|| wanted("there is no key in it"))?;
     if line.starts_with("AGE-SECRET-KEY-PQ-") {
-        return Err(refuse(file, "a post-quantum age identity"));
+        return Err(unusable_key_error(file, "a post-quantum age identity"));
     }
     if line.starts_with("AGE-SECRET-KEY-") {
         return x25519::Identity::from_str(line).map(Key::Identity).map_err(wanted);
@@ -75,5 +75,5 @@ pub(super) fn read(file: &Path) -> Result<Key, BackupError> {
     if line.starts_with("age1") {
         return Err(wanted("this is a public key, and each backup is read back: give the file with the secret one"));
     }
-    Ok(Key::Passphrase { text: SecretString::from(line.to_owned()), misread: recognise(line) })
+    Ok(Key::Passphrase { text: SecretString::from(line.to_owned()), foreign_file_kind: detect_foreign_file_kind(line) })
 }

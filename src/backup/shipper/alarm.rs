@@ -4,13 +4,13 @@ use crate::backup::error::BackupError;
 use std::time::Duration;
 
 /// How long the log may lag, or the upload of an image part may keep failing, before it raises an alarm.
-const LATE: Duration = Duration::from_secs(10);
+const ALARM_DELAY: Duration = Duration::from_secs(10);
 /// How long adding an image may keep failing before it raises an alarm. It leaves time for a second attempt.
-const IMAGE_LATE: Duration = Duration::from_secs(20);
+const IMAGE_ALARM_DELAY: Duration = Duration::from_secs(20);
 
 /// The consecutive failures of one kind of work.
 #[derive(Default)]
-pub(super) struct Streak(Option<Failures>);
+pub(super) struct FailureStreak(Option<Failures>);
 
 struct Failures {
     first: Duration,
@@ -26,9 +26,9 @@ fn describe_cause(error: &BackupError) -> String {
     }
 }
 
-impl Streak {
+impl FailureStreak {
     /// Records the result of one attempt. `None` means success. A failure is logged unless it repeats the previous one.
-    pub(super) fn note(&mut self, error: Option<&BackupError>, now: Duration) {
+    pub(super) fn record_attempt(&mut self, error: Option<&BackupError>, now: Duration) {
         let (before, Some(error)) = (self.0.take(), error) else { return };
         if before.as_ref().is_none_or(|before| describe_cause(&before.error) != describe_cause(error)) {
             tracing::warn!("the backup does not go on: {error}");
@@ -41,41 +41,41 @@ impl Streak {
         self.0 = Some(Failures { first: now, last: now, error });
     }
 
-    fn find_lasting(&self) -> Option<&Failures> {
-        self.0.as_ref().filter(|failures| failures.last.saturating_sub(failures.first) >= LATE)
+    fn persistent_failures(&self) -> Option<&Failures> {
+        self.0.as_ref().filter(|failures| failures.last.saturating_sub(failures.first) >= ALARM_DELAY)
     }
 }
 
 #[derive(Default)]
-pub(super) struct Troubles {
+pub(super) struct AlarmState {
     /// Since when there have been applied entries that are not in the backup.
     pub(super) behind_since: Option<Duration>,
-    pub(super) log: Streak,
-    pub(super) image: Streak,
-    pub(super) part: Streak,
-    pub(super) key: Streak,
+    pub(super) log: FailureStreak,
+    pub(super) image: FailureStreak,
+    pub(super) part: FailureStreak,
+    pub(super) key: FailureStreak,
     /// What happened to the key object, and when the alarm for it ends.
     pub(super) key_event: Option<(String, Duration)>,
     pub(super) weak_key: Option<String>,
 }
 
-impl Troubles {
-    pub(super) fn measure_lag(&self, now: Duration) -> Duration {
+impl AlarmState {
+    pub(super) fn backup_lag(&self, now: Duration) -> Duration {
         self.behind_since.map_or(Duration::ZERO, |since| now.saturating_sub(since))
     }
 
     /// Returns the most urgent alarm. `timeout` is the cause if the log is late without an error.
-    pub(super) fn find_alarm(&self, now: Duration, timeout: &BackupError) -> Option<String> {
-        let lag = self.measure_lag(now);
-        if lag >= LATE {
+    pub(super) fn most_urgent_alarm(&self, now: Duration, timeout: &BackupError) -> Option<String> {
+        let lag = self.backup_lag(now);
+        if lag >= ALARM_DELAY {
             let why = self.log.0.as_ref().map_or(timeout, |failures| &failures.error);
             return Some(format!("the newest {} s are not in the backup: {why}", lag.as_secs()));
         }
-        let image = self.image.0.as_ref().filter(|failures| now.saturating_sub(failures.first) >= IMAGE_LATE);
-        if let Some(failures) = self.part.find_lasting().or(image) {
+        let image = self.image.0.as_ref().filter(|failures| now.saturating_sub(failures.first) >= IMAGE_ALARM_DELAY);
+        if let Some(failures) = self.part.persistent_failures().or(image) {
             return Some(format!("no whole image can be added: {}", failures.error));
         }
-        if let Some(failures) = self.key.find_lasting() {
+        if let Some(failures) = self.key.persistent_failures() {
             return Some(format!("the key object is missing or cannot be read: {}", failures.error));
         }
         let event = self.key_event.as_ref().filter(|(_, until)| now < *until);

@@ -1,7 +1,7 @@
 //! The arguments of `snapshot`, `backup`, `restore` and `recover`.
 
-use super::shared::{Verbatim, verbatim};
-use crate::cli::when::When;
+use super::shared::{RawBytes, raw_bytes_parser};
+use crate::cli::when::RevisionOrTime;
 use crate::model::limits::REVISION_JUMP_MAX;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
@@ -28,16 +28,16 @@ pub(in crate::cli) struct Restore {
     #[command(flatten)]
     pub(in crate::cli) backups: Backups,
     /// What it was then: a time such as 1h or '2026-12-18 09:14:59' [default: the newest state]
-    #[arg(long, value_name = "TIME", value_parser = When::parse)]
-    pub(in crate::cli) at: Option<When>,
+    #[arg(long, value_name = "TIME", value_parser = RevisionOrTime::parse)]
+    pub(in crate::cli) at: Option<RevisionOrTime>,
     /// The id of the cluster that was backed up, if there are several [default: the running cluster]
-    #[arg(long, value_name = "ID", value_parser = cluster_id)]
+    #[arg(long, value_name = "ID", value_parser = parse_cluster_id)]
     pub(in crate::cli) cluster: Option<u64>,
     #[command(flatten)]
     pub(in crate::cli) target: RestoreTarget,
     /// Only keys that begin with this, in the running cluster: as they were, and no others
-    #[arg(long, value_parser = verbatim(), value_name = "PREFIX", requires = "confirm", conflicts_with = "keep_leases")]
-    pub(in crate::cli) prefix: Option<Verbatim>,
+    #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", requires = "confirm", conflicts_with = "keep_leases")]
+    pub(in crate::cli) prefix: Option<RawBytes>,
 }
 
 /// Where a former state goes.
@@ -89,7 +89,7 @@ pub(in crate::cli) struct EtcdutlFlags {
     pub(in crate::cli) wal_dir: Option<PathBuf>,
 }
 
-pub(in crate::cli) fn cluster_id(text: &str) -> Result<u64, String> {
+pub(in crate::cli) fn parse_cluster_id(text: &str) -> Result<u64, String> {
     u64::from_str_radix(text, 16).map_err(|_| "expected an id as `tenure backup status` prints it".to_owned())
 }
 

@@ -91,7 +91,7 @@ pub(in crate::cli) enum BenchLoop {
 }
 
 impl BenchLoop {
-    pub(in crate::cli) fn load(&self) -> &BenchLoad {
+    pub(in crate::cli) fn load_args(&self) -> &BenchLoad {
         match self {
             Self::Put(put) => &put.load,
             Self::Get(get) => &get.load,

@@ -37,7 +37,7 @@ pub(in crate::cli) struct CertInit {
 }
 
 /// The default validity of a CA: ten years.
-pub(in crate::cli) const AUTHORITY_LASTS: Duration = Duration::from_secs(10 * 31_557_600);
+pub(in crate::cli) const CA_VALIDITY: Duration = Duration::from_secs(10 * 31_557_600);
 
 #[derive(Debug, Args)]
 #[command(group(clap::ArgGroup::new("holder").required(true).args(["server", "client"])))]

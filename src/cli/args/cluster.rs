@@ -2,7 +2,7 @@
 
 use crate::cli::fence::Fence;
 use crate::cli::server_flags::ServerFlags;
-use crate::cli::when::When;
+use crate::cli::when::RevisionOrTime;
 use crate::node::config::parse;
 use clap::builder::{TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
@@ -135,8 +135,8 @@ pub(in crate::cli) struct Compact {
 #[group(required = true, multiple = false)]
 pub(in crate::cli) struct CompactUpTo {
     /// Forget what was superseded at or before this revision or time
-    #[arg(value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(in crate::cli) revision: Option<When>,
+    #[arg(value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
+    pub(in crate::cli) revision: Option<RevisionOrTime>,
     /// Keep this many of the newest revisions
     #[arg(long, value_name = "COUNT")]
     pub(in crate::cli) keep_revisions: Option<u64>,
@@ -156,7 +156,7 @@ pub(in crate::cli) struct Hash {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Dev {
     /// How many members
-    #[arg(short = 'n', long, default_value = "3", value_name = "COUNT", value_parser = members())]
+    #[arg(short = 'n', long, default_value = "3", value_name = "COUNT", value_parser = member_count_parser())]
     pub(in crate::cli) members: usize,
     /// Keep data and logs here; without it they are deleted at the end
     #[arg(long, value_name = "DIR")]
@@ -169,7 +169,7 @@ pub(in crate::cli) struct Dev {
     pub(in crate::cli) peer_port: u16,
 }
 
-fn members() -> ValueParser {
+fn member_count_parser() -> ValueParser {
     clap::value_parser!(u64).range(1..=9).map(|count| usize::try_from(count).unwrap_or(1)).into()
 }
 

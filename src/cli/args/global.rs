@@ -88,7 +88,7 @@ pub(in crate::cli) struct Global {
 
 impl Global {
     /// Resolves conflicting credentials: those on the command line override those in the environment.
-    pub(super) fn settle(&mut self, matches: &ArgMatches) {
+    pub(super) fn resolve_credential_conflicts(&mut self, matches: &ArgMatches) {
         let typed = |name| matches.value_source(name) == Some(ValueSource::CommandLine);
         let (user, token, file) = (typed("user"), typed("token"), typed("password_file"));
         if user && !token {

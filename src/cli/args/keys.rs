@@ -1,7 +1,7 @@
 //! The arguments of the commands that read and write keys.
 
-use super::shared::{ReadFrom, Retry, Trial, Verbatim, verbatim};
-use crate::cli::completion::keys;
+use super::shared::{RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
+use crate::cli::completion::key_completer;
 use crate::cli::fence::Fence;
 use crate::node::config::parse;
 use clap::Args;
@@ -12,11 +12,11 @@ use std::time::Duration;
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Target {
     /// The key, byte for byte
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY", required_unless_present = "prefix")]
-    pub(in crate::cli) key: Option<Verbatim>,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY", required_unless_present = "prefix")]
+    pub(in crate::cli) key: Option<RawBytes>,
     /// Everything that begins with this
-    #[arg(long, value_parser = verbatim(), add = keys(), value_name = "PREFIX", num_args = 0..=1)]
-    pub(in crate::cli) prefix: Option<Option<Verbatim>>,
+    #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", num_args = 0..=1)]
+    pub(in crate::cli) prefix: Option<Option<RawBytes>>,
 }
 
 #[derive(Debug, Args)]
@@ -36,11 +36,11 @@ pub(in crate::cli) struct Get {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Put {
     /// The key, byte for byte
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY")]
-    pub(in crate::cli) key: Verbatim,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
+    pub(in crate::cli) key: RawBytes,
     /// The value; `-` (or nothing) reads standard input, `@FILE` reads a file
-    #[arg(value_parser = verbatim(), value_name = "VALUE|-|@FILE", allow_negative_numbers = true)]
-    pub(in crate::cli) value: Option<Verbatim>,
+    #[arg(value_parser = raw_bytes_parser(), value_name = "VALUE|-|@FILE", allow_negative_numbers = true)]
+    pub(in crate::cli) value: Option<RawBytes>,
     /// Only if the key's revision is this; 0: only if there is no such key
     #[arg(long, value_name = "REVISION")]
     pub(in crate::cli) cas: Option<u64>,
@@ -93,18 +93,18 @@ pub(in crate::cli) struct Del {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct OptionalTarget {
     /// The key, byte for byte
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY", required_unless_present_any = ["prefix", "all"])]
-    pub(in crate::cli) key: Option<Verbatim>,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY", required_unless_present_any = ["prefix", "all"])]
+    pub(in crate::cli) key: Option<RawBytes>,
     /// Everything that begins with this
-    #[arg(long, value_parser = verbatim(), add = keys(), value_name = "PREFIX", num_args = 0..=1)]
-    pub(in crate::cli) prefix: Option<Option<Verbatim>>,
+    #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", num_args = 0..=1)]
+    pub(in crate::cli) prefix: Option<Option<RawBytes>>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Ls {
     /// List what begins with this
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "PREFIX")]
-    pub(in crate::cli) prefix: Option<Verbatim>,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
+    pub(in crate::cli) prefix: Option<RawBytes>,
     /// All levels at once
     #[arg(short, long)]
     pub(in crate::cli) recursive: bool,
@@ -127,8 +127,8 @@ pub(in crate::cli) struct Ls {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Edit {
     /// The key, byte for byte
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY")]
-    pub(in crate::cli) key: Verbatim,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
+    pub(in crate::cli) key: RawBytes,
     #[command(flatten)]
     pub(in crate::cli) fence: Fence,
 }
@@ -155,8 +155,8 @@ pub(in crate::cli) struct Txn {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Incr {
     /// The key, byte for byte
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY")]
-    pub(in crate::cli) key: Verbatim,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
+    pub(in crate::cli) key: RawBytes,
     /// What to add; may be negative
     #[arg(value_name = "BY", default_value_t = 1, allow_negative_numbers = true)]
     pub(in crate::cli) by: i64,
@@ -186,8 +186,8 @@ pub(in crate::cli) struct Incr {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Ratelimit {
     /// The key, byte for byte
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY")]
-    pub(in crate::cli) key: Verbatim,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
+    pub(in crate::cli) key: RawBytes,
     /// How many permits there are in the time of --per
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..), required_unless_present = "reset")]
     pub(in crate::cli) limit: Option<u64>,

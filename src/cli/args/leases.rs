@@ -1,7 +1,7 @@
 //! The arguments of `ttl` and `lease`.
 
-use super::shared::{Retry, Trial, Verbatim, verbatim};
-use crate::cli::completion::keys;
+use super::shared::{RawBytes, Retry, Trial, raw_bytes_parser};
+use crate::cli::completion::key_completer;
 use crate::cli::fence::Fence;
 use crate::node::config::parse;
 use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
@@ -12,8 +12,8 @@ use std::time::Duration;
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Ttl {
     /// The key, byte for byte
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY")]
-    pub(in crate::cli) key: Verbatim,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
+    pub(in crate::cli) key: RawBytes,
     /// Give it this long from now on; no new revision, no watcher wakes
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) set: Option<Duration>,
@@ -118,8 +118,8 @@ pub(in crate::cli) struct LeaseHold {
     #[arg(long, value_name = "DURATION", value_parser = parse::duration, requires = "command", conflicts_with = "id")]
     pub(in crate::cli) ttl: Option<Duration>,
     /// Store this with the lease; may be given again
-    #[arg(long, value_name = "KEY=VALUE", value_parser = assigned(), requires = "command")]
-    pub(in crate::cli) put: Vec<Assigned>,
+    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value_parser(), requires = "command")]
+    pub(in crate::cli) put: Vec<KeyValueArg>,
     /// Between SIGTERM and SIGKILL for COMMAND if this command is killed
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration, requires = "command")]
     pub(in crate::cli) grace: Duration,
@@ -132,16 +132,16 @@ pub(in crate::cli) struct LeaseHold {
 
 /// A key and its value, byte for byte.
 #[derive(Debug, Clone)]
-pub(in crate::cli) struct Assigned {
+pub(in crate::cli) struct KeyValueArg {
     pub(in crate::cli) key: Vec<u8>,
     pub(in crate::cli) value: Vec<u8>,
 }
 
-fn assigned() -> ValueParser {
+fn key_value_parser() -> ValueParser {
     let split = |text: OsString| {
         let bytes = text.into_encoded_bytes();
         match bytes.iter().position(|byte| *byte == b'=') {
-            Some(at @ 1..) => Ok(Assigned { key: bytes[..at].to_vec(), value: bytes[at + 1..].to_vec() }),
+            Some(at @ 1..) => Ok(KeyValueArg { key: bytes[..at].to_vec(), value: bytes[at + 1..].to_vec() }),
             _ => Err("expected KEY=VALUE"),
         }
     };

@@ -40,7 +40,7 @@ use clap::{ArgMatches, Args, CommandFactory as _, Parser, Subcommand};
 use std::path::PathBuf;
 
 #[derive(Debug, Parser)]
-#[command(name = "tenure", version, about, max_term_width = 100, after_help = EXIT_CODES)]
+#[command(name = "tenure", version, about, max_term_width = 100, after_help = EXIT_CODES_HELP)]
 pub(super) struct Cli {
     #[command(flatten)]
     pub(super) global: Global,
@@ -49,11 +49,11 @@ pub(super) struct Cli {
 }
 
 /// Commands that never contact a member. The client options would only clutter their help.
-const OFFLINE: [&str; 6] = ["serve", "cert", "completion", "man", "version", "openapi"];
+const OFFLINE_COMMANDS: [&str; 6] = ["serve", "cert", "completion", "man", "version", "openapi"];
 
 impl Cli {
-    pub(super) fn settle(&mut self, matches: &ArgMatches) {
-        self.global.settle(matches);
+    pub(super) fn apply_precedence_rules(&mut self, matches: &ArgMatches) {
+        self.global.resolve_credential_conflicts(matches);
         // With --endpoints, the user asks for the settings of a running member.
         if let Command::Config(ConfigCommand::Show(show)) = &mut self.command {
             show.running |= matches.value_source("endpoints") == Some(ValueSource::CommandLine);
@@ -61,12 +61,12 @@ impl Cli {
     }
 
     /// Builds the clap command, with the client options hidden in commands that do not use them.
-    pub(super) fn definition() -> clap::Command {
+    pub(super) fn build_command() -> clap::Command {
         let mut definition = Self::command();
         // Clap propagates global options to subcommands only when the definition is built.
         definition.build();
-        definition = without_empty(definition);
-        OFFLINE.into_iter().fold(definition, |definition, name| {
+        definition = ignore_empty_env_vars(definition);
+        OFFLINE_COMMANDS.into_iter().fold(definition, |definition, name| {
             definition.mut_subcommand(name, |command| {
                 command
                     .mut_args(|arg| if arg.get_help_heading() == Some(CLIENT_OPTIONS) { arg.hide(true) } else { arg })
@@ -76,14 +76,14 @@ impl Cli {
 }
 
 /// Treats empty environment variables as unset, because Compose files pass missing variables on as empty ones.
-fn without_empty(command: clap::Command) -> clap::Command {
+fn ignore_empty_env_vars(command: clap::Command) -> clap::Command {
     let is_empty = |arg: &clap::Arg| arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty());
     // No variable has an empty name, so this detaches the argument from the environment.
     let command = command.mut_args(|arg| if is_empty(&arg) { arg.env("").hide_env(true) } else { arg });
-    command.mut_subcommands(without_empty)
+    command.mut_subcommands(ignore_empty_env_vars)
 }
 
-const EXIT_CODES: &str = "\
+const EXIT_CODES_HELP: &str = "\
 Exit codes: 0 done, 1 other error, 2 usage, 3 not found, 4 condition failed, 5 held or out of range,
   6 denied, 7 unavailable (nothing happened), 8 outcome unknown, 9 compacted, 10 unhealthy
 Completion for your shell: `tenure completion bash`. Manual pages: `tenure man DIR`.";
@@ -231,7 +231,7 @@ mod tests {
     use crate::cli::output::Mode;
     use rustix::process::Signal;
 
-    fn parsed(args: &[&str]) -> Result<Cli, clap::Error> {
+    fn parse_args(args: &[&str]) -> Result<Cli, clap::Error> {
         Cli::try_parse_from([&["tenure"], args].concat())
     }
 
@@ -241,9 +241,9 @@ mod tests {
     }
 
     #[test]
-    fn the_servers_help_shows_only_what_it_uses() {
+    fn serve_help_hides_client_options() {
         let help =
-            |name| Cli::definition().find_subcommand_mut(name).map(|command| command.render_long_help().to_string());
+            |name| Cli::build_command().find_subcommand_mut(name).map(|command| command.render_long_help().to_string());
         assert!(!help("serve").unwrap().contains("--endpoints"));
         assert!(help("serve").unwrap().contains("--data-dir"));
         assert!(help("get").unwrap().contains("--endpoints"));
@@ -252,16 +252,16 @@ mod tests {
     #[test]
     fn a_token_may_begin_with_a_hyphen() {
         for args in [["--token", "-c4", "ls"], ["ls", "--token", "-c4"]] {
-            assert_eq!(parsed(&args).unwrap().global.token.unwrap().0, "-c4");
+            assert_eq!(parse_args(&args).unwrap().global.token.unwrap().0, "-c4");
         }
     }
 
     #[test]
-    fn global_options_stand_on_either_side() {
+    fn global_options_work_before_or_after_the_command() {
         for args in [["-o", "json", "get", "k"], ["get", "k", "-o", "json"]] {
-            assert_eq!(parsed(&args).unwrap().global.output, Some(Mode::Json));
+            assert_eq!(parse_args(&args).unwrap().global.output, Some(Mode::Json));
         }
-        let endpoints = parsed(&["get", "k", "--endpoints", "a:1,b:2"]).unwrap().global.endpoints;
+        let endpoints = parse_args(&["get", "k", "--endpoints", "a:1,b:2"]).unwrap().global.endpoints;
         assert_eq!(endpoints, Some(vec!["a:1".to_owned(), "b:2".to_owned()]));
     }
 
@@ -292,30 +292,30 @@ mod tests {
             &["get", "k", "-o", "xml"],
             &["serve", "--quota", "1"],
         ] {
-            assert_eq!(parsed(args).map(drop).unwrap_err().exit_code(), 2, "{args:?}");
+            assert_eq!(parse_args(args).map(drop).unwrap_err().exit_code(), 2, "{args:?}");
         }
     }
 
     #[test]
-    fn what_follows_the_dashes_is_the_watchs_command() {
+    fn watch_takes_its_command_after_double_dash() {
         let Command::Watch(watch) =
-            parsed(&["watch", "a", "b", "--prefix", "p/", "--mode", "signal=SIGHUP", "--", "x", "--prefix"])
+            parse_args(&["watch", "a", "b", "--prefix", "p/", "--mode", "signal=SIGHUP", "--", "x", "--prefix"])
                 .unwrap()
                 .command
         else {
             unreachable!()
         };
-        assert_eq!(watch.keys, [Verbatim(b"a".to_vec()), Verbatim(b"b".to_vec())]);
+        assert_eq!(watch.keys, [RawBytes(b"a".to_vec()), RawBytes(b"b".to_vec())]);
         assert_eq!((watch.prefixes.len(), watch.mode), (1, RunMode::Signal(Signal::HUP)));
         assert_eq!(watch.command, ["x", "--prefix"]);
-        let Command::Watch(watch) = parsed(&["watch", "a/", "--prefix"]).unwrap().command else { unreachable!() };
-        assert_eq!((watch.keys.len(), &watch.prefixes), (1, &vec![Verbatim(Vec::new())]));
+        let Command::Watch(watch) = parse_args(&["watch", "a/", "--prefix"]).unwrap().command else { unreachable!() };
+        assert_eq!((watch.keys.len(), &watch.prefixes), (1, &vec![RawBytes(Vec::new())]));
     }
 
     #[test]
     fn negative_numbers_are_values() {
-        assert!(matches!(parsed(&["incr", "k", "-5"]).unwrap().command, Command::Incr(Incr { by: -5, .. })));
-        let Command::Put(put) = parsed(&["put", "k", "-1"]).unwrap().command else { unreachable!() };
-        assert_eq!(put.value, Some(Verbatim(b"-1".to_vec())));
+        assert!(matches!(parse_args(&["incr", "k", "-5"]).unwrap().command, Command::Incr(Incr { by: -5, .. })));
+        let Command::Put(put) = parse_args(&["put", "k", "-1"]).unwrap().command else { unreachable!() };
+        assert_eq!(put.value, Some(RawBytes(b"-1".to_vec())));
     }
 }

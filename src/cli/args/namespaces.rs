@@ -32,22 +32,22 @@ pub(in crate::cli) struct NamespaceSet {
     #[command(flatten)]
     pub(in crate::cli) of: NamespaceName,
     /// How many keys, or `none` for no limit
-    #[arg(long, value_name = "COUNT", value_parser = limit(count))]
+    #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_keys: Option<Limit<u64>>,
     /// How many bytes, such as 64MiB [default: as the default namespace]
     #[arg(long, value_name = "BYTES", value_parser = parse::bytes)]
     pub(in crate::cli) max_bytes: Option<u64>,
     /// How many leases, or `none` for no limit
-    #[arg(long, value_name = "COUNT", value_parser = limit(count))]
+    #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_leases: Option<Limit<u64>>,
     /// How long former versions are kept, or `none`: as the members are set to
-    #[arg(long, value_name = "DURATION", value_parser = limit(parse::duration))]
+    #[arg(long, value_name = "DURATION", value_parser = limit_parser(parse::duration))]
     pub(in crate::cli) max_history: Option<Limit<Duration>>,
     /// How many requests a second each member takes, or `none`
-    #[arg(long, value_name = "COUNT", value_parser = limit(count))]
+    #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_requests: Option<Limit<u64>>,
     /// How many watches may be open on each member, or `none`
-    #[arg(long, value_name = "COUNT", value_parser = limit(count))]
+    #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_watches: Option<Limit<u64>>,
     /// Host names by which its clients reach it, separated by commas; an empty one takes them away
     #[arg(long = "host", value_name = "HOST,…", value_delimiter = ',')]
@@ -67,10 +67,10 @@ pub(in crate::cli) struct NamespaceDelete {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::cli) struct Limit<T>(pub(in crate::cli) Option<T>);
 
-fn limit<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Result<Limit<T>, String> + Clone {
+fn limit_parser<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Result<Limit<T>, String> + Clone {
     move |text| if text == "none" { Ok(Limit(None)) } else { parse(text).map(|limit| Limit(Some(limit))) }
 }
 
-fn count(text: &str) -> Result<u64, String> {
+fn parse_count(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| "expected a number, or `none`".to_owned())
 }

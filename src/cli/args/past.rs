@@ -1,27 +1,27 @@
 //! The arguments of the commands that show and undo changes.
 
-use super::shared::{Retry, Verbatim, verbatim};
-use crate::cli::completion::keys;
+use super::shared::{RawBytes, Retry, raw_bytes_parser};
+use crate::cli::completion::key_completer;
 use crate::cli::fence::Fence;
-use crate::cli::when::When;
+use crate::cli::when::RevisionOrTime;
 use clap::Args;
 
 /// A key, or with a slash at its end everything below it; or any other prefix.
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Below {
     /// A key, or with a slash at its end everything below it
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY|DIR/")]
-    pub(in crate::cli) path: Option<Verbatim>,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY|DIR/")]
+    pub(in crate::cli) path: Option<RawBytes>,
     /// Everything that begins with this
-    #[arg(long, value_parser = verbatim(), add = keys(), value_name = "PREFIX", conflicts_with = "path")]
-    pub(in crate::cli) prefix: Option<Verbatim>,
+    #[arg(long, value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", conflicts_with = "path")]
+    pub(in crate::cli) prefix: Option<RawBytes>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct History {
     /// The key, byte for byte
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY")]
-    pub(in crate::cli) key: Verbatim,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
+    pub(in crate::cli) key: RawBytes,
     /// Show what each version changed
     #[arg(long)]
     pub(in crate::cli) diff: bool,
@@ -35,8 +35,8 @@ pub(in crate::cli) struct Log {
     #[command(flatten)]
     pub(in crate::cli) below: Below,
     /// Only what came before this revision or time
-    #[arg(long, value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(in crate::cli) before: Option<When>,
+    #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
+    pub(in crate::cli) before: Option<RevisionOrTime>,
     /// How many changes, newest first
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..))]
     pub(in crate::cli) limit: u64,
@@ -47,11 +47,11 @@ pub(in crate::cli) struct Diff {
     #[command(flatten)]
     pub(in crate::cli) below: Below,
     /// Since when: a revision, or a time such as 1h or 'yesterday 9:00'
-    #[arg(long, value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(in crate::cli) from: When,
+    #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
+    pub(in crate::cli) from: RevisionOrTime,
     /// Until when [default: now]
-    #[arg(long, value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(in crate::cli) to: Option<When>,
+    #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
+    pub(in crate::cli) to: Option<RevisionOrTime>,
     /// Only name the keys
     #[arg(long)]
     pub(in crate::cli) keys: bool,
@@ -65,8 +65,8 @@ pub(in crate::cli) struct Revert {
     #[arg(long, conflicts_with_all = ["path", "prefix"])]
     pub(in crate::cli) all: bool,
     /// What it was then: a revision, or a time such as 1h or 'yesterday 9:00'
-    #[arg(long, value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(in crate::cli) to: When,
+    #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
+    pub(in crate::cli) to: RevisionOrTime,
     /// Also keys that hang on leases, as those of locks and of services do
     #[arg(long)]
     pub(in crate::cli) leased: bool,
@@ -85,8 +85,8 @@ pub(in crate::cli) struct Revert {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Undelete {
     /// The key, byte for byte
-    #[arg(value_parser = verbatim(), value_name = "KEY")]
-    pub(in crate::cli) key: Verbatim,
+    #[arg(value_parser = raw_bytes_parser(), value_name = "KEY")]
+    pub(in crate::cli) key: RawBytes,
     #[command(flatten)]
     pub(in crate::cli) fence: Fence,
 }

@@ -1,8 +1,8 @@
 //! The arguments of `register` and `discover`.
 
-use super::shared::named_signal;
+use super::shared::parse_signal_name;
 use crate::cli::fence::Fence;
-use crate::cli::instance::{Address, Name};
+use crate::cli::instance::{Address, InstanceName};
 use crate::node::config::parse;
 use clap::Args;
 use rustix::process::Signal;
@@ -24,7 +24,7 @@ cannot be run. Members that cannot be reached do not keep COMMAND from running: 
 pub(in crate::cli) struct Register {
     /// The service, and which of its instances this is, such as web/1
     #[arg(value_name = "NAME/INSTANCE")]
-    pub(in crate::cli) name: Name,
+    pub(in crate::cli) name: InstanceName,
     /// Where it is: [SCHEME://]HOST:PORT[/PATH]
     #[arg(value_name = "ADDRESS")]
     pub(in crate::cli) address: Option<Address>,
@@ -45,7 +45,7 @@ pub(in crate::cli) struct Register {
     #[arg(long, value_name = "FILE", requires = "check")]
     pub(in crate::cli) check_ca: Option<PathBuf>,
     /// Told to who looks for the service, such as version=1.4; may be given again
-    #[arg(long, value_name = "KEY=VALUE", value_parser = meta)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_meta)]
     pub(in crate::cli) meta: Vec<(String, String)>,
     /// How long it stays registered while no member can be reached
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse::duration)]
@@ -69,7 +69,7 @@ pub(in crate::cli) struct Register {
     pub(in crate::cli) command: Vec<OsString>,
 }
 
-fn meta(text: &str) -> Result<(String, String), String> {
+fn parse_meta(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("expected KEY=VALUE, such as version=1.4".to_owned()),
@@ -93,7 +93,7 @@ is run or the program signalled, again and again until that succeeds.";
 #[command(after_help = DISCOVER_HELP)]
 pub(in crate::cli) struct Discover {
     /// Whose instances, such as web; without any, those of all services
-    #[arg(value_name = "NAME", value_parser = Name::service)]
+    #[arg(value_name = "NAME", value_parser = InstanceName::parse_service)]
     pub(in crate::cli) services: Vec<String>,
     /// Also tell who comes and goes
     #[arg(long, conflicts_with = "template")]
@@ -114,7 +114,7 @@ pub(in crate::cli) struct Discover {
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse::duration, requires = "to")]
     pub(in crate::cli) debounce: Duration,
     /// Send this signal after each change of the file, such as HUP
-    #[arg(long, value_name = "NAME", value_parser = named_signal, requires_all = ["pid_file", "to"])]
+    #[arg(long, value_name = "NAME", value_parser = parse_signal_name, requires_all = ["pid_file", "to"])]
     pub(in crate::cli) signal: Option<Signal>,
     /// A file with the number of the process to signal
     #[arg(long, value_name = "FILE", requires = "signal")]

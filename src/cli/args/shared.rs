@@ -1,6 +1,6 @@
 //! Options and value types that commands of several topics share.
 
-use crate::cli::when::When;
+use crate::cli::when::RevisionOrTime;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
 use rustix::process::Signal;
@@ -23,17 +23,17 @@ impl std::fmt::Debug for Secret {
 
 /// An argument's bytes, exactly as typed. They need not be UTF-8.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::cli) struct Verbatim(pub(in crate::cli) Vec<u8>);
+pub(in crate::cli) struct RawBytes(pub(in crate::cli) Vec<u8>);
 
-pub(in crate::cli) fn verbatim() -> ValueParser {
-    OsStringValueParser::new().map(|text| Verbatim(text.into_encoded_bytes())).into()
+pub(in crate::cli) fn raw_bytes_parser() -> ValueParser {
+    OsStringValueParser::new().map(|text| RawBytes(text.into_encoded_bytes())).into()
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ReadFrom {
     /// Read the state as it was: at a revision, or at a time such as 2h (ago) or 'yesterday 9:00'
-    #[arg(long, visible_alias = "at", value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(in crate::cli) rev: Option<When>,
+    #[arg(long, visible_alias = "at", value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
+    pub(in crate::cli) rev: Option<RevisionOrTime>,
     /// Take any member's state, even if it lags
     #[arg(long)]
     pub(in crate::cli) stale: bool,
@@ -54,7 +54,7 @@ pub(in crate::cli) struct Retry {
 }
 
 /// Parses the name of a signal that programs can handle, such as `HUP` or `SIGHUP`.
-pub(in crate::cli) fn named_signal(name: &str) -> Result<Signal, String> {
+pub(in crate::cli) fn parse_signal_name(name: &str) -> Result<Signal, String> {
     let signals = [
         ("HUP", Signal::HUP),
         ("INT", Signal::INT),

@@ -1,7 +1,7 @@
 //! The arguments of `export` and `import`.
 
-use super::shared::{ReadFrom, Secret, Verbatim, verbatim};
-use crate::cli::completion::keys;
+use super::shared::{RawBytes, ReadFrom, Secret, raw_bytes_parser};
+use crate::cli::completion::key_completer;
 use crate::cli::fence::Fence;
 use crate::cli::forms::Form;
 use clap::{Args, ValueEnum};
@@ -10,8 +10,8 @@ use std::path::PathBuf;
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Export {
     /// Only what begins with this
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "PREFIX")]
-    pub(in crate::cli) prefix: Option<Verbatim>,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
+    pub(in crate::cli) prefix: Option<RawBytes>,
     /// Write here instead of standard output; appears only when complete. A new file is its owner's to read, one that
     /// exists keeps its mode
     #[arg(short, long, value_name = "FILE")]
@@ -35,8 +35,8 @@ pub(in crate::cli) struct Import {
     #[arg(long, value_name = "WHAT", default_value = "overwrite")]
     pub(in crate::cli) on_conflict: OnConflict,
     /// Put before every key
-    #[arg(long, value_parser = verbatim(), value_name = "PREFIX")]
-    pub(in crate::cli) prefix: Option<Verbatim>,
+    #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX")]
+    pub(in crate::cli) prefix: Option<RawBytes>,
     #[command(flatten)]
     pub(in crate::cli) fence: Fence,
     /// Copy a running etcd, and follow its changes until Ctrl-C or SIGTERM cuts over

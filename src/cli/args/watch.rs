@@ -1,8 +1,8 @@
 //! The arguments of `watch`.
 
-use super::shared::{Verbatim, named_signal, verbatim};
-use crate::cli::completion::keys;
-use crate::cli::when::When;
+use super::shared::{RawBytes, parse_signal_name, raw_bytes_parser};
+use crate::cli::completion::key_completer;
+use crate::cli::when::RevisionOrTime;
 use crate::node::config::parse;
 use clap::{Args, ValueEnum};
 use rustix::process::Signal;
@@ -14,14 +14,14 @@ use std::time::Duration;
 #[command(after_help = WATCH_HELP)]
 pub(in crate::cli) struct Watch {
     /// Keys to follow, byte for byte; with a bare `--prefix`, what begins with them; without any, every key
-    #[arg(value_parser = verbatim(), add = keys(), value_name = "KEY")]
-    pub(in crate::cli) keys: Vec<Verbatim>,
+    #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
+    pub(in crate::cli) keys: Vec<RawBytes>,
     /// Follow everything that begins with this; may be given again
-    #[arg(long = "prefix", value_parser = verbatim(), add = keys(), value_name = "PREFIX", num_args = 0..=1, default_missing_value = "")]
-    pub(in crate::cli) prefixes: Vec<Verbatim>,
+    #[arg(long = "prefix", value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", num_args = 0..=1, default_missing_value = "")]
+    pub(in crate::cli) prefixes: Vec<RawBytes>,
     /// Begin after this revision or time instead of now
-    #[arg(long, value_name = "REVISION|TIME", value_parser = When::parse)]
-    pub(in crate::cli) after: Option<When>,
+    #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
+    pub(in crate::cli) after: Option<RevisionOrTime>,
     /// First the present state, then its changes
     #[arg(long)]
     pub(in crate::cli) initial: bool,
@@ -88,7 +88,7 @@ impl RunMode {
             None if text == "each" => Ok(Self::Each),
             None if text == "latest" => Ok(Self::Latest),
             None if text == "restart" => Ok(Self::Restart),
-            Some(("signal", name)) => named_signal(name).map(Self::Signal),
+            Some(("signal", name)) => parse_signal_name(name).map(Self::Signal),
             _ => Err("it is each, latest, restart or signal=NAME".to_owned()),
         }
     }

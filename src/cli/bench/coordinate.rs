@@ -5,11 +5,11 @@
 use super::cost;
 use super::grpc;
 use super::keys::{FILL_TXN_KEYS, REPLAY_KEYS};
-use super::tally::Tally;
-use super::wire::{self, Wire, lost};
+use super::tally::LatencyRecorder;
+use super::wire::{self, HttpConnection, connection_error};
 use crate::cli::args::{BenchLease, BenchLock, BenchReplay};
 use crate::cli::exit::CliError;
-use crate::cli::session::{Session, note};
+use crate::cli::session::{Session, print_note};
 use crate::client::{Client, Credentials, Endpoint};
 use crate::env::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
 use futures_util::future::{join_all, try_join_all};
@@ -19,33 +19,39 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Interval for polling whether the leases have expired.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between the writes of each bystander.
 const BYSTANDER_EVERY: Duration = Duration::from_millis(10);
-const GONE_MAX: Duration = Duration::from_secs(120);
+const EXPIRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A connection and the authorization headers to send on it.
 #[derive(Debug)]
-struct Line {
-    wire: Wire,
+struct AuthConnection {
+    wire: HttpConnection,
     authorization: String,
 }
 
-impl Line {
+impl AuthConnection {
     async fn open(endpoint: &Endpoint, credentials: &Credentials) -> io::Result<Self> {
-        Ok(Self { wire: Wire::open(endpoint).await?, authorization: wire::authorization(credentials) })
+        Ok(Self { wire: HttpConnection::open(endpoint).await?, authorization: wire::format_auth_headers(credentials) })
     }
 }
 
-fn request(method: &str, target: &str, authorization: &str, body: &str) -> Vec<u8> {
+fn encode_request(method: &str, target: &str, authorization: &str, body: &str) -> Vec<u8> {
     let kind = if body.is_empty() { "" } else { "Content-Type: application/json\r\n" };
     let length = body.len();
     let head = format!("{method} {target} HTTP/1.1\r\nHost: localhost\r\n{authorization}{kind}");
     format!("{head}Content-Length: {length}\r\n\r\n{body}").into_bytes()
 }
 
-async fn must(line: &mut Line, method: &str, target: &str, body: &str) -> io::Result<Vec<u8>> {
-    let (status, told) = line.wire.ask(&request(method, target, &line.authorization, body)).await?;
+async fn send_expecting_success(
+    line: &mut AuthConnection,
+    method: &str,
+    target: &str,
+    body: &str,
+) -> io::Result<Vec<u8>> {
+    let (status, told) =
+        line.wire.send_and_read_body(&encode_request(method, target, &line.authorization, body)).await?;
     if (200..300).contains(&status) {
         return Ok(told);
     }
@@ -54,71 +60,84 @@ async fn must(line: &mut Line, method: &str, target: &str, body: &str) -> io::Re
 }
 
 /// Returns `count` endpoints, chosen round-robin.
-fn endpoints(session: &Session, count: u64) -> Vec<Endpoint> {
+fn round_robin_endpoints(session: &Session, count: u64) -> Vec<Endpoint> {
     let all = session.client.endpoints();
     (0..count).zip(all.iter().cycle()).map(|(_, endpoint)| endpoint.clone()).collect()
 }
 
-pub(super) async fn lock(args: &BenchLock, session: &mut Session) -> Result<(), CliError> {
+pub(super) async fn measure_lock_handover(args: &BenchLock, session: &mut Session) -> Result<(), CliError> {
     if args.grpc {
-        return grpc::lock(args, session).await;
+        return grpc::measure_lock_handover(args, session).await;
     }
-    let tally = Tally::new()?;
+    let tally = LatencyRecorder::new()?;
     let released_us = AtomicU64::new(0);
     let first = SystemEntropy.next_u64() >> 2;
     let credentials = session.client.credentials();
-    let before = cost::sample(&session.client).await;
+    let before = cost::sample_usage(&session.client).await;
     let began = tally.clock.monotonic();
-    let contenders = endpoints(session, args.contenders).into_iter().zip(first..).map(|(endpoint, lease)| {
-        let (tally, released_us) = (&tally, &released_us);
-        async move {
-            let mut wire = Line::open(&endpoint, credentials).await?;
-            must(&mut wire, "POST", &format!("/v1/leases?ttl=10m&id={lease:x}"), "").await?;
-            while tally.clock.monotonic().saturating_sub(began) < args.duration {
-                must(&mut wire, "POST", &format!("/v1/locks/{}?wait=60s&lease={lease:x}", args.name), "").await?;
-                // We hold the lock, so this timestamp was stored by the previous holder.
-                let released = released_us.load(Ordering::SeqCst);
-                if released > 0 {
-                    tally.note(tally.now_us().saturating_sub(released));
+    let contenders =
+        round_robin_endpoints(session, args.contenders).into_iter().zip(first..).map(|(endpoint, lease)| {
+            let (tally, released_us) = (&tally, &released_us);
+            async move {
+                let mut wire = AuthConnection::open(&endpoint, credentials).await?;
+                send_expecting_success(&mut wire, "POST", &format!("/v1/leases?ttl=10m&id={lease:x}"), "").await?;
+                while tally.clock.monotonic().saturating_sub(began) < args.duration {
+                    send_expecting_success(
+                        &mut wire,
+                        "POST",
+                        &format!("/v1/locks/{}?wait=60s&lease={lease:x}", args.name),
+                        "",
+                    )
+                    .await?;
+                    // We hold the lock, so this timestamp was stored by the previous holder.
+                    let released = released_us.load(Ordering::SeqCst);
+                    if released > 0 {
+                        tally.record(tally.now_us().saturating_sub(released));
+                    }
+                    released_us.store(tally.now_us(), Ordering::SeqCst);
+                    send_expecting_success(
+                        &mut wire,
+                        "DELETE",
+                        &format!("/v1/locks/{}/claims/{lease:016x}", args.name),
+                        "",
+                    )
+                    .await?;
                 }
-                released_us.store(tally.now_us(), Ordering::SeqCst);
-                must(&mut wire, "DELETE", &format!("/v1/locks/{}/claims/{lease:016x}", args.name), "").await?;
+                send_expecting_success(&mut wire, "DELETE", &format!("/v1/leases/{lease:x}"), "").await.map(drop)
             }
-            must(&mut wire, "DELETE", &format!("/v1/leases/{lease:x}"), "").await.map(drop)
-        }
-    });
-    try_join_all(contenders).await.map_err(lost)?;
+        });
+    try_join_all(contenders).await.map_err(connection_error)?;
     let took = tally.clock.monotonic().saturating_sub(began);
-    let after = cost::sample(&session.client).await;
-    tally.report("lock hand-over", took, &before, &after).tell(session)
+    let after = cost::sample_usage(&session.client).await;
+    tally.build_report("lock hand-over", took, &before, &after).print(session)
 }
 
-pub(super) async fn lease(args: &BenchLease, session: &mut Session) -> Result<(), CliError> {
+pub(super) async fn run_lease_bench(args: &BenchLease, session: &mut Session) -> Result<(), CliError> {
     match args.expire {
-        Some(within) => expire(args, within, session).await,
-        None if args.grpc => grpc::keep_alive(args, session).await,
-        None => keep_alive(args, session).await,
+        Some(within) => measure_mass_expiry(args, within, session).await,
+        None if args.grpc => grpc::measure_keep_alive(args, session).await,
+        None => measure_keep_alive(args, session).await,
     }
 }
 
-async fn keep_alive(args: &BenchLease, session: &mut Session) -> Result<(), CliError> {
-    let tally = Tally::new()?;
+async fn measure_keep_alive(args: &BenchLease, session: &mut Session) -> Result<(), CliError> {
+    let tally = LatencyRecorder::new()?;
     let first = SystemEntropy.next_u64() >> 2;
     let each = args.leases.div_ceil(args.connections);
     let credentials = session.client.credentials();
     let mut wires = Vec::new();
-    for endpoint in endpoints(session, args.connections) {
-        wires.push(Line::open(&endpoint, credentials).await.map_err(lost)?);
+    for endpoint in round_robin_endpoints(session, args.connections) {
+        wires.push(AuthConnection::open(&endpoint, credentials).await.map_err(connection_error)?);
     }
     let of = |at: u64| first + at * each..first + (at + 1) * each;
     let grants = wires.iter_mut().zip(0..).map(|(wire, at)| async move {
         for lease in of(at) {
-            must(wire, "POST", &format!("/v1/leases?ttl=10m&id={lease:x}"), "").await?;
+            send_expecting_success(wire, "POST", &format!("/v1/leases?ttl=10m&id={lease:x}"), "").await?;
         }
         Ok::<_, io::Error>(())
     });
-    try_join_all(grants).await.map_err(lost)?;
-    let before = cost::sample(&session.client).await;
+    try_join_all(grants).await.map_err(connection_error)?;
+    let before = cost::sample_usage(&session.client).await;
     let began = tally.clock.monotonic();
     let tally = &tally;
     let renewals = wires.iter_mut().zip(0..).map(|(wire, at)| async move {
@@ -127,37 +146,37 @@ async fn keep_alive(args: &BenchLease, session: &mut Session) -> Result<(), CliE
             if Duration::from_micros(sent).saturating_sub(began) >= args.duration {
                 break;
             }
-            must(wire, "POST", &format!("/v1/leases/{lease:x}/keepalive"), "").await?;
-            tally.note(tally.now_us().saturating_sub(sent));
+            send_expecting_success(wire, "POST", &format!("/v1/leases/{lease:x}/keepalive"), "").await?;
+            tally.record(tally.now_us().saturating_sub(sent));
         }
         Ok::<_, io::Error>(())
     });
-    try_join_all(renewals).await.map_err(lost)?;
+    try_join_all(renewals).await.map_err(connection_error)?;
     let took = tally.clock.monotonic().saturating_sub(began);
-    let after = cost::sample(&session.client).await;
+    let after = cost::sample_usage(&session.client).await;
     let revokes = wires.iter_mut().zip(0..).map(|(wire, at)| async move {
         for lease in of(at) {
-            must(wire, "DELETE", &format!("/v1/leases/{lease:x}"), "").await?;
+            send_expecting_success(wire, "DELETE", &format!("/v1/leases/{lease:x}"), "").await?;
         }
         Ok::<_, io::Error>(())
     });
-    try_join_all(revokes).await.map_err(lost)?;
-    tally.report("keep-alive", took, &before, &after).tell(session)
+    try_join_all(revokes).await.map_err(connection_error)?;
+    tally.build_report("keep-alive", took, &before, &after).print(session)
 }
 
 /// Writes keys that all expire at the same moment, and measures how that affects other writers.
-async fn expire(args: &BenchLease, within: Duration, session: &mut Session) -> Result<(), CliError> {
-    let tally = Tally::new()?;
+async fn measure_mass_expiry(args: &BenchLease, within: Duration, session: &mut Session) -> Result<(), CliError> {
+    let tally = LatencyRecorder::new()?;
     let prefix = "bench-expire/";
     let began = tally.clock.monotonic();
     let at_ms = || u64::try_from(tally.clock.monotonic().saturating_sub(began).as_millis()).unwrap_or(u64::MAX);
     let end_ms = u64::try_from(within.as_millis()).unwrap_or(u64::MAX);
     let next = AtomicU64::new(0);
     let credentials = session.client.credentials();
-    let writers = endpoints(session, args.connections).into_iter().map(|endpoint| {
+    let writers = round_robin_endpoints(session, args.connections).into_iter().map(|endpoint| {
         let next = &next;
         async move {
-            let mut wire = Line::open(&endpoint, credentials).await?;
+            let mut wire = AuthConnection::open(&endpoint, credentials).await?;
             loop {
                 let from = next.fetch_add(FILL_TXN_KEYS, Ordering::Relaxed);
                 if from >= args.leases {
@@ -169,106 +188,111 @@ async fn expire(args: &BenchLease, within: Duration, session: &mut Session) -> R
                 let puts = (from..args.leases.min(from + FILL_TXN_KEYS))
                     .map(|at| format!(r#"{{"put":{{"key":"{prefix}{at}","value":"","ttl":"{left}ms"}}}}"#));
                 let body = format!(r#"{{"then":[{}]}}"#, puts.collect::<Vec<_>>().join(","));
-                must(&mut wire, "POST", "/v1/txn", &body).await?;
+                send_expecting_success(&mut wire, "POST", "/v1/txn", &body).await?;
             }
         }
     });
-    try_join_all(writers).await.map_err(lost)?;
+    try_join_all(writers).await.map_err(connection_error)?;
     let left = Duration::from_millis(end_ms.saturating_sub(at_ms()));
-    note(&format!("{} leases were granted, they end in {left:.1?}", args.leases));
+    print_note(&format!("{} leases were granted, they end in {left:.1?}", args.leases));
     tokio::time::sleep(left.saturating_sub(Duration::from_secs(1))).await;
-    let before = cost::sample(&session.client).await;
+    let before = cost::sample_usage(&session.client).await;
     let gone = AtomicU64::new(0);
-    let bystanders = endpoints(session, args.bystanders).into_iter().enumerate().map(|(at, endpoint)| {
+    let bystanders = round_robin_endpoints(session, args.bystanders).into_iter().enumerate().map(|(at, endpoint)| {
         let (gone, tally) = (&gone, &tally);
         async move {
-            let mut wire = Line::open(&endpoint, credentials).await?;
+            let mut wire = AuthConnection::open(&endpoint, credentials).await?;
             let mut ticks = tokio::time::interval(BYSTANDER_EVERY);
             while gone.load(Ordering::SeqCst) == 0 {
                 ticks.tick().await;
                 let sent = tally.now_us();
-                must(&mut wire, "PUT", &format!("/v1/kv/bench-bystander/{at}"), "{}").await?;
-                tally.note(tally.now_us().saturating_sub(sent));
+                send_expecting_success(&mut wire, "PUT", &format!("/v1/kv/bench-bystander/{at}"), "{}").await?;
+                tally.record(tally.now_us().saturating_sub(sent));
             }
             Ok::<_, io::Error>(())
         }
     });
     let looking = async {
-        let looked = look(session, prefix, &tally.clock, began + GONE_MAX + within).await;
+        let looked = wait_until_prefix_empty(session, prefix, &tally.clock, began + EXPIRY_TIMEOUT + within).await;
         gone.store(at_ms().max(1), Ordering::SeqCst);
         looked
     };
     let (looked, wrote) = tokio::join!(looking, join_all(bystanders));
-    looked.map_err(lost)?;
-    wrote.into_iter().collect::<io::Result<()>>().map_err(lost)?;
+    looked.map_err(connection_error)?;
+    wrote.into_iter().collect::<io::Result<()>>().map_err(connection_error)?;
     let gone_ms = gone.load(Ordering::SeqCst);
-    let after = cost::sample(&session.client).await;
+    let after = cost::sample_usage(&session.client).await;
     let took = Duration::from_millis(gone_ms.saturating_sub(end_ms) + 1000);
-    let mut report = tally.report("put beside an expiry", took, &before, &after);
+    let mut report = tally.build_report("put beside an expiry", took, &before, &after);
     report.gone_after_s = Some(Duration::from_millis(gone_ms.saturating_sub(end_ms)).as_secs_f64());
-    report.tell(session)
+    report.print(session)
 }
 
 /// Polls until no key with this prefix is left.
-async fn look(session: &Session, prefix: &str, clock: &SystemClock, until: Duration) -> io::Result<()> {
-    let mut wire = Line::open(&session.client.endpoints()[0], session.client.credentials()).await?;
+async fn wait_until_prefix_empty(
+    session: &Session,
+    prefix: &str,
+    clock: &SystemClock,
+    until: Duration,
+) -> io::Result<()> {
+    let mut wire = AuthConnection::open(&session.client.endpoints()[0], session.client.credentials()).await?;
     let target = format!("/v1/kv?prefix={prefix}&count_only");
     while clock.monotonic() < until {
-        let told = must(&mut wire, "GET", &target, "").await?;
+        let told = send_expecting_success(&mut wire, "GET", &target, "").await?;
         if String::from_utf8_lossy(&told).contains("\"count\":0") {
             return Ok(());
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(io::Error::other("the leases did not end"))
 }
 
 /// Writes the requested number of revisions, then measures reading them on one watch stream.
-pub(super) async fn replay(args: &BenchReplay, session: &mut Session) -> Result<(), CliError> {
+pub(super) async fn measure_replay(args: &BenchReplay, session: &mut Session) -> Result<(), CliError> {
     if args.grpc {
-        return grpc::replay(args, session).await;
+        return grpc::measure_replay(args, session).await;
     }
-    let tally = Tally::new()?;
+    let tally = LatencyRecorder::new()?;
     let value = "x".repeat(usize::try_from(args.value_size).unwrap_or(0));
     let prefix = format!("bench-replay/{:x}/", SystemEntropy.next_u64());
     // Earlier revisions are not part of the run, and may have been compacted.
-    let stood = newest(&session.client).await.map_err(lost)?;
+    let stood = fetch_revision(&session.client).await.map_err(connection_error)?;
     let next = AtomicU64::new(0);
     let credentials = session.client.credentials();
-    let writers = endpoints(session, args.connections).into_iter().map(|endpoint| {
+    let writers = round_robin_endpoints(session, args.connections).into_iter().map(|endpoint| {
         let (next, prefix, value) = (&next, &prefix, &value);
         async move {
-            let mut wire = Line::open(&endpoint, credentials).await?;
+            let mut wire = AuthConnection::open(&endpoint, credentials).await?;
             while next.fetch_add(1, Ordering::Relaxed) < args.revisions {
                 let at = next.load(Ordering::Relaxed) % REPLAY_KEYS;
-                must(&mut wire, "PUT", &format!("/v1/kv/{prefix}{at}"), value).await?;
+                send_expecting_success(&mut wire, "PUT", &format!("/v1/kv/{prefix}{at}"), value).await?;
             }
             Ok::<_, io::Error>(())
         }
     });
-    try_join_all(writers).await.map_err(lost)?;
-    let before = cost::sample(&session.client).await;
+    try_join_all(writers).await.map_err(connection_error)?;
+    let before = cost::sample_usage(&session.client).await;
     let began = tally.clock.monotonic();
-    read(&session.client, &prefix, stood, args.revisions).await.map_err(lost)?;
+    read_watch_events(&session.client, &prefix, stood, args.revisions).await.map_err(connection_error)?;
     let took = tally.clock.monotonic().saturating_sub(began);
-    tally.note(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+    tally.record(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
     tally.operations.store(args.revisions, Ordering::Relaxed);
-    let after = cost::sample(&session.client).await;
-    tally.report("replayed event", took, &before, &after).tell(session)
+    let after = cost::sample_usage(&session.client).await;
+    tally.build_report("replayed event", took, &before, &after).print(session)
 }
 
 /// Returns the store's current revision.
-async fn newest(client: &Client) -> io::Result<u64> {
-    let mut line = Line::open(&client.endpoints()[0], client.credentials()).await?;
-    let told = must(&mut line, "GET", "/v1/kv?prefix=bench-replay/&count_only", "").await?;
+async fn fetch_revision(client: &Client) -> io::Result<u64> {
+    let mut line = AuthConnection::open(&client.endpoints()[0], client.credentials()).await?;
+    let told = send_expecting_success(&mut line, "GET", "/v1/kv?prefix=bench-replay/&count_only", "").await?;
     let told: serde_json::Value = serde_json::from_slice(&told)?;
     told["revision"].as_u64().ok_or_else(|| io::Error::other("a listing without its revision"))
 }
 
-async fn read(client: &Client, prefix: &str, after: u64, events: u64) -> io::Result<()> {
+async fn read_watch_events(client: &Client, prefix: &str, after: u64, events: u64) -> io::Result<()> {
     let mut stream = client.endpoints()[0].dial().await?;
     let target = format!("/v1/watch?prefix={prefix}&after={after}&bookmarks=off");
-    stream.write_all(&request("GET", &target, &wire::authorization(client.credentials()), "")).await?;
+    stream.write_all(&encode_request("GET", &target, &wire::format_auth_headers(client.credentials()), "")).await?;
     stream.flush().await?;
     let mut buffer = vec![0; 256 << 10];
     let mut seen = 0;

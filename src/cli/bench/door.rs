@@ -2,10 +2,10 @@
 //! etcd's gRPC, clients share a few HTTP/2 connections, as in etcd's own `benchmark`.
 
 use super::keys::Keyspace;
-use super::request::{Ask, Requests};
-use super::wire::Wire;
+use super::request::{Operation, RequestEncoder};
+use super::wire::HttpConnection;
 use crate::cli::args::BenchLoad;
-use crate::client::etcd::{Etcd, EtcdError, Login, Span, Write, range_end};
+use crate::client::etcd::{Etcd, EtcdError, Login, RangeQuery, Write, range_end};
 use crate::client::{Credentials, Endpoint};
 use crate::model::KeyRange;
 use bytes::Bytes;
@@ -13,12 +13,12 @@ use futures_util::future::try_join_all;
 use std::sync::Arc;
 
 /// Default number of clients.
-const CLIENTS: u64 = 64;
+const DEFAULT_CLIENTS: u64 = 64;
 /// Default number of HTTP/2 connections to each endpoint.
-const CONNECTIONS_EACH: u64 = 2;
+const CONNECTIONS_PER_ENDPOINT: u64 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Door {
+pub(super) enum Api {
     Rest,
     Gateway,
     Grpc,
@@ -26,8 +26,8 @@ pub(super) enum Door {
 
 /// The API that a benchmark uses, and its number of connections and clients.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Reach {
-    pub(super) door: Door,
+pub(super) struct ConnectionPlan {
+    pub(super) api: Api,
     pub(super) connections: u64,
     /// Number of clients. Each has one request in flight at a time.
     pub(super) clients: u64,
@@ -35,40 +35,40 @@ pub(super) struct Reach {
 
 /// The reason why a request failed.
 #[derive(Debug)]
-pub(super) struct Missed {
-    pub(super) why: String,
+pub(super) struct RequestFailure {
+    pub(super) reason: String,
     /// Whether the connection was lost.
-    pub(super) lost: bool,
+    pub(super) is_connection_lost: bool,
 }
 
-impl From<EtcdError> for Missed {
+impl From<EtcdError> for RequestFailure {
     fn from(error: EtcdError) -> Self {
-        Self { lost: matches!(error, EtcdError::Unavailable { .. }), why: error.to_string() }
+        Self { is_connection_lost: matches!(error, EtcdError::Unavailable { .. }), reason: error.to_string() }
     }
 }
 
-impl Reach {
-    pub(super) fn of(load: &BenchLoad, endpoints: usize) -> Self {
+impl ConnectionPlan {
+    pub(super) fn from_args(load: &BenchLoad, endpoints: usize) -> Self {
         let door = match (load.grpc, load.etcd) {
-            (true, _) => Door::Grpc,
-            (_, true) => Door::Gateway,
-            _ => Door::Rest,
+            (true, _) => Api::Grpc,
+            (_, true) => Api::Gateway,
+            _ => Api::Rest,
         };
-        if door != Door::Grpc {
-            let clients = load.connections.unwrap_or(CLIENTS);
-            return Self { door, connections: clients, clients };
+        if door != Api::Grpc {
+            let clients = load.connections.unwrap_or(DEFAULT_CLIENTS);
+            return Self { api: door, connections: clients, clients };
         }
-        let clients = load.clients.unwrap_or(CLIENTS);
-        Self { door, connections: connections(load.connections, endpoints).min(clients), clients }
+        let clients = load.clients.unwrap_or(DEFAULT_CLIENTS);
+        Self { api: door, connections: grpc_connection_count(load.connections, endpoints).min(clients), clients }
     }
 }
 
 /// Returns the number of HTTP/2 connections to open: as requested, or by default a few per endpoint.
-pub(super) fn connections(asked: Option<u64>, endpoints: usize) -> u64 {
-    asked.unwrap_or_else(|| CONNECTIONS_EACH * u64::try_from(endpoints).unwrap_or(1))
+pub(super) fn grpc_connection_count(asked: Option<u64>, endpoints: usize) -> u64 {
+    asked.unwrap_or_else(|| CONNECTIONS_PER_ENDPOINT * u64::try_from(endpoints).unwrap_or(1))
 }
 
-impl Door {
+impl Api {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Rest => "rest",
@@ -79,7 +79,11 @@ impl Door {
 }
 
 /// Opens `count` gRPC connections, spread round-robin over the endpoints.
-pub(super) async fn dial(endpoints: &[Endpoint], credentials: &Credentials, count: u64) -> Result<Vec<Etcd>, String> {
+pub(super) async fn connect_grpc(
+    endpoints: &[Endpoint],
+    credentials: &Credentials,
+    count: u64,
+) -> Result<Vec<Etcd>, String> {
     let shown = || Login::Shown(credentials.clone());
     let dialled =
         (0..count).zip(endpoints.iter().cycle()).map(|(_, endpoint)| Etcd::connect(vec![endpoint.clone()], shown()));
@@ -88,72 +92,95 @@ pub(super) async fn dial(endpoints: &[Endpoint], credentials: &Credentials, coun
 }
 
 /// One client's connection, with the state it needs to build requests.
-pub(super) enum Link {
-    Http { endpoint: Endpoint, requests: Box<Requests>, request: Vec<u8>, wire: Option<Wire> },
+pub(super) enum ClientConnection {
+    Http { endpoint: Endpoint, requests: Box<RequestEncoder>, request: Vec<u8>, wire: Option<HttpConnection> },
     Grpc { etcd: Box<Etcd>, keys: Arc<Keyspace>, value: Bytes },
 }
 
-impl Link {
-    pub(super) fn http(endpoint: Endpoint, requests: Requests, wire: Option<Wire>) -> Self {
+impl ClientConnection {
+    pub(super) fn new_http(endpoint: Endpoint, requests: RequestEncoder, wire: Option<HttpConnection>) -> Self {
         Self::Http { endpoint, requests: Box::new(requests), request: Vec::with_capacity(64 << 10), wire }
     }
 
     /// Sends one request and reads the whole response. If the connection is lost, the next call reconnects.
-    pub(super) async fn exchange(&mut self, ask: Ask<'_>) -> Result<(), Missed> {
+    pub(super) async fn send_request(&mut self, ask: Operation<'_>) -> Result<(), RequestFailure> {
         match self {
             Self::Http { endpoint, requests, request, wire } => {
-                requests.write(request, ask);
-                let outcome = exchange(endpoint, request, wire).await;
+                requests.encode_operation(request, ask);
+                let outcome = send_http_request(endpoint, request, wire).await;
                 if outcome.is_err() {
                     *wire = None;
                 }
                 match outcome {
                     Ok(200..=299) => Ok(()),
-                    Ok(status) => Err(Missed { why: format!("status {status}"), lost: false }),
-                    Err(error) => Err(Missed { why: error.to_string(), lost: true }),
+                    Ok(status) => Err(RequestFailure { reason: format!("status {status}"), is_connection_lost: false }),
+                    Err(error) => Err(RequestFailure { reason: error.to_string(), is_connection_lost: true }),
                 }
             }
-            Self::Grpc { etcd, keys, value } => call(etcd, keys, value, ask).await,
+            Self::Grpc { etcd, keys, value } => send_grpc_request(etcd, keys, value, ask).await,
         }
     }
 }
 
-async fn exchange(endpoint: &Endpoint, request: &[u8], wire: &mut Option<Wire>) -> std::io::Result<u16> {
+async fn send_http_request(
+    endpoint: &Endpoint,
+    request: &[u8],
+    wire: &mut Option<HttpConnection>,
+) -> std::io::Result<u16> {
     let connection = match wire {
         Some(connection) => connection,
-        None => wire.insert(Wire::open(endpoint).await?),
+        None => wire.insert(HttpConnection::open(endpoint).await?),
     };
-    let head = connection.exchange(request).await?;
-    if head.closes {
+    let head = connection.send_discarding_body(request).await?;
+    if head.closes_connection {
         *wire = None;
     }
     Ok(head.status)
 }
 
-async fn call(etcd: &Etcd, keys: &Keyspace, value: &Bytes, ask: Ask<'_>) -> Result<(), Missed> {
+async fn send_grpc_request(
+    etcd: &Etcd,
+    keys: &Keyspace,
+    value: &Bytes,
+    ask: Operation<'_>,
+) -> Result<(), RequestFailure> {
     let (span, wanted) = match ask {
-        Ask::Put { key } => {
-            return Ok(etcd.put(keys.bytes(key), value.clone()).await?);
+        Operation::Put { key } => {
+            return Ok(etcd.put(keys.key_bytes(key), value.clone()).await?);
         }
-        Ask::Txn { keys: numbers } => {
-            let put = |number: &u64| Write::Put { key: keys.bytes(*number), value: value.clone(), lease: 0 };
-            etcd.write(numbers.iter().map(put).collect()).await?;
+        Operation::Txn { keys: numbers } => {
+            let put = |number: &u64| Write::Put { key: keys.key_bytes(*number), value: value.clone(), lease: 0 };
+            etcd.write_in_txn(numbers.iter().map(put).collect()).await?;
             return Ok(());
         }
-        Ask::Get { key, stale } => (Span { key: keys.bytes(key), serializable: stale, ..Span::default() }, 1),
-        Ask::Range { from, limit, stale } => {
-            let (key, end) = (keys.bytes(from), keys.bytes(from + limit));
-            (Span { key, end, serializable: stale, ..Span::default() }, limit)
+        Operation::Get { key, stale } => {
+            (RangeQuery { key: keys.key_bytes(key), serializable: stale, ..RangeQuery::default() }, 1)
         }
-        Ask::Count { stale } => {
+        Operation::Range { from, limit, stale } => {
+            let (key, end) = (keys.key_bytes(from), keys.key_bytes(from + limit));
+            (RangeQuery { key, end, serializable: stale, ..RangeQuery::default() }, limit)
+        }
+        Operation::Count { stale } => {
             let KeyRange { start, end } = keys.range();
-            (Span { key: start, end: range_end(end), serializable: stale, count_only: true, ..Span::default() }, 0)
+            (
+                RangeQuery {
+                    key: start,
+                    end: range_end(end),
+                    serializable: stale,
+                    count_only: true,
+                    ..RangeQuery::default()
+                },
+                0,
+            )
         }
     };
-    let found = etcd.read(span).await?;
+    let found = etcd.read_range_summary(span).await?;
     // A server that returns too few keys would look faster than it is.
     if found.count < wanted || usize::try_from(wanted).is_ok_and(|wanted| found.kvs < wanted) {
-        return Err(Missed { why: format!("{} keys instead of {wanted}", found.kvs), lost: false });
+        return Err(RequestFailure {
+            reason: format!("{} keys instead of {wanted}", found.kvs),
+            is_connection_lost: false,
+        });
     }
     Ok(())
 }

@@ -34,15 +34,15 @@ impl Keyspace {
         Ok(Self { prefix: prefix.to_owned(), digits, count, next: AtomicU64::new(0) })
     }
 
-    pub(super) fn sequential(&self) -> u64 {
+    pub(super) fn next_sequential_index(&self) -> u64 {
         self.next.fetch_add(1, Ordering::Relaxed) % self.count
     }
 
-    pub(super) fn random(&self, rng: &mut Rng) -> u64 {
+    pub(super) fn random_index(&self, rng: &mut Rng) -> u64 {
         rng.next() % self.count
     }
 
-    pub(super) fn rewind(&self) {
+    pub(super) fn reset_sequence(&self) {
         self.next.store(0, Ordering::Relaxed);
     }
 
@@ -59,13 +59,13 @@ impl Keyspace {
         KeyRange::prefix(self.prefix.clone())
     }
 
-    pub(super) fn bytes(&self, number: u64) -> Bytes {
+    pub(super) fn key_bytes(&self, number: u64) -> Bytes {
         let mut key = Vec::with_capacity(self.prefix.len() + self.digits);
-        self.write(number, &mut key);
+        self.write_key(number, &mut key);
         key.into()
     }
 
-    pub(super) fn write(&self, number: u64, out: &mut Vec<u8>) {
+    pub(super) fn write_key(&self, number: u64, out: &mut Vec<u8>) {
         // Writing to a Vec cannot fail.
         write!(out, "{}{number:0width$}", self.prefix, width = self.digits).ok();
     }
@@ -99,7 +99,7 @@ mod tests {
         let written: Vec<String> = (0..4)
             .map(|_| {
                 let mut key = Vec::new();
-                keys.write(keys.sequential(), &mut key);
+                keys.write_key(keys.next_sequential_index(), &mut key);
                 String::from_utf8(key).unwrap()
             })
             .collect();
@@ -114,7 +114,7 @@ mod tests {
         let keys = Keyspace::new("b/", 32, 10).unwrap();
         let draw = |seed| {
             let mut rng = Rng::new(seed);
-            (0..1000).map(|_| keys.random(&mut rng)).collect::<Vec<_>>()
+            (0..1000).map(|_| keys.random_index(&mut rng)).collect::<Vec<_>>()
         };
         assert_eq!(draw(7), draw(7));
         assert_ne!(draw(7), draw(8));

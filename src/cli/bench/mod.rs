@@ -23,19 +23,19 @@ use super::exit::CliError;
 use super::output::Mode;
 use super::session::Session;
 use crate::env::{Entropy as _, SystemEntropy};
-use door::Reach;
+use door::ConnectionPlan;
 use keys::FILL_TXN_KEYS;
-use load::{Mix, Phase, Plan, Until};
+use load::{Phase, Plan, StopCondition, Workload};
 use report::Report;
 use std::time::Duration;
 
 const WARM_UP_DEFAULT: Duration = Duration::from_secs(1);
 
 pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), CliError> {
-    session.no_curl("bench")?;
-    session.mode.among(Mode::BASIC)?;
+    session.reject_curl("bench")?;
+    session.mode.require_one_of(Mode::BASIC)?;
     let threads = match command {
-        BenchCommand::Loop(command) => command.load().threads,
+        BenchCommand::Loop(command) => command.load_args().threads,
         BenchCommand::Watch(args) => args.threads,
         BenchCommand::Lock(_) | BenchCommand::Lease(_) | BenchCommand::Replay(_) => 1,
     };
@@ -45,21 +45,21 @@ pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
         _ => tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build(),
     };
     let runtime = runtime.map_err(|error| CliError::io("async runtime", &error))?;
-    runtime.block_on(session.client.choose_password(&session.client.endpoints()[0]));
+    runtime.block_on(session.client.probe_fallback_password(&session.client.endpoints()[0]));
     let outcome = match command {
-        BenchCommand::Loop(command) => runtime.block_on(Box::pin(measure(command, &mut session))),
-        BenchCommand::Watch(args) => runtime.block_on(Box::pin(watch::measure(args, &mut session))),
-        BenchCommand::Lock(args) => runtime.block_on(Box::pin(coordinate::lock(args, &mut session))),
-        BenchCommand::Lease(args) => runtime.block_on(Box::pin(coordinate::lease(args, &mut session))),
-        BenchCommand::Replay(args) => runtime.block_on(Box::pin(coordinate::replay(args, &mut session))),
+        BenchCommand::Loop(command) => runtime.block_on(Box::pin(measure_closed_loop(command, &mut session))),
+        BenchCommand::Watch(args) => runtime.block_on(Box::pin(watch::measure_delivery(args, &mut session))),
+        BenchCommand::Lock(args) => runtime.block_on(Box::pin(coordinate::measure_lock_handover(args, &mut session))),
+        BenchCommand::Lease(args) => runtime.block_on(Box::pin(coordinate::run_lease_bench(args, &mut session))),
+        BenchCommand::Replay(args) => runtime.block_on(Box::pin(coordinate::measure_replay(args, &mut session))),
     };
     session.close(outcome)
 }
 
-async fn measure(command: &BenchLoop, session: &mut Session) -> Result<(), CliError> {
-    let load = command.load();
-    let mix = Mix::from(command);
-    if let Mix::Range { keys, .. } = mix
+async fn measure_closed_loop(command: &BenchLoop, session: &mut Session) -> Result<(), CliError> {
+    let load = command.load_args();
+    let mix = Workload::from(command);
+    if let Workload::Range { keys, .. } = mix
         && keys >= load.key_space
     {
         let problem = format!("--limit {keys} takes more keys than that: --key-space is {}", load.key_space);
@@ -73,25 +73,28 @@ async fn measure(command: &BenchLoop, session: &mut Session) -> Result<(), CliEr
         BenchLoop::Range(range) => !range.read.no_fill,
     };
     if needs_keys {
-        plan.run(&Phase::fill(load.key_space, FILL_TXN_KEYS), "filling")
+        plan.run_phase(&Phase::for_prefill(load.key_space, FILL_TXN_KEYS), "filling")
             .await?
-            .expect_clean("filling the key space")?;
+            .require_no_errors("filling the key space")?;
     }
     let warm_up = load.warm_up.unwrap_or(if load.count.is_some() { Duration::ZERO } else { WARM_UP_DEFAULT });
     if !warm_up.is_zero() {
-        plan.run(&Phase { mix, until: Until::Elapsed(warm_up), rate: load.rate, order: load.keys }, "warming up")
-            .await?;
+        plan.run_phase(
+            &Phase { workload: mix, until: StopCondition::Elapsed(warm_up), rate: load.rate, order: load.keys },
+            "warming up",
+        )
+        .await?;
     }
-    let until = load.count.map_or(Until::Elapsed(load.duration), Until::Count);
-    let before = cost::sample(&session.client).await;
-    let tally = plan.run(&Phase { mix, until, rate: load.rate, order: load.keys }, "measuring").await?;
-    let after = cost::sample(&session.client).await;
-    let reach = Reach::of(load, session.client.endpoints().len());
+    let until = load.count.map_or(StopCondition::Elapsed(load.duration), StopCondition::Count);
+    let before = cost::sample_usage(&session.client).await;
+    let tally = plan.run_phase(&Phase { workload: mix, until, rate: load.rate, order: load.keys }, "measuring").await?;
+    let after = cost::sample_usage(&session.client).await;
+    let reach = ConnectionPlan::from_args(load, session.client.endpoints().len());
     let report = Report::new(command, reach, &tally, &before, &after);
     match session.mode {
-        Mode::Human => report.table(&mut session.out)?,
-        _ => session.out.json(&report)?,
+        Mode::Human => report.print_table(&mut session.out)?,
+        _ => session.out.print_json(&report)?,
     }
     // The numbers are meaningless if no request succeeded.
-    tally.expect_some()
+    tally.require_any_success()
 }

@@ -1,12 +1,12 @@
 //! The report of a closed-loop benchmark run.
 
-use super::cost::Sample;
-use super::door::Reach;
-use super::load::{Mix, Tally};
+use super::cost::ResourceUsage;
+use super::door::ConnectionPlan;
+use super::load::{PhaseResults, Workload};
 use super::tally::{format_cost, format_latency, per_second};
 use crate::cli::args::BenchLoop;
 use crate::cli::exit::CliError;
-use crate::cli::output::Out;
+use crate::cli::output::Printer;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -53,8 +53,14 @@ struct Cost {
 }
 
 impl Report {
-    pub(super) fn new(command: &BenchLoop, reach: Reach, tally: &Tally, before: &Sample, after: &Sample) -> Self {
-        let load = command.load();
+    pub(super) fn new(
+        command: &BenchLoop,
+        reach: ConnectionPlan,
+        tally: &PhaseResults,
+        before: &ResourceUsage,
+        after: &ResourceUsage,
+    ) -> Self {
+        let load = command.load_args();
         let cost = |from: Option<f64>, to: Option<f64>| from.zip(to).map(|(from, to)| to - from);
         let per_op = |cpu_s: Option<f64>| {
             #[expect(clippy::cast_precision_loss, reason = "a mean for people")]
@@ -71,14 +77,14 @@ impl Report {
                 BenchLoop::Range(_) => "range",
                 BenchLoop::Count(_) => "count",
             },
-            door: reach.door.name(),
+            door: reach.api.name(),
             connections: reach.connections,
             clients: reach.clients,
             key_bytes: load.key_size,
             value_bytes: load.value_size,
             key_space: load.key_space,
-            keys_per_request: match Mix::from(command) {
-                Mix::Txn { keys } | Mix::Range { keys, .. } => Some(keys),
+            keys_per_request: match Workload::from(command) {
+                Workload::Txn { keys } | Workload::Range { keys, .. } => Some(keys),
                 _ => None,
             },
             seconds: tally.elapsed.as_secs_f64(),
@@ -100,7 +106,7 @@ impl Report {
         }
     }
 
-    pub(super) fn table(&self, out: &mut Out) -> Result<(), CliError> {
+    pub(super) fn print_table(&self, out: &mut Printer) -> Result<(), CliError> {
         let header = [
             "OP",
             "CONNS",
@@ -134,9 +140,9 @@ impl Report {
             format_cost(self.server.rss_bytes, 1_048_576.0, "MiB"),
             format_cost(self.client.cpu_us_per_op, 1.0, "µs"),
         ];
-        out.table(&header, vec![row])?;
+        out.print_table(&header, vec![row])?;
         for (error, count) in &self.errors {
-            out.line(format!("{count} × {error}"))?;
+            out.print_line(format!("{count} × {error}"))?;
         }
         Ok(())
     }

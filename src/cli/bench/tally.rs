@@ -1,6 +1,6 @@
 //! Counts and prints benchmark results. It must not know which protocol the benchmarks speak.
 
-use super::cost::Sample;
+use super::cost::ResourceUsage;
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
 use crate::cli::session::Session;
@@ -41,13 +41,13 @@ pub(super) struct Latency {
 
 /// The operation count and latencies of a run.
 #[derive(Debug)]
-pub(super) struct Tally {
+pub(super) struct LatencyRecorder {
     pub(super) clock: SystemClock,
     latency_us: Mutex<Histogram<u64>>,
     pub(super) operations: AtomicU64,
 }
 
-impl Tally {
+impl LatencyRecorder {
     pub(super) fn new() -> Result<Self, CliError> {
         Ok(Self { clock: SystemClock::new(), latency_us: Mutex::new(new_histogram()?), operations: AtomicU64::new(0) })
     }
@@ -56,26 +56,32 @@ impl Tally {
         u64::try_from(self.clock.monotonic().as_micros()).unwrap_or(u64::MAX)
     }
 
-    pub(super) fn note(&self, latency_us: u64) {
+    pub(super) fn record(&self, latency_us: u64) {
         self.operations.fetch_add(1, Ordering::Relaxed);
         // A latency beyond the histogram's range is recorded as its maximum.
         self.latency_us.lock().saturating_record(latency_us);
     }
 
-    pub(super) fn latency(&self) -> Latency {
+    pub(super) fn latency_summary(&self) -> Latency {
         let all = self.latency_us.lock();
         Latency { mean: all.mean(), p50: all.value_at_quantile(0.5), p99: all.value_at_quantile(0.99), max: all.max() }
     }
 
     #[expect(clippy::cast_precision_loss, reason = "means for people")]
-    pub(super) fn report(&self, operation: &'static str, took: Duration, before: &Sample, after: &Sample) -> Report {
+    pub(super) fn build_report(
+        &self,
+        operation: &'static str,
+        took: Duration,
+        before: &ResourceUsage,
+        after: &ResourceUsage,
+    ) -> Report {
         let operations = self.operations.load(Ordering::Relaxed);
         let cpu = after.server_cpu_s.zip(before.server_cpu_s).map(|(after, before)| after - before);
         Report {
             operation,
             operations,
             ops_per_s: per_second(operations, took),
-            latency_us: self.latency(),
+            latency_us: self.latency_summary(),
             server_cpu_us_per_op: cpu.filter(|_| operations > 0).map(|cpu| cpu * 1e6 / operations as f64),
             server_rss_bytes: after.server_rss_bytes,
             gone_after_s: None,
@@ -84,9 +90,9 @@ impl Tally {
 }
 
 impl Report {
-    pub(super) fn tell(&self, session: &mut Session) -> Result<(), CliError> {
+    pub(super) fn print(&self, session: &mut Session) -> Result<(), CliError> {
         if session.mode != Mode::Human {
-            return session.out.json(self);
+            return session.out.print_json(self);
         }
         let mut header = vec!["OP", "OPS", "OPS/S", "P50", "P99", "MAX", "SERVER CPU/OP", "SERVER RSS"];
         let mut row = vec![
@@ -103,7 +109,7 @@ impl Report {
             header.push("GONE AFTER");
             row.push(format!("{gone:.2} s"));
         }
-        session.out.table(&header, vec![row])
+        session.out.print_table(&header, vec![row])
     }
 }
 

@@ -14,94 +14,98 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 const HEAD_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Debug)]
-pub(super) struct Wire {
+pub(super) struct HttpConnection {
     stream: net::Wire,
     /// Bytes received but not yet consumed.
     buffer: Vec<u8>,
 }
 
 /// Returns the authorization and namespace header lines, each only if it is set.
-pub(super) fn authorization(credentials: &Credentials) -> String {
+pub(super) fn format_auth_headers(credentials: &Credentials) -> String {
     let who = credentials.authorization().map(|value| format!("authorization: {value}\r\n"));
     let space = credentials.namespace().map(|name| format!("{NAMESPACE_HEADER}: {name}\r\n"));
     who.into_iter().chain(space).collect()
 }
 
-pub(super) fn lost(error: impl Display) -> CliError {
+pub(super) fn connection_error(error: impl Display) -> CliError {
     CliError::unavailable(format!("a connection: {error}"))
 }
 
 /// The parts of a response head that the benchmark needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct ResponseHead {
     pub(super) status: u16,
-    body: Body,
-    pub(super) closes: bool,
+    body: BodyFraming,
+    pub(super) closes_connection: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Body {
+enum BodyFraming {
     Length(usize),
     Chunked,
 }
 
-impl Wire {
+impl HttpConnection {
     pub(super) async fn open(endpoint: &Endpoint) -> io::Result<Self> {
         Ok(Self { stream: endpoint.dial().await?, buffer: Vec::with_capacity(16 << 10) })
     }
 
     /// Sends an encoded request and reads the whole response, discarding the body.
-    pub(super) async fn exchange(&mut self, request: &[u8]) -> io::Result<Head> {
-        let (head, body) = self.answer(request).await?;
+    pub(super) async fn send_discarding_body(&mut self, request: &[u8]) -> io::Result<ResponseHead> {
+        let (head, body) = self.send_and_buffer_response(request).await?;
         self.buffer.drain(..body.end);
         Ok(head)
     }
 
-    /// Like `exchange`, but returns the status and the body. Fails on a chunked response.
-    pub(super) async fn ask(&mut self, request: &[u8]) -> io::Result<(u16, Vec<u8>)> {
-        let (head, body) = self.answer(request).await?;
+    /// Like `send_discarding_body`, but returns the status and the body. Fails on a chunked response.
+    pub(super) async fn send_and_read_body(&mut self, request: &[u8]) -> io::Result<(u16, Vec<u8>)> {
+        let (head, body) = self.send_and_buffer_response(request).await?;
         let body = self.buffer.drain(..body.end).skip(body.start).collect();
-        if head.body == Body::Chunked { Err(odd("an answer in chunks")) } else { Ok((head.status, body)) }
+        if head.body == BodyFraming::Chunked {
+            Err(invalid_response_error("an answer in chunks"))
+        } else {
+            Ok((head.status, body))
+        }
     }
 
     /// Sends a request and reads the whole response into the buffer. Returns its head and the position of its body.
-    async fn answer(&mut self, request: &[u8]) -> io::Result<(Head, Range<usize>)> {
+    async fn send_and_buffer_response(&mut self, request: &[u8]) -> io::Result<(ResponseHead, Range<usize>)> {
         self.stream.write_all(request).await?;
         self.stream.flush().await?;
         let mut from = 0;
         let head_end = loop {
-            if let Some(at) = find(&self.buffer[from..], b"\r\n\r\n") {
+            if let Some(at) = find_subslice(&self.buffer[from..], b"\r\n\r\n") {
                 break from + at + 4;
             }
             from = self.buffer.len().saturating_sub(3);
             if self.buffer.len() > HEAD_BYTES_MAX {
-                return Err(odd("the answer's head does not end"));
+                return Err(invalid_response_error("the answer's head does not end"));
             }
-            self.more().await?;
+            self.fill_buffer().await?;
         };
         let head = parse_head(&self.buffer[..head_end])?;
         let end = match head.body {
-            Body::Length(length) => head_end + length,
-            Body::Chunked => self.chunks_end(head_end).await?,
+            BodyFraming::Length(length) => head_end + length,
+            BodyFraming::Chunked => self.read_to_last_chunk(head_end).await?,
         };
         while self.buffer.len() < end {
-            self.more().await?;
+            self.fill_buffer().await?;
         }
         Ok((head, head_end..end))
     }
 
     /// Reads up to the last chunk and returns the offset at which it ends.
-    async fn chunks_end(&mut self, mut at: usize) -> io::Result<usize> {
+    async fn read_to_last_chunk(&mut self, mut at: usize) -> io::Result<usize> {
         loop {
             let line_end = loop {
-                match find(&self.buffer[at.min(self.buffer.len())..], b"\r\n") {
+                match find_subslice(&self.buffer[at.min(self.buffer.len())..], b"\r\n") {
                     Some(length) => break at + length,
-                    None => self.more().await?,
+                    None => self.fill_buffer().await?,
                 }
             };
             let size = std::str::from_utf8(&self.buffer[at..line_end]).ok();
             let size = size.and_then(|text| usize::from_str_radix(text.split(';').next()?.trim(), 16).ok());
-            let size = size.ok_or_else(|| odd("a chunk has no size"))?;
+            let size = size.ok_or_else(|| invalid_response_error("a chunk has no size"))?;
             at = line_end + 2 + size + 2;
             if size == 0 {
                 return Ok(at);
@@ -109,7 +113,7 @@ impl Wire {
         }
     }
 
-    async fn more(&mut self) -> io::Result<()> {
+    async fn fill_buffer(&mut self) -> io::Result<()> {
         match self.stream.read_buf(&mut self.buffer).await? {
             0 => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection was closed")),
             _ => Ok(()),
@@ -117,37 +121,40 @@ impl Wire {
     }
 }
 
-fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
+fn find_subslice(haystack: &[u8], needle: &[u8]) -> Option<usize> {
     haystack.windows(needle.len()).position(|window| window == needle)
 }
 
-fn odd(what: &str) -> io::Error {
+fn invalid_response_error(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
 }
 
-fn parse_head(head: &[u8]) -> io::Result<Head> {
-    let text = std::str::from_utf8(head).map_err(|_| odd("the answer's head is not text"))?;
+fn parse_head(head: &[u8]) -> io::Result<ResponseHead> {
+    let text = std::str::from_utf8(head).map_err(|_| invalid_response_error("the answer's head is not text"))?;
     let mut lines = text.split("\r\n");
-    let status_line =
-        lines.next().and_then(|line| line.strip_prefix("HTTP/1.1 ")).ok_or_else(|| odd("not HTTP/1.1"))?;
-    let status: u16 = status_line.get(..3).and_then(|code| code.parse().ok()).ok_or_else(|| odd("no status"))?;
+    let status_line = lines
+        .next()
+        .and_then(|line| line.strip_prefix("HTTP/1.1 "))
+        .ok_or_else(|| invalid_response_error("not HTTP/1.1"))?;
+    let status: u16 =
+        status_line.get(..3).and_then(|code| code.parse().ok()).ok_or_else(|| invalid_response_error("no status"))?;
     // 204 and 304 have no body whatever the headers say.
-    let mut body = matches!(status, 204 | 304).then_some(Body::Length(0));
+    let mut body = matches!(status, 204 | 304).then_some(BodyFraming::Length(0));
     let mut closes = false;
     for line in lines {
         let Some((name, value)) = line.split_once(':') else { continue };
         let value = value.trim();
         if name.eq_ignore_ascii_case("content-length") {
-            let length = value.parse().map_err(|_| odd("a strange content-length"))?;
-            body = body.or(Some(Body::Length(length)));
+            let length = value.parse().map_err(|_| invalid_response_error("a strange content-length"))?;
+            body = body.or(Some(BodyFraming::Length(length)));
         } else if name.eq_ignore_ascii_case("transfer-encoding") && value.eq_ignore_ascii_case("chunked") {
-            body = body.or(Some(Body::Chunked));
+            body = body.or(Some(BodyFraming::Chunked));
         } else if name.eq_ignore_ascii_case("connection") && value.eq_ignore_ascii_case("close") {
             closes = true;
         }
     }
-    let body = body.ok_or_else(|| odd("the answer's length is unknown"))?;
-    Ok(Head { status, body, closes })
+    let body = body.ok_or_else(|| invalid_response_error("the answer's length is unknown"))?;
+    Ok(ResponseHead { status, body, closes_connection: closes })
 }
 
 #[cfg(test)]
@@ -156,13 +163,13 @@ mod tests {
     use std::io::{Read as _, Write as _};
 
     #[test]
-    fn heads() {
+    fn response_heads_are_parsed() {
         let parsed = |text: &str| parse_head(text.as_bytes()).ok();
         let plain = parsed("HTTP/1.1 201 Created\r\nETag: \"3\"\r\nContent-Length: 12\r\n\r\n");
-        assert_eq!(plain, Some(Head { status: 201, body: Body::Length(12), closes: false }));
+        assert_eq!(plain, Some(ResponseHead { status: 201, body: BodyFraming::Length(12), closes_connection: false }));
         let chunked = parsed("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\nconnection: close\r\n\r\n");
-        assert_eq!(chunked, Some(Head { status: 200, body: Body::Chunked, closes: true }));
-        assert_eq!(parsed("HTTP/1.1 304 Not Modified\r\n\r\n").unwrap().body, Body::Length(0));
+        assert_eq!(chunked, Some(ResponseHead { status: 200, body: BodyFraming::Chunked, closes_connection: true }));
+        assert_eq!(parsed("HTTP/1.1 304 Not Modified\r\n\r\n").unwrap().body, BodyFraming::Length(0));
         for wrong in ["HTTP/1.0 200 OK\r\ncontent-length: 0\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\n", "SSH-2.0\r\n\r\n"] {
             assert_eq!(parsed(wrong), None, "{wrong}");
         }
@@ -170,7 +177,7 @@ mod tests {
 
     /// Responses arrive back to back on one connection, split into pieces of various sizes.
     #[tokio::test]
-    async fn answers_are_found_however_they_are_cut() {
+    async fn responses_are_read_however_the_stream_is_split() {
         let answers = concat!(
             "HTTP/1.1 200 OK\r\ncontent-length: 5\r\n\r\nhello",
             "HTTP/1.1 404 Not Found\r\ntransfer-encoding: chunked\r\n\r\n3\r\nabc\r\na;x=y\r\n0123456789\r\n0\r\n\r\n",
@@ -188,9 +195,15 @@ mod tests {
                 // Keep the socket open until the client is done.
                 socket.read_to_end(&mut Vec::new()).unwrap();
             });
-            let mut wire = Wire::open(&endpoint).await.unwrap();
+            let mut wire = HttpConnection::open(&endpoint).await.unwrap();
             for expected in [(200, true), (404, true), (201, false)] {
-                assert_eq!(wire.exchange(b"ping").await.map(|head| (head.status, !head.closes)).unwrap(), expected);
+                assert_eq!(
+                    wire.send_discarding_body(b"ping")
+                        .await
+                        .map(|head| (head.status, !head.closes_connection))
+                        .unwrap(),
+                    expected
+                );
             }
             drop(wire);
             server.join().unwrap();

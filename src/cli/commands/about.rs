@@ -2,41 +2,41 @@
 
 use crate::cli::args::{Cli, Completion, Man};
 use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, Out};
+use crate::cli::output::{Mode, Printer};
 use serde_json::json;
 
 const OPENAPI: &str = include_str!("../../../openapi.yaml");
 
-pub(in crate::cli) fn version(mode: Mode, out: &mut Out) -> Result<(), CliError> {
+pub(in crate::cli) fn print_version(mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let version = env!("CARGO_PKG_VERSION");
-    match mode.among(Mode::WITH_VALUE)? {
-        Mode::Human => out.line(format!("tenure {version}"))?,
-        Mode::Value => out.line(version)?,
-        _ => out.json(&json!({ "tenure": version }))?,
+    match mode.require_one_of(Mode::WITH_VALUE)? {
+        Mode::Human => out.print_line(format!("tenure {version}"))?,
+        Mode::Value => out.print_line(version)?,
+        _ => out.print_json(&json!({ "tenure": version }))?,
     }
     out.flush()
 }
 
-pub(in crate::cli) fn openapi(out: &mut Out) -> Result<(), CliError> {
-    out.bytes(OPENAPI.as_bytes())?;
+pub(in crate::cli) fn print_openapi(out: &mut Printer) -> Result<(), CliError> {
+    out.write_raw(OPENAPI.as_bytes())?;
     out.flush()
 }
 
-pub(in crate::cli) fn completion(args: &Completion, out: &mut Out) -> Result<(), CliError> {
-    out.bytes(&crate::cli::completion::script(args.shell)?)?;
+pub(in crate::cli) fn print_completion_script(args: &Completion, out: &mut Printer) -> Result<(), CliError> {
+    out.write_raw(&crate::cli::completion::registration_script(args.shell)?)?;
     out.flush()
 }
 
 /// Hides the `help` subcommands, which would only duplicate the manual pages.
-fn without_help(command: clap::Command) -> clap::Command {
-    command.mut_subcommands(
-        |command| if command.get_name() == "help" { command.hide(true) } else { without_help(command) },
-    )
+fn hide_help_subcommands(command: clap::Command) -> clap::Command {
+    command.mut_subcommands(|command| {
+        if command.get_name() == "help" { command.hide(true) } else { hide_help_subcommands(command) }
+    })
 }
 
-pub(in crate::cli) fn man(args: &Man) -> Result<(), CliError> {
+pub(in crate::cli) fn write_man_pages(args: &Man) -> Result<(), CliError> {
     let shown = args.dir.display().to_string();
     std::fs::create_dir_all(&args.dir)
-        .and_then(|()| clap_mangen::generate_to(without_help(Cli::definition()), &args.dir))
+        .and_then(|()| clap_mangen::generate_to(hide_help_subcommands(Cli::build_command()), &args.dir))
         .map_err(|error| CliError::io(&shown, &error))
 }

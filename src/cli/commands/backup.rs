@@ -1,13 +1,13 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
-use super::transfer::{Target, upload_of};
+use super::transfer::{AtomicFile, open_upload};
 use crate::cli::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, Out};
+use crate::cli::output::{Mode, Printer};
 use crate::cli::progress::Progress;
-use crate::cli::session::{Session, note};
+use crate::cli::session::{Session, print_note};
 use crate::client::{Body, Method, Request};
-use crate::env::moment;
+use crate::env::format_timestamp;
 use crate::node::config::parse;
 use crate::node::restore::{LeftOut, Outcome, Plan, RestoreError, inspect as inspect_file, restore_file};
 use serde_json::{Value, json};
@@ -16,11 +16,11 @@ use std::path::Path;
 
 const DIGEST_BYTES: usize = 32;
 
-pub(in crate::cli) async fn save(session: &mut Session, args: &SnapshotSave) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
+pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
     let mut request = Request::new(Method::Get, "/v1/snapshot").streaming();
     request.save_as = Some(args.file.clone());
-    if session.prints_curl(&request)? {
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     let shown = args.file.display().to_string();
@@ -33,59 +33,61 @@ pub(in crate::cli) async fn save(session: &mut Session, args: &SnapshotSave) -> 
     }
     let mut stream = session.open_stream(&request).await?;
     let revision: Option<i64> = stream.header("tenure-revision").and_then(|text| text.parse().ok());
-    let mut target = Target::create(&args.file)?;
-    let mut progress = Progress::bytes("saving", stream.content_length());
-    let mut trailer = Trailer::default();
-    while let Some(chunk) = stream.chunk().await? {
-        trailer.take(&chunk);
-        target.bytes(&chunk)?;
-        progress.add(chunk.len());
+    let mut target = AtomicFile::create(&args.file)?;
+    let mut progress = Progress::for_bytes("saving", stream.content_length());
+    let mut trailer = DigestVerifier::default();
+    while let Some(chunk) = stream.next_chunk().await? {
+        trailer.update(&chunk);
+        target.write_bytes(&chunk)?;
+        progress.advance(chunk.len());
     }
     let digest =
-        trailer.verified().map_err(|why| CliError::other(format!("the backup is damaged: {why}; nothing was kept")))?;
-    let bytes = progress.done();
+        trailer.verify().map_err(|why| CliError::other(format!("the backup is damaged: {why}; nothing was kept")))?;
+    let bytes = progress.amount_done();
     drop(progress);
-    target.publish()?;
+    target.commit()?;
     if mode != Mode::Human {
-        return session.out.json(&json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest }));
+        return session
+            .out
+            .print_json(&json!({ "file": shown, "bytes": bytes, "revision": revision, "sha256": digest }));
     }
     let at = revision.map(|revision| format!(", revision {revision}")).unwrap_or_default();
-    session.out.line(format!("saved {shown}: {bytes} bytes{at}, sha256 {digest}"))
+    session.out.print_line(format!("saved {shown}: {bytes} bytes{at}, sha256 {digest}"))
 }
 
 /// Checks that a stream ends with the SHA-256 of everything before it.
 #[derive(Debug, Default)]
-struct Trailer {
+struct DigestVerifier {
     hasher: Sha256,
     /// The last bytes seen; they may turn out to be the digest.
-    held: Vec<u8>,
+    tail: Vec<u8>,
 }
 
-impl Trailer {
-    fn take(&mut self, chunk: &[u8]) {
-        self.held.extend_from_slice(chunk);
-        let body = self.held.len().saturating_sub(DIGEST_BYTES);
-        self.hasher.update(&self.held[..body]);
-        self.held.drain(..body);
+impl DigestVerifier {
+    fn update(&mut self, chunk: &[u8]) {
+        self.tail.extend_from_slice(chunk);
+        let body = self.tail.len().saturating_sub(DIGEST_BYTES);
+        self.hasher.update(&self.tail[..body]);
+        self.tail.drain(..body);
     }
 
-    fn verified(self) -> Result<String, &'static str> {
-        if self.held.len() < DIGEST_BYTES {
+    fn verify(self) -> Result<String, &'static str> {
+        if self.tail.len() < DIGEST_BYTES {
             return Err("it is shorter than its own checksum");
         }
         let computed = self.hasher.finalize();
-        if computed[..] != self.held[..] {
+        if computed[..] != self.tail[..] {
             return Err("its SHA-256 does not match its content");
         }
         Ok(computed.iter().map(|byte| format!("{byte:02x}")).collect())
     }
 }
 
-pub(in crate::cli) fn inspect(args: &SnapshotInspect, mode: Mode, out: &mut Out) -> Result<(), CliError> {
-    let mode = mode.among(Mode::BASIC)?;
-    let report = inspect_file(&args.file).map_err(failed)?;
+pub(in crate::cli) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+    let mode = mode.require_one_of(Mode::BASIC)?;
+    let report = inspect_file(&args.file).map_err(restore_error_to_cli)?;
     if mode != Mode::Human {
-        out.json(&json!({
+        out.print_json(&json!({
             "revision": report.revision,
             "compacted_revision": report.compacted_revision,
             "cluster_id": format!("{:x}", report.cluster_id),
@@ -106,7 +108,7 @@ pub(in crate::cli) fn inspect(args: &SnapshotInspect, mode: Mode, out: &mut Out)
         ("bytes", report.bytes.to_string()),
         ("sha256", report.sha256),
     ] {
-        out.line(format!("{name:<10} {value}"))?;
+        out.print_line(format!("{name:<10} {value}"))?;
     }
     out.flush()
 }
@@ -122,97 +124,97 @@ struct Replaced {
 }
 
 /// Replaces the data of a running cluster. `shown` is the backup as the user named it.
-pub(in crate::cli) async fn restore_running(
+pub(in crate::cli) async fn restore_running_cluster(
     session: &mut Session,
     file: &Path,
     shown: &str,
     target: &RestoreTarget,
 ) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Post, "/v1/restore")
         .header("Content-Type", "application/octet-stream")
-        .maybe("confirm", target.confirm.as_ref())
+        .with_optional_param("confirm", target.confirm.as_ref())
         .flag("without_auth", target.without_auth)
         .flag("keep_leases", target.keep_leases)
         .streaming();
-    if session.prints_curl(&request.clone().body(Body::File(file.to_owned())))? {
+    if session.print_if_curl(&request.clone().body(Body::File(file.to_owned())))? {
         return Ok(());
     }
-    let upload = upload_of(file).await?;
+    let upload = open_upload(file).await?;
     // The upload stream can be sent only once, so first find a member that responds.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
     let answer = session.client.upload(&request, upload).await.map_err(|error| {
         let opens =
             error.problem().is_some_and(|problem| problem.more.get("parameter") == Some(&json!("without_auth")));
         let failed = CliError::from(error);
-        if opens { failed.advised("--without-auth does it all the same".to_owned()) } else { failed }
+        if opens { failed.with_hint("--without-auth does it all the same".to_owned()) } else { failed }
     })?;
     if mode != Mode::Human {
-        return session.out.json_as_sent(&answer.body);
+        return session.out.print_raw_json(&answer.body);
     }
     let Replaced { revision, backup_time, left_out, missing_members } = answer.json()?;
-    session.out.line(format!("restored {shown}: revision {revision}"))?;
+    session.out.print_line(format!("restored {shown}: revision {revision}"))?;
     session.out.flush()?;
     if let Some(time) = backup_time {
-        note_contents(&time, left_out);
+        note_time_and_omissions(&time, left_out);
     }
     if !missing_members.is_empty() {
-        note(&format!("not reached, and will catch up when back: {}", missing_members.join(", ")));
+        print_note(&format!("not reached, and will catch up when back: {}", missing_members.join(", ")));
     }
     Ok(())
 }
 
-pub(in crate::cli) fn restore(
+pub(in crate::cli) fn restore_to_data_dir(
     file: &Path,
     data_dir: &Path,
     target: &RestoreTarget,
     mode: Mode,
-    out: &mut Out,
+    out: &mut Printer,
 ) -> Result<(), CliError> {
-    let mode = mode.among(Mode::BASIC)?;
-    let outcome = restore_file(file, data_dir, &plan_restore(target)?).map_err(failed)?;
+    let mode = mode.require_one_of(Mode::BASIC)?;
+    let outcome = restore_file(file, data_dir, &build_restore_plan(target)?).map_err(restore_error_to_cli)?;
     let (Outcome { source, revision, keys, .. }, dir) = (&outcome, data_dir.to_string_lossy());
     let before = source.moment.revision;
     let text = format!(
         "restored {keys} keys into {dir}: revision {revision} (the backup's {before}; older ones count as compacted)"
     );
     let fields = json!({ "data_dir": dir, "keys": keys, "bytes": source.file_bytes, "revision": revision, "snapshot_revision": before });
-    print_outcome(&outcome, text, fields, mode, out)
+    print_restore_outcome(&outcome, text, fields, mode, out)
 }
 
 /// Prints a command's text or JSON about a fresh data directory, and adds the backup's time and what was left out.
-pub(super) fn print_outcome(
+pub(super) fn print_restore_outcome(
     outcome: &Outcome,
     text: String,
     mut fields: Value,
     mode: Mode,
-    out: &mut Out,
+    out: &mut Printer,
 ) -> Result<(), CliError> {
-    let time = moment(outcome.source.moment.at_ms);
+    let time = format_timestamp(outcome.source.moment.at_ms);
     if mode != Mode::Human {
         (fields["backup_time"], fields["left_out"]) = (json!(time), json!(outcome.left_out));
-        out.json(&fields)?;
+        out.print_json(&fields)?;
         return out.flush();
     }
-    out.line(text)?;
+    out.print_line(text)?;
     out.flush()?;
-    note_contents(&time, outcome.left_out);
+    note_time_and_omissions(&time, outcome.left_out);
     Ok(())
 }
 
-fn note_contents(time: &str, LeftOut { leases, keys, claims, .. }: LeftOut) {
-    note(&format!("the last write in the restored state is from {time}"));
+fn note_time_and_omissions(time: &str, LeftOut { leases, keys, claims, .. }: LeftOut) {
+    print_note(&format!("the last write in the restored state is from {time}"));
     if leases > 0 {
-        note(&format!(
+        print_note(&format!(
             "left out: {keys} keys with a lease or TTL, and {leases} leases; --keep-leases brings them back"
         ));
     }
     if claims > 0 {
-        note(&format!("left out: {claims} claims on locks, semaphores and elections, which are never restored"));
+        print_note(&format!("left out: {claims} claims on locks, semaphores and elections, which are never restored"));
     }
 }
 
-pub(super) fn failed(error: RestoreError) -> CliError {
+pub(super) fn restore_error_to_cli(error: RestoreError) -> CliError {
     let hint = match error {
         RestoreError::NotEmpty { .. } => Some("name a directory that does not exist yet".to_owned()),
         RestoreError::BadSnapshot(_) | RestoreError::Identity(_) | RestoreError::Io(_) => None,
@@ -221,7 +223,7 @@ pub(super) fn failed(error: RestoreError) -> CliError {
 }
 
 /// Builds the plan for a fresh data directory, and checks that its flags are consistent.
-pub(super) fn plan_restore(target: &RestoreTarget) -> Result<Plan, CliError> {
+pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliError> {
     let (flags, name) = (&target.etcdutl, &target.name);
     let mut plan = Plan::new(name);
     if let Some(members) = &flags.initial_cluster {
@@ -237,7 +239,7 @@ pub(super) fn plan_restore(target: &RestoreTarget) -> Result<Plan, CliError> {
         }
     }
     if flags.wal_dir.is_some() {
-        note("--wal-dir is ignored: the log is in the directory `wal` below --data-dir");
+        print_note("--wal-dir is ignored: the log is in the directory `wal` below --data-dir");
     }
     plan.initial_cluster_token = flags.initial_cluster_token.clone().unwrap_or_default();
     plan.keep_leases = target.keep_leases || flags.initial_cluster.is_some();
@@ -249,23 +251,23 @@ pub(super) fn plan_restore(target: &RestoreTarget) -> Result<Plan, CliError> {
 mod tests {
     use super::*;
 
-    fn verdict(bytes: &[u8], chunk: usize) -> Result<String, &'static str> {
-        let mut trailer = Trailer::default();
-        bytes.chunks(chunk).for_each(|chunk| trailer.take(chunk));
-        trailer.verified()
+    fn verify_in_chunks(bytes: &[u8], chunk: usize) -> Result<String, &'static str> {
+        let mut trailer = DigestVerifier::default();
+        bytes.chunks(chunk).for_each(|chunk| trailer.update(chunk));
+        trailer.verify()
     }
 
     #[test]
-    fn the_trailer_is_checked_however_the_stream_is_cut() {
+    fn digest_is_verified_for_any_chunk_size() {
         let body: Vec<u8> = (0..=255).cycle().take(1000).collect();
         let file = [body.clone(), Sha256::digest(&body).to_vec()].concat();
         for chunk in [1, 7, 31, 32, 33, 1000, 5000] {
-            assert_eq!(verdict(&file, chunk).unwrap().len(), 64);
+            assert_eq!(verify_in_chunks(&file, chunk).unwrap().len(), 64);
             let mut flipped = file.clone();
             flipped[500] ^= 1;
-            assert!(verdict(&flipped, chunk).is_err());
-            assert!(verdict(&file[..file.len() - 1], chunk).is_err());
+            assert!(verify_in_chunks(&flipped, chunk).is_err());
+            assert!(verify_in_chunks(&file[..file.len() - 1], chunk).is_err());
         }
-        assert!(verdict(b"short", 5).is_err());
+        assert!(verify_in_chunks(b"short", 5).is_err());
     }
 }

@@ -3,23 +3,26 @@
 //! Invariants: an existing CA is never replaced. A certificate and its key may be replaced, one after the other and
 //! each atomically. Private keys are readable only by their owner.
 
-use crate::cli::args::{AUTHORITY_LASTS, CertCommand, CertIssue, CertRevoke, CertShow};
+use crate::cli::args::{CA_VALIDITY, CertCommand, CertIssue, CertRevoke, CertShow};
 use crate::cli::exit::{CONDITION_FAILED, CliError};
-use crate::cli::output::{Mode, Out};
-use crate::cli::session::note;
+use crate::cli::output::{Mode, Printer};
+use crate::cli::session::print_note;
 use crate::client::quote;
 use crate::env::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
-use crate::net::tls::{About, Authority, Holder, Issued, TlsError, Validity, about, moment, read_certificates};
+use crate::net::tls::{
+    Authority, CertificateInfo, Holder, Issued, TlsError, Validity, format_unix_seconds, parse_certificate,
+    read_certificates,
+};
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-const FOR_ALL: u32 = 0o644;
-const FOR_OWNER: u32 = 0o600;
+const WORLD_READABLE: u32 = 0o644;
+const OWNER_ONLY: u32 = 0o600;
 /// Validity of the CRL. It is regenerated on each revocation, and servers also accept an outdated one.
-const LIST_LASTS: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
+const CRL_VALIDITY: Duration = Duration::from_secs(10 * 365 * 24 * 3_600);
 
 impl From<TlsError> for CliError {
     fn from(error: TlsError) -> Self {
@@ -27,20 +30,20 @@ impl From<TlsError> for CliError {
     }
 }
 
-pub(in crate::cli) fn run(command: &CertCommand, mode: Mode, out: &mut Out) -> Result<(), CliError> {
+pub(in crate::cli) fn run(command: &CertCommand, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     match command {
-        CertCommand::Init(args) => init(&args.authority.dir, args.name.as_deref(), args.lasts),
-        CertCommand::Issue(args) => issue(args),
-        CertCommand::Revoke(args) => revoke(args),
-        CertCommand::Show(args) => show(args, mode.among(Mode::BASIC)?, out),
+        CertCommand::Init(args) => create_ca(&args.authority.dir, args.name.as_deref(), args.lasts),
+        CertCommand::Issue(args) => issue_certificate(args),
+        CertCommand::Revoke(args) => revoke_certificates(args),
+        CertCommand::Show(args) => show_certificates(args, mode.require_one_of(Mode::BASIC)?, out),
     }
 }
 
-fn validity(lasts: Duration) -> Validity {
+fn validity_from_now(lasts: Duration) -> Validity {
     Validity { now_ms: SystemClock::new().wall_ms(), lasts }
 }
 
-fn init(dir: &Path, name: Option<&str>, lasts: Duration) -> Result<(), CliError> {
+fn create_ca(dir: &Path, name: Option<&str>, lasts: Duration) -> Result<(), CliError> {
     let (certificate, key) = (dir.join("ca.crt"), dir.join("ca.key"));
     if let Some(there) = [&certificate, &key].into_iter().find(|path| path.exists()) {
         let message = format!("{} is there already: what it has issued would count no more", there.display());
@@ -52,36 +55,36 @@ fn init(dir: &Path, name: Option<&str>, lasts: Duration) -> Result<(), CliError>
     }
     // Two CAs with the same name are easily confused.
     let name = name.map_or_else(|| format!("Tenure CA {:08x}", SystemEntropy.next_u64() >> 32), str::to_owned);
-    save(&Authority::found(&name, validity(lasts))?, &certificate, &key)?;
-    let (typed, dir) = (typed(dir), dir.display());
-    note(&format!(
+    save_certificate_and_key(&Authority::generate(&name, validity_from_now(lasts))?, &certificate, &key)?;
+    let (typed, dir) = (shell_quote_path(dir), dir.display());
+    print_note(&format!(
         "{dir}/ca.crt is for every member and client; whoever has {dir}/ca.key can be anybody: keep it safe"
     ));
-    note(&format!("next: tenure cert issue --dir {typed} --server n1 --san HOST, and --client USER"));
+    print_note(&format!("next: tenure cert issue --dir {typed} --server n1 --san HOST, and --client USER"));
     Ok(())
 }
 
 /// Returns the path quoted for a shell.
-fn typed(path: &Path) -> String {
+fn shell_quote_path(path: &Path) -> String {
     quote(path.as_os_str().as_encoded_bytes())
 }
 
-fn load(dir: &Path) -> Result<Authority, CliError> {
+fn load_ca(dir: &Path) -> Result<Authority, CliError> {
     let loaded = Authority::load(&dir.join("ca.crt"), &dir.join("ca.key"));
-    loaded.map_err(|error| CliError::from(error).advised("`tenure cert init` makes an authority".to_owned()))
+    loaded.map_err(|error| CliError::from(error).with_hint("`tenure cert init` makes an authority".to_owned()))
 }
 
-fn issue(args: &CertIssue) -> Result<(), CliError> {
-    let (dir, validity) = (&args.authority.dir, validity(args.lasts));
+fn issue_certificate(args: &CertIssue) -> Result<(), CliError> {
+    let (dir, validity) = (&args.authority.dir, validity_from_now(args.lasts));
     if args.init && !dir.join("ca.crt").exists() {
-        init(dir, None, AUTHORITY_LASTS)?;
+        create_ca(dir, None, CA_VALIDITY)?;
     }
-    let authority = load(dir)?;
+    let authority = load_ca(dir)?;
     let (name, issued) = match (&args.server, &args.client) {
         (Some(name), _) => {
             let mut hosts: Vec<String> = args.san.iter().map(|host| host.trim().to_owned()).collect();
             hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-            hosts.extend(Some(name.clone()).filter(|name| is_host(name)));
+            hosts.extend(Some(name.clone()).filter(|name| is_valid_host_name(name)));
             hosts.sort();
             hosts.dedup();
             (name, authority.issue(Holder::Server { name, hosts: &hosts }, validity)?)
@@ -89,67 +92,69 @@ fn issue(args: &CertIssue) -> Result<(), CliError> {
         (None, Some(user)) => (user, authority.issue(Holder::Client { user }, validity)?),
         (None, None) => return Err(CliError::Usage("say --server NAME or --client USER".to_owned())),
     };
-    let file = file_name(name);
+    let file = sanitize_file_name(name);
     if file == "ca" {
         return Err(CliError::Usage("ca is the name of the authority's own files; choose another".to_owned()));
     }
     let (certificate, key) = (dir.join(format!("{file}.crt")), dir.join(format!("{file}.key")));
-    save(&issued, &certificate, &key)?;
-    let (certificate, key, ca) = (typed(&certificate), typed(&key), typed(&dir.join("ca.crt")));
+    save_certificate_and_key(&issued, &certificate, &key)?;
+    let (certificate, key, ca) =
+        (shell_quote_path(&certificate), shell_quote_path(&key), shell_quote_path(&dir.join("ca.crt")));
     let use_it = match args.server {
         Some(_) => format!("tenure serve --tls-cert {certificate} --tls-key {key}"),
         None => format!("tenure --endpoints https://… --ca {ca} --cert {certificate} --key {key}"),
     };
-    note(&format!("{certificate} and {key}: {use_it}"));
+    print_note(&format!("{certificate} and {key}: {use_it}"));
     Ok(())
 }
 
-fn revoke(args: &CertRevoke) -> Result<(), CliError> {
+fn revoke_certificates(args: &CertRevoke) -> Result<(), CliError> {
     let dir = &args.authority.dir;
     let list = dir.join("ca.crl");
     let former = Some(list.as_path()).filter(|list| list.exists());
-    let text = load(dir)?.revoke(&args.files, former, validity(LIST_LASTS))?;
-    write(&list, &text, FOR_ALL)?;
-    note(&format!(
+    let text = load_ca(dir)?.revoke(&args.files, former, validity_from_now(CRL_VALIDITY))?;
+    write_atomically(&list, &text, WORLD_READABLE)?;
+    print_note(&format!(
         "{}: members that have it as --tls-client-crl let those in no more, within a second",
         list.display()
     ));
     Ok(())
 }
 
-fn show(args: &CertShow, mode: Mode, out: &mut Out) -> Result<(), CliError> {
+fn show_certificates(args: &CertShow, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mut documents = Vec::new();
     for path in &args.files {
         for certificate in read_certificates(path)? {
-            let facts = about(&certificate).map_err(|why| CliError::other(format!("{}: {why}", path.display())))?;
+            let facts =
+                parse_certificate(&certificate).map_err(|why| CliError::other(format!("{}: {why}", path.display())))?;
             match mode {
-                Mode::Human => out.lines(lines(path, &facts))?,
-                _ => documents.push(document(path, &facts)),
+                Mode::Human => out.print_lines(format_certificate(path, &facts))?,
+                _ => documents.push(certificate_to_json(path, &facts)),
             }
         }
     }
     match (mode, documents.as_slice()) {
         (Mode::Human, _) => {}
-        (Mode::Json, [one]) => out.json(one)?,
-        (Mode::Json, _) => out.json(&documents)?,
-        _ => documents.iter().try_for_each(|document| out.json_line(document))?,
+        (Mode::Json, [one]) => out.print_json(one)?,
+        (Mode::Json, _) => out.print_json(&documents)?,
+        _ => documents.iter().try_for_each(|document| out.print_json_line(document))?,
     }
     out.flush()
 }
 
-fn names(facts: &About) -> Vec<String> {
+fn subject_alt_names(facts: &CertificateInfo) -> Vec<String> {
     let addresses = facts.addresses.iter().map(ToString::to_string);
     facts.dns.iter().chain(&facts.uris).cloned().chain(addresses).collect()
 }
 
-fn lines(path: &Path, facts: &About) -> String {
-    let names = names(facts);
+fn format_certificate(path: &Path, facts: &CertificateInfo) -> String {
+    let names = subject_alt_names(facts);
     let mut rows = vec![
         ("file", path.display().to_string()),
         ("subject", facts.subject.clone()),
         ("issuer", facts.issuer.clone()),
         ("serial", facts.serial.clone()),
-        ("valid", format!("{} to {}", moment(facts.begins), moment(facts.ends))),
+        ("valid", format!("{} to {}", format_unix_seconds(facts.begins), format_unix_seconds(facts.ends))),
     ];
     rows.extend((!names.is_empty()).then(|| ("for", names.join(", "))));
     rows.extend(facts.is_authority.then(|| ("authority", "yes".to_owned())));
@@ -157,38 +162,38 @@ fn lines(path: &Path, facts: &About) -> String {
     shown.collect::<Vec<_>>().join("\n")
 }
 
-fn document(path: &Path, facts: &About) -> Value {
+fn certificate_to_json(path: &Path, facts: &CertificateInfo) -> Value {
     json!({
         "file": path.display().to_string(),
         "subject": facts.subject,
         "common_name": facts.common_name,
         "issuer": facts.issuer,
         "serial": facts.serial,
-        "not_before": moment(facts.begins),
-        "not_after": moment(facts.ends),
-        "names": names(facts),
+        "not_before": format_unix_seconds(facts.begins),
+        "not_after": format_unix_seconds(facts.ends),
+        "names": subject_alt_names(facts),
         "authority": facts.is_authority,
     })
 }
 
 /// Checks whether a member's name, which may be any text, is also usable as a host name.
-fn is_host(name: &str) -> bool {
+fn is_valid_host_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
 }
 
 /// Turns a name into a file name, replacing unsuitable characters with a dash.
-fn file_name(name: &str) -> String {
+fn sanitize_file_name(name: &str) -> String {
     let kept = |c: char| if c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '@') { c } else { '-' };
     name.chars().map(kept).collect::<String>().trim_start_matches('.').to_owned()
 }
 
-fn save(issued: &Issued, certificate: &Path, key: &Path) -> Result<(), CliError> {
-    write(key, &issued.key, FOR_OWNER)?;
-    write(certificate, &issued.certificate, FOR_ALL)
+fn save_certificate_and_key(issued: &Issued, certificate: &Path, key: &Path) -> Result<(), CliError> {
+    write_atomically(key, &issued.key, OWNER_ONLY)?;
+    write_atomically(certificate, &issued.certificate, WORLD_READABLE)
 }
 
 /// Writes the file atomically, because a member may read it at any time.
-fn write(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
+fn write_atomically(path: &Path, text: &str, mode: u32) -> Result<(), CliError> {
     let written = || {
         if let Some(dir) = path.parent() {
             std::fs::create_dir_all(dir)?;
@@ -208,9 +213,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_name_makes_a_file() {
-        let made = ["ann", "spiffe://a/b", "../x", "ü@x"].map(file_name);
+    fn any_name_is_sanitized_into_a_file_name() {
+        let made = ["ann", "spiffe://a/b", "../x", "ü@x"].map(sanitize_file_name);
         assert_eq!(made, ["ann", "spiffe---a-b", "-x", "ü@x"]);
-        assert!(is_host("n1.example") && !is_host("n 1") && !is_host("ü"));
+        assert!(is_valid_host_name("n1.example") && !is_valid_host_name("n 1") && !is_valid_host_name("ü"));
     }
 }

@@ -2,9 +2,9 @@
 
 use crate::cli::args::ConfigCheck;
 use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, Out};
+use crate::cli::output::{Mode, Printer};
 use crate::cli::server_flags::ServerFlags;
-use crate::cli::session::{Session, note};
+use crate::cli::session::{Session, print_note};
 use crate::client::{Method, Request};
 use serde::Deserialize;
 use serde_json::json;
@@ -23,38 +23,38 @@ struct RunningSetting {
     source: String,
 }
 
-pub(in crate::cli) fn check(args: &ConfigCheck, out: &mut Out) -> Result<(), CliError> {
-    let checked = ServerFlags::only_file(&args.file)?.check()?;
-    let warnings = [checked.warnings.clone(), checked.list_doubts()].concat();
-    warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+pub(in crate::cli) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), CliError> {
+    let checked = ServerFlags::load_config_file(&args.file)?.check()?;
+    let warnings = [checked.warnings.clone(), checked.find_likely_mistakes()].concat();
+    warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
     if args.strict && !warnings.is_empty() {
         return Err(CliError::other(format!("{}: --strict allows no warnings", args.file.display())));
     }
     let set = checked.shown.iter().filter(|shown| shown.source != crate::node::config::Source::Default).count();
-    out.line(format!("{}: fine, {set} settings", args.file.display()))?;
+    out.print_line(format!("{}: fine, {set} settings", args.file.display()))?;
     out.flush()
 }
 
-pub(in crate::cli) fn show(flags: ServerFlags, mode: Mode, out: &mut Out) -> Result<(), CliError> {
-    let mode = mode.among(Mode::BASIC)?;
-    let checked = flags.layered()?.check()?;
-    checked.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
+pub(in crate::cli) fn show_local(flags: ServerFlags, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+    let mode = mode.require_one_of(Mode::BASIC)?;
+    let checked = flags.into_config()?.check()?;
+    checked.warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
     match mode {
         Mode::Human => {
             let row = |shown: &crate::node::config::ShownSetting| {
                 vec![shown.name.to_owned(), shown.value.clone(), shown.source.to_string()]
             };
-            out.table(&HEADER, checked.shown.iter().map(row).collect())?;
+            out.print_table(&HEADER, checked.shown.iter().map(row).collect())?;
         }
-        Mode::Ndjson => checked.shown.iter().try_for_each(|shown| out.json_line(shown))?,
-        _ => out.json(&json!({ "settings": checked.shown }))?,
+        Mode::Ndjson => checked.shown.iter().try_for_each(|shown| out.print_json_line(shown))?,
+        _ => out.print_json(&json!({ "settings": checked.shown }))?,
     }
     out.flush()
 }
 
 pub(in crate::cli) async fn show_running(session: &mut Session) -> Result<(), CliError> {
     let request = Request::new(Method::Get, "/v1/config");
-    let Some(running) = session.fetch_for_human::<Running>(&request).await? else { return Ok(()) };
+    let Some(running) = session.fetch_or_print_json::<Running>(&request).await? else { return Ok(()) };
     let row = |setting: RunningSetting| vec![setting.name, setting.value.unwrap_or_default(), setting.source];
-    session.out.table(&HEADER, running.settings.into_iter().map(row).collect())
+    session.out.print_table(&HEADER, running.settings.into_iter().map(row).collect())
 }

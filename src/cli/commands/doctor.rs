@@ -11,39 +11,41 @@ mod page;
 
 use crate::cli::args::Doctor;
 use crate::cli::exit::{self, CliError};
-use crate::cli::output::{Mode, laid_out};
+use crate::cli::output::{Mode, escape_multiline};
 use crate::cli::session::Session;
 use finding::{Finding, Level};
-use look::Examined;
+use look::ClusterFacts;
 use owo_colors::Style;
 use serde_json::json;
 
-const NEEDS: &str = "with authentication on, this takes a user of the cluster with the role `on-call` or `root`, who may see the members' settings: \
+const PERMISSION_HINT: &str = "with authentication on, this takes a user of the cluster with the role `on-call` or `root`, who may see the members' settings: \
                      --user NAME";
 
 pub(in crate::cli) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
-    session.no_curl("a look at all members")?;
-    let examined = Box::pin(examined(session)).await.map_err(|error| members::advised(error, NEEDS))?;
-    let findings = judge::judge(&examined);
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    session.reject_curl("a look at all members")?;
+    let examined = Box::pin(examine_cluster(session))
+        .await
+        .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;
+    let findings = judge::run_checks(&examined);
     match mode {
-        Mode::Human => tell(session, &examined, &findings)?,
-        Mode::Ndjson => findings.iter().try_for_each(|finding| session.out.json_line(finding))?,
-        _ => session.out.json(&document(&examined, &findings))?,
+        Mode::Human => print_findings(session, &examined, &findings)?,
+        Mode::Ndjson => findings.iter().try_for_each(|finding| session.out.print_json_line(finding))?,
+        _ => session.out.print_json(&build_json_report(&examined, &findings))?,
     }
     // Notes are informational and need no action.
     if findings.iter().any(|finding| finding.level != Level::Note) {
-        return Err(CliError::Told(exit::UNHEALTHY));
+        return Err(CliError::SilentExit(exit::UNHEALTHY));
     }
     Ok(())
 }
 
-async fn examined(session: &Session) -> Result<Examined, CliError> {
-    look::look(session, members::find(session).await?).await
+async fn examine_cluster(session: &Session) -> Result<ClusterFacts, CliError> {
+    look::collect_facts(session, members::discover_members(session).await?).await
 }
 
-fn document(examined: &Examined, findings: &[Finding]) -> serde_json::Value {
-    let member = |member: &look::Member| json!({ "name": member.known.name, "examined": member.own.is_some() });
+fn build_json_report(examined: &ClusterFacts, findings: &[Finding]) -> serde_json::Value {
+    let member = |member: &look::MemberFacts| json!({ "name": member.info.name, "examined": member.report.is_some() });
     json!({
         "cluster": examined.view.id,
         "leader": examined.leader().map(|(name, _)| name),
@@ -53,21 +55,21 @@ fn document(examined: &Examined, findings: &[Finding]) -> serde_json::Value {
     })
 }
 
-fn tell(session: &mut Session, examined: &Examined, findings: &[Finding]) -> Result<(), CliError> {
+fn print_findings(session: &mut Session, examined: &ClusterFacts, findings: &[Finding]) -> Result<(), CliError> {
     for finding in findings {
         let (label, style) = match finding.level {
             Level::Now => ("NOW ", Style::new().bright_red().bold()),
             Level::Soon => ("SOON", Style::new().yellow().bold()),
             Level::Note => ("NOTE", Style::new().cyan()),
         };
-        let label = session.out.paint(label, style);
-        session.out.raw_line(format!("{label}  {}", laid_out(&finding.problem)))?;
-        session.out.lines(format!("      {}", finding.advice))?;
+        let label = session.out.colourize(label, style);
+        session.out.print_raw_line(format!("{label}  {}", escape_multiline(&finding.problem)))?;
+        session.out.print_lines(format!("      {}", finding.advice))?;
         if !finding.command.is_empty() {
-            session.out.lines(format!("      $ {}", finding.command))?;
+            session.out.print_lines(format!("      $ {}", finding.command))?;
         }
     }
-    let looked = examined.own().count();
+    let looked = examined.member_reports().count();
     let (all, revision) = (examined.members.len(), examined.view.revision);
     let who = match (looked, all) {
         (0, _) => "no member".to_owned(),
@@ -80,5 +82,5 @@ fn tell(session: &mut Session, examined: &Examined, findings: &[Finding]) -> Res
         1 => "one thing needs doing".to_owned(),
         needs => format!("{needs} things need doing"),
     };
-    session.out.line(format!("looked at {who}, at revision {revision}: {verdict}"))
+    session.out.print_line(format!("looked at {who}, at revision {revision}: {verdict}"))
 }

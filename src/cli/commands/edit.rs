@@ -1,10 +1,10 @@
 //! `edit`: opens a value in `$EDITOR`, and writes it back only if the key has not changed in the meantime.
 
-use super::history::diff;
+use super::history::print_diff;
 use crate::cli::args::Edit;
 use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, shown};
-use crate::cli::session::{Session, note};
+use crate::cli::output::{Mode, escape_bytes};
+use crate::cli::session::{Session, print_note};
 use crate::client::{self, Body, Entry, Kind, Method, Request};
 use bytes::Bytes;
 use std::ffi::OsString;
@@ -17,22 +17,22 @@ use std::process::Command;
 const KV: &str = "/v1/kv/";
 
 /// The state that the edited text is based on.
-struct Base {
+struct OriginalValue {
     value: Vec<u8>,
     /// The key's revision, or 0 if the key does not exist.
     revision: i64,
     content_type: Option<String>,
-    on_lease: bool,
+    has_lease: bool,
 }
 
-impl From<Option<Entry>> for Base {
+impl From<Option<Entry>> for OriginalValue {
     fn from(entry: Option<Entry>) -> Self {
         match entry {
-            None => Self { value: Vec::new(), revision: 0, content_type: None, on_lease: false },
+            None => Self { value: Vec::new(), revision: 0, content_type: None, has_lease: false },
             Some(entry) => Self {
                 value: entry.value_bytes(),
                 revision: entry.mod_revision,
-                on_lease: entry.lease.is_some() || entry.ttl_ms.is_some(),
+                has_lease: entry.lease.is_some() || entry.ttl_ms.is_some(),
                 content_type: entry.content_type,
             },
         }
@@ -40,11 +40,11 @@ impl From<Option<Entry>> for Base {
 }
 
 pub(in crate::cli) async fn edit(session: &mut Session, args: &Edit) -> Result<(), CliError> {
-    session.mode.among(&[Mode::Human])?;
-    session.no_curl("edit")?;
+    session.mode.require_one_of(&[Mode::Human])?;
+    session.reject_curl("edit")?;
     let key = &args.key.0;
-    let mut base = read(session, key).await?;
-    let file = Scratch::create(key, base.content_type.as_deref(), &base.value)?;
+    let mut base = fetch_current_value(session, key).await?;
+    let file = ScratchFile::create(key, base.content_type.as_deref(), &base.value)?;
     loop {
         let outcome = run_editor(&file.path);
         let mut edited = std::fs::read(&file.path).map_err(|error| CliError::io("the edited file", &error))?;
@@ -53,38 +53,47 @@ pub(in crate::cli) async fn edit(session: &mut Session, args: &Edit) -> Result<(
         }
         if let Err(message) = outcome {
             let error = CliError::other(message);
-            return Err(if edited == base.value { file.remove().err().unwrap_or(error) } else { kept(error, &file) });
+            return Err(if edited == base.value {
+                file.remove().err().unwrap_or(error)
+            } else {
+                with_kept_file_hint(error, &file)
+            });
         }
         if edited == base.value {
-            note("not changed");
+            print_note("not changed");
             return file.remove();
         }
-        if is_json(&base.value) && !is_json(&edited) {
+        if is_json_object_or_array(&base.value) && !is_json_object_or_array(&edited) {
             let error = CliError::other("the value was JSON, and what you wrote is not".to_owned());
-            return Err(kept(error.advised("`tenure put` stores it as it is".to_owned()), &file));
+            return Err(with_kept_file_hint(error.with_hint("`tenure put` stores it as it is".to_owned()), &file));
         }
-        match save(session, args, &base, &edited).await {
+        match save_if_unchanged(session, args, &base, &edited).await {
             Ok(revision) => {
-                session.out.line(format!("saved, revision {revision}"))?;
+                session.out.print_line(format!("saved, revision {revision}"))?;
                 return file.remove();
             }
-            Err(CliError::Client(error)) if error.kind() == Kind::ConditionFailed && !is(&error, "fenced") => {
-                let theirs = read(session, key).await?;
-                session.out.line(format!("{} was changed meanwhile; theirs (-) and yours (+):", shown(key)))?;
-                diff(&mut session.out, &theirs.value, &edited)?;
+            Err(CliError::Client(error))
+                if error.kind() == Kind::ConditionFailed && !has_error_code(&error, "fenced") =>
+            {
+                let theirs = fetch_current_value(session, key).await?;
+                session
+                    .out
+                    .print_line(format!("{} was changed meanwhile; theirs (-) and yours (+):", escape_bytes(key)))?;
+                print_diff(&mut session.out, &theirs.value, &edited)?;
                 session.out.flush()?;
-                match ask()? {
-                    Choice::Overwrite => {
-                        let revision =
-                            save(session, args, &theirs, &edited).await.map_err(|error| kept(error, &file))?;
-                        session.out.line(format!("saved, revision {revision}"))?;
+                match prompt_conflict_choice()? {
+                    ConflictChoice::Overwrite => {
+                        let revision = save_if_unchanged(session, args, &theirs, &edited)
+                            .await
+                            .map_err(|error| with_kept_file_hint(error, &file))?;
+                        session.out.print_line(format!("saved, revision {revision}"))?;
                         return file.remove();
                     }
-                    Choice::Again => base = theirs,
-                    Choice::Abort => return Err(kept(error.into(), &file)),
+                    ConflictChoice::EditAgain => base = theirs,
+                    ConflictChoice::Abort => return Err(with_kept_file_hint(error.into(), &file)),
                 }
             }
-            Err(error) => return Err(kept(error, &file)),
+            Err(error) => return Err(with_kept_file_hint(error, &file)),
         }
     }
 }
@@ -100,31 +109,36 @@ fn drop_added_newline(before: &[u8], edited: &mut Vec<u8>) {
 }
 
 /// Checks for a JSON object or array. Any other JSON value may be meant as text.
-fn is_json(value: &[u8]) -> bool {
+fn is_json_object_or_array(value: &[u8]) -> bool {
     let parsed: Result<serde_json::Value, _> = serde_json::from_slice(value);
     parsed.is_ok_and(|parsed| parsed.is_object() || parsed.is_array())
 }
 
 /// Adds the scratch file's path to the error. The file is kept, so that an error never loses the user's edits.
-fn kept(error: CliError, file: &Scratch) -> CliError {
-    error.advised(format!("your text is kept in {}", file.path.display()))
+fn with_kept_file_hint(error: CliError, file: &ScratchFile) -> CliError {
+    error.with_hint(format!("your text is kept in {}", file.path.display()))
 }
 
-async fn read(session: &mut Session, key: &[u8]) -> Result<Base, CliError> {
-    let request = Request::on_key(Method::Get, KV, key).with("format", "json");
+async fn fetch_current_value(session: &mut Session, key: &[u8]) -> Result<OriginalValue, CliError> {
+    let request = Request::for_key(Method::Get, KV, key).with("format", "json");
     match session.send(&request).await {
         Ok(answer) => Ok(Some(answer.json::<Entry>()?).into()),
-        Err(CliError::Client(error)) if is(&error, "key-not-found") => Ok(None.into()),
+        Err(CliError::Client(error)) if has_error_code(&error, "key-not-found") => Ok(None.into()),
         Err(error) => Err(error),
     }
 }
 
-fn is(error: &client::Error, code: &str) -> bool {
+fn has_error_code(error: &client::Error, code: &str) -> bool {
     error.problem().is_some_and(|problem| problem.code == code)
 }
 
-async fn save(session: &mut Session, args: &Edit, base: &Base, text: &[u8]) -> Result<i64, CliError> {
-    let mut request = Request::on_key(Method::Put, KV, &args.key.0).body(Body::Inline(Bytes::copy_from_slice(text)));
+async fn save_if_unchanged(
+    session: &mut Session,
+    args: &Edit,
+    base: &OriginalValue,
+    text: &[u8],
+) -> Result<i64, CliError> {
+    let mut request = Request::for_key(Method::Put, KV, &args.key.0).body(Body::Inline(Bytes::copy_from_slice(text)));
     request = match base.revision {
         0 => request.header("If-None-Match", "*"),
         revision => request.header("If-Match", format!("\"{revision}\"")),
@@ -132,20 +146,20 @@ async fn save(session: &mut Session, args: &Edit, base: &Base, text: &[u8]) -> R
     if let Some(content_type) = &base.content_type {
         request = request.header("Content-Type", content_type.clone());
     }
-    let request = args.fence.guard(request.flag("keep_ttl", base.on_lease));
+    let request = args.fence.add_to_request(request.flag("keep_ttl", base.has_lease));
     let saved: serde_json::Value = session.send(&request).await?.json()?;
     Ok(saved["revision"].as_i64().unwrap_or(0))
 }
 
-enum Choice {
-    Again,
+enum ConflictChoice {
+    EditAgain,
     Overwrite,
     Abort,
 }
 
-fn ask() -> Result<Choice, CliError> {
+fn prompt_conflict_choice() -> Result<ConflictChoice, CliError> {
     if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-        return Ok(Choice::Abort);
+        return Ok(ConflictChoice::Abort);
     }
     let mut stderr = std::io::stderr();
     write!(stderr, "edit yours again (e), overwrite theirs (o), or abort (a)? ")
@@ -154,9 +168,9 @@ fn ask() -> Result<Choice, CliError> {
     let mut answer = String::new();
     std::io::stdin().lock().read_line(&mut answer).map_err(|error| CliError::io("standard input", &error))?;
     Ok(match answer.trim() {
-        "e" => Choice::Again,
-        "o" => Choice::Overwrite,
-        _ => Choice::Abort,
+        "e" => ConflictChoice::EditAgain,
+        "o" => ConflictChoice::Overwrite,
+        _ => ConflictChoice::Abort,
     })
 }
 
@@ -174,11 +188,11 @@ fn run_editor(file: &Path) -> Result<(), String> {
 }
 
 /// A private file with the value, named so that editors recognise its syntax.
-struct Scratch {
+struct ScratchFile {
     path: PathBuf,
 }
 
-impl Scratch {
+impl ScratchFile {
     fn create(key: &[u8], content_type: Option<&str>, value: &[u8]) -> Result<Self, CliError> {
         let last = key.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
         let name: String = String::from_utf8_lossy(last)
@@ -218,11 +232,11 @@ mod tests {
 
     #[test]
     fn the_scratch_file_is_private_and_named_for_the_editor() {
-        let file = Scratch::create(b"app/opt s", Some("application/json"), b"{}").unwrap();
+        let file = ScratchFile::create(b"app/opt s", Some("application/json"), b"{}").unwrap();
         assert!(file.path.to_str().unwrap().ends_with("opt_s.json"));
         assert_eq!(std::fs::metadata(&file.path).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(std::fs::read(&file.path).unwrap(), b"{}");
-        let second = Scratch::create(b"app/opt s", Some("application/json"), b"").unwrap();
+        let second = ScratchFile::create(b"app/opt s", Some("application/json"), b"").unwrap();
         assert_ne!(file.path, second.path);
         file.remove().unwrap();
         second.remove().unwrap();

@@ -1,10 +1,10 @@
-//! `history`: former versions of a key, and what each changed.
+//! `show_history`: former versions of a key, and what each changed.
 
 use crate::cli::args::History;
 use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, Out, shown};
-use crate::cli::session::{Session, note};
-use crate::client::{BytesForm, Method, Request};
+use crate::cli::output::{Mode, Printer, escape_bytes};
+use crate::cli::session::{Session, print_note};
+use crate::client::{Method, Request, TextOrBase64};
 use diffy::{Line, create_patch};
 use owo_colors::Style;
 use serde::{Deserialize, Serialize};
@@ -45,8 +45,8 @@ struct Item {
 }
 
 impl Item {
-    fn bytes(&self) -> Vec<u8> {
-        BytesForm { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.bytes()
+    fn value_bytes(&self) -> Vec<u8> {
+        TextOrBase64 { text: self.value.as_deref(), base64: self.value_base64.as_deref() }.to_bytes()
     }
 
     fn is_put(&self) -> bool {
@@ -58,7 +58,7 @@ impl Item {
         self.version.filter(|_| self.is_put())
     }
 
-    fn what(&self) -> String {
+    fn describe_change(&self) -> String {
         match &self.reason {
             Some(reason) if !self.is_put() => format!("{} ({reason})", self.r#type),
             _ => self.r#type.clone(),
@@ -66,33 +66,37 @@ impl Item {
     }
 }
 
-pub(in crate::cli) async fn history(session: &mut Session, args: &History) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
-    let base = Request::on_key(Method::Get, "/v1/history/", &args.key.0);
+pub(in crate::cli) async fn show_history(session: &mut Session, args: &History) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let base = Request::for_key(Method::Get, "/v1/history/", &args.key.0);
     // The diff of the oldest version shown needs one more version.
     let wanted = if args.diff { args.limit.saturating_add(1) } else { args.limit };
     let request = base.with("limit", wanted.min(PAGE_MAX).to_string());
-    if session.prints_curl(&request)? {
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     let mut page: HistoryPage = session.send(&request).await?.json()?;
     let mut items = std::mem::take(&mut page.items);
-    while let Some(before) = page.next_before.filter(|_| page.more && count(&items) < wanted) {
-        let rest = wanted - count(&items);
+    while let Some(before) = page.next_before.filter(|_| page.more && len_as_u64(&items) < wanted) {
+        let rest = wanted - len_as_u64(&items);
         let request = request.clone().with("limit", rest.min(PAGE_MAX).to_string()).with("before", before.to_string());
         page = session.send(&request).await?.json()?;
         items.append(&mut page.items);
     }
     if mode == Mode::Human {
-        note_visitors(&items);
+        note_cluster_user_writes(&items);
         let parse = |item| serde_json::from_value(item).map_err(|error| CliError::other(format!("history: {error}")));
         let items = items.into_iter().map(parse).collect::<Result<Vec<Item>, _>>()?;
-        return if args.diff { diffs(session, &items, args.limit, page.more) } else { table(session, &items) };
+        return if args.diff {
+            print_version_diffs(session, &items, args.limit, page.more)
+        } else {
+            print_version_table(session, &items)
+        };
     }
     items.truncate(usize::try_from(args.limit).unwrap_or(usize::MAX));
     match mode {
-        Mode::Ndjson => items.iter().try_for_each(|item| session.out.json_line(item)),
-        _ => session.out.json(&Document {
+        Mode::Ndjson => items.iter().try_for_each(|item| session.out.print_json_line(item)),
+        _ => session.out.print_json(&Document {
             revision: page.revision,
             compacted_before: page.compacted_before,
             items,
@@ -103,60 +107,60 @@ pub(in crate::cli) async fn history(session: &mut Session, args: &History) -> Re
 
 /// Notes which revisions were written by users of the cluster rather than of this namespace. The `BY` column has only
 /// names, because scripts parse it.
-pub(super) fn note_visitors(items: &[Value]) {
+pub(super) fn note_cluster_user_writes(items: &[Value]) {
     let visits = items.iter().filter(|item| item["by_namespace"].is_string());
     let mut revisions: Vec<String> = visits.map(|item| item["revision"].to_string()).collect();
     revisions.dedup();
     if !revisions.is_empty() {
-        note(&format!("by a user of the cluster, not of this namespace: revision {}", revisions.join(", ")));
+        print_note(&format!("by a user of the cluster, not of this namespace: revision {}", revisions.join(", ")));
     }
 }
 
-fn count(items: &[Value]) -> u64 {
+fn len_as_u64(items: &[Value]) -> u64 {
     u64::try_from(items.len()).unwrap_or(u64::MAX)
 }
 
-fn table(session: &mut Session, items: &[Item]) -> Result<(), CliError> {
+fn print_version_table(session: &mut Session, items: &[Item]) -> Result<(), CliError> {
     let row = |item: &Item| {
         let version = item.put_version().map_or("-".to_owned(), |version| version.to_string());
         let (at, by) = (item.at.clone().unwrap_or_default(), item.by.clone().unwrap_or_default());
-        vec![item.revision.to_string(), version, item.what(), at, by, shown(&item.bytes())]
+        vec![item.revision.to_string(), version, item.describe_change(), at, by, escape_bytes(&item.value_bytes())]
     };
-    session.out.table(&["REVISION", "VERSION", "CHANGE", "AT", "BY", "VALUE"], items.iter().map(row).collect())
+    session.out.print_table(&["REVISION", "VERSION", "CHANGE", "AT", "BY", "VALUE"], items.iter().map(row).collect())
 }
 
 /// Prints each version, newest first, as a diff against its predecessor. The version that created the key is compared
 /// with an empty value.
-fn diffs(session: &mut Session, items: &[Item], limit: u64, more: bool) -> Result<(), CliError> {
+fn print_version_diffs(session: &mut Session, items: &[Item], limit: u64, more: bool) -> Result<(), CliError> {
     let shown_items = usize::try_from(limit).unwrap_or(usize::MAX).min(items.len());
     for (index, item) in items.iter().take(shown_items).enumerate() {
         let version = item.put_version().map_or(String::new(), |version| format!("  version {version}"));
         let at = item.at.as_ref().map_or(String::new(), |at| format!("  {at}"));
         let by = item.by.as_ref().map_or(String::new(), |by| format!("  by {by}"));
-        let head = format!("revision {}{version}  {}{at}{by}", item.revision, item.what());
-        let head = session.out.paint(&head, Style::new().yellow());
-        session.out.raw_line(head)?;
+        let head = format!("revision {}{version}  {}{at}{by}", item.revision, item.describe_change());
+        let head = session.out.colourize(&head, Style::new().yellow());
+        session.out.print_raw_line(head)?;
         let older = items.get(index + 1);
         if older.is_none() && (more || item.put_version().is_some_and(|version| version > 1)) {
-            session.out.line("  (the version before it is not known any more)")?;
+            session.out.print_line("  (the version before it is not known any more)")?;
             continue;
         }
-        let before = older.map(Item::bytes).unwrap_or_default();
-        diff(&mut session.out, &before, &item.bytes())?;
+        let before = older.map(Item::value_bytes).unwrap_or_default();
+        print_diff(&mut session.out, &before, &item.value_bytes())?;
     }
     Ok(())
 }
 
 /// Prints a unified diff of two values, or only their sizes if either is binary.
-pub(super) fn diff(out: &mut Out, before: &[u8], after: &[u8]) -> Result<(), CliError> {
+pub(super) fn print_diff(out: &mut Printer, before: &[u8], after: &[u8]) -> Result<(), CliError> {
     for line in diff_lines(before, after) {
         let style = match line.as_bytes().first() {
             Some(b'+') => Style::new().green(),
             Some(b'-') => Style::new().red(),
             _ => Style::new(),
         };
-        let line = out.paint(&line, style);
-        out.raw_line(line)?;
+        let line = out.colourize(&line, style);
+        out.print_raw_line(line)?;
     }
     Ok(())
 }
@@ -173,7 +177,7 @@ fn diff_lines(before: &[u8], after: &[u8]) -> Vec<String> {
             Line::Insert(text) => ('+', text),
             Line::Context(text) => (' ', text),
         };
-        format!("{sign}{}", shown(text.strip_suffix('\n').unwrap_or(text).as_bytes()))
+        format!("{sign}{}", escape_bytes(text.strip_suffix('\n').unwrap_or(text).as_bytes()))
     });
     said.collect()
 }
@@ -183,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn diffs_name_what_changed() {
+    fn diff_shows_changed_lines() {
         assert_eq!(diff_lines(b"a\nb\nc\n", b"a\nB\nc\n"), [" a", "-b", "+B", " c"]);
         assert_eq!(diff_lines(b"", b"new"), ["+new"]);
         assert_eq!(diff_lines(b"same", b"same"), Vec::<String>::new());

@@ -1,11 +1,11 @@
 //! `import`: streams NDJSON as `export` writes it, or converts other file formats first.
 
-use super::transfer::{Counted, NDJSON, opened};
+use super::transfer::{NDJSON, ProgressReader, open_with_length};
 use crate::cli::args::{Import, OnConflict};
 use crate::cli::exit::CliError;
-use crate::cli::forms::{self, Form, Pair, WHOLE_BYTES_MAX};
+use crate::cli::forms::{self, FILE_BYTES_MAX, Form, Pair};
 use crate::cli::output::Mode;
-use crate::cli::session::{Session, note};
+use crate::cli::session::{Session, print_note};
 use crate::client::{Body, Error, Method, Request, Upload};
 use clap::ValueEnum as _;
 use serde_json::Value;
@@ -13,14 +13,14 @@ use std::io::Cursor;
 use std::path::Path;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader};
 
-const EXPECTED: &str = r#"{"key":"app/host","value":"db1"}"#;
+const EXAMPLE_LINE: &str = r#"{"key":"app/host","value":"db1"}"#;
 /// How much is read before and after the end of the first line, to tell NDJSON from other formats.
 const HEAD_BYTES: u64 = 64 << 10;
 /// A file with a longer first line is read whole.
 const FIRST_LINE_BYTES_MAX: u64 = 32 << 20;
 
 /// An input that is ready to be sent.
-struct Prepared {
+struct PreparedUpload {
     form: Form,
     upload: Upload,
     /// If the input was converted, the original entry for each line that is sent.
@@ -29,12 +29,12 @@ struct Prepared {
 
 pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Result<(), CliError> {
     if let Some(urls) = &args.from_etcd {
-        if args.fence.text().is_some() {
-            note("a copy of an etcd is not fenced: it goes on if the claim is lost");
+        if args.fence.header_value().is_some() {
+            print_note("a copy of an etcd is not fenced: it goes on if the claim is lost");
         }
         return Box::pin(super::etcd::import(session, urls, args)).await;
     }
-    let mode = session.mode.among(Mode::BASIC)?;
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
     let mut request = Request::new(Method::Post, "/v1/import").header("Content-Type", NDJSON).streaming();
     if args.on_conflict != OnConflict::Overwrite {
         let name = args.on_conflict.to_possible_value();
@@ -43,37 +43,38 @@ pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Resu
     if let Some(prefix) = &args.prefix {
         request = request.with("prefix", &prefix.0);
     }
-    let request = args.fence.guard(request);
+    let request = args.fence.add_to_request(request);
     let from_stdin = args.file == Path::new("-");
     let shown = if from_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
-    let named = args.from.or_else(|| forms::by_name(&args.file));
+    let named = args.from.or_else(|| forms::detect_by_file_name(&args.file));
     let read_input = async || {
         if from_stdin {
-            return prepare(args, named, &shown, tokio::io::stdin(), None).await;
+            return prepare_upload(args, named, &shown, tokio::io::stdin(), None).await;
         }
-        let (file, length) = opened(&args.file).await?;
-        prepare(args, named, &shown, file, length).await
+        let (file, length) = open_with_length(&args.file).await?;
+        prepare_upload(args, named, &shown, file, length).await
     };
-    if let Err(refusal) = session.no_curl("an import that is converted first") {
+    if let Err(refusal) = session.reject_curl("an import that is converted first") {
         let form = if named.is_none() && args.file.is_file() { Some(read_input().await?.form) } else { named };
         if form.is_some_and(|form| form != Form::Ndjson) {
             return Err(refusal);
         }
         let body = if from_stdin { Body::Stdin } else { Body::File(args.file.clone()) };
-        return session.prints_curl(&request.body(body)).map(drop);
+        return session.print_if_curl(&request.body(body)).map(drop);
     }
-    let Prepared { form, upload, pairs } = read_input().await?;
+    let PreparedUpload { form, upload, pairs } = read_input().await?;
     // The upload stream can be sent only once, so first find a member that responds.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
-    let answer = session.client.upload(&request, upload).await.map_err(|error| with_what_stays(error, &pairs))?;
+    let answer =
+        session.client.upload(&request, upload).await.map_err(|error| explain_partial_import(error, &pairs))?;
     if args.from.is_none() {
-        note(&format!("{shown} was read as {}", form_name(form)));
+        print_note(&format!("{shown} was read as {}", form_name(form)));
     }
     if mode != Mode::Human {
-        return session.out.json_as_sent(&answer.body);
+        return session.out.print_raw_json(&answer.body);
     }
     let result: Value = answer.json()?;
-    session.out.line(format!(
+    session.out.print_line(format!(
         "imported {}, skipped {}, revision {}",
         result["imported"], result["skipped"], result["revision"]
     ))
@@ -83,17 +84,17 @@ fn form_name(form: Form) -> String {
     form.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
 }
 
-async fn prepare(
+async fn prepare_upload(
     args: &Import,
     named: Option<Form>,
     shown: &str,
     reader: impl AsyncRead + Unpin + Send + 'static,
     length: Option<u64>,
-) -> Result<Prepared, CliError> {
+) -> Result<PreparedUpload, CliError> {
     let (mut reader, mut bytes) = (BufReader::new(reader), Vec::new());
     let unreadable = |error| CliError::io(shown, &error);
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));
-    let unconverted = |upload| Ok(Prepared { form: Form::Ndjson, upload, pairs: Vec::new() });
+    let unconverted = |upload| Ok(PreparedUpload { form: Form::Ndjson, upload, pairs: Vec::new() });
     (&mut reader).take(HEAD_BYTES).read_to_end(&mut bytes).await.map_err(unreadable)?;
     if named.is_none() && bytes.len() as u64 == HEAD_BYTES {
         (&mut reader).take(FIRST_LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await.map_err(unreadable)?;
@@ -103,49 +104,49 @@ async fn prepare(
     let is_ndjson =
         named.map_or_else(|| forms::is_ndjson(&String::from_utf8_lossy(&bytes)), |form| form == Form::Ndjson);
     if is_ndjson && !is_utf16 {
-        return unconverted(Upload::from_reader(Counted::new(Cursor::new(bytes).chain(reader), length)));
+        return unconverted(Upload::from_reader(ProgressReader::new(Cursor::new(bytes).chain(reader), length)));
     }
     let limit =
-        format!("the limit is {} MiB; split it, or use --from ndjson if `export` wrote it", WHOLE_BYTES_MAX >> 20);
-    if let Some(length) = length.filter(|length| *length > WHOLE_BYTES_MAX) {
+        format!("the limit is {} MiB; split it, or use --from ndjson if `export` wrote it", FILE_BYTES_MAX >> 20);
+    if let Some(length) = length.filter(|length| *length > FILE_BYTES_MAX) {
         return Err(refused(format!("it is {length} bytes long, {limit}")));
     }
-    reader.take(WHOLE_BYTES_MAX + 1 - bytes.len() as u64).read_to_end(&mut bytes).await.map_err(unreadable)?;
-    if bytes.len() as u64 > WHOLE_BYTES_MAX {
+    reader.take(FILE_BYTES_MAX + 1 - bytes.len() as u64).read_to_end(&mut bytes).await.map_err(unreadable)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(refused(format!("it is too long, {limit}")));
     }
-    let text = forms::text_of(bytes, named).map_err(refused)?;
-    let form = named.map_or_else(|| forms::recognise(&text), Ok).map_err(refused)?;
+    let text = forms::decode_text(bytes, named).map_err(refused)?;
+    let form = named.map_or_else(|| forms::detect_by_content(&text), Ok).map_err(refused)?;
     if form == Form::Ndjson {
         return unconverted(Upload::from_reader(Cursor::new(text)));
     }
     let converted = forms::convert(&text, form, &args.separator).map_err(|why| {
         let error = CliError::other(format!("{shown}, read as {}: {why}", form_name(form)));
-        if args.from.is_some() { error } else { error.advised("--from names another form".to_owned()) }
+        if args.from.is_some() { error } else { error.with_hint("--from names another form".to_owned()) }
     })?;
-    converted.notes().for_each(|text| note(&format!("{shown}, {text}")));
+    converted.format_notes().for_each(|text| print_note(&format!("{shown}, {text}")));
     let lines: String = converted.pairs.iter().map(Pair::to_ndjson).collect();
-    Ok(Prepared { form, upload: Upload::from_reader(Cursor::new(lines)), pairs: converted.pairs })
+    Ok(PreparedUpload { form, upload: Upload::from_reader(Cursor::new(lines)), pairs: converted.pairs })
 }
 
 /// Adds to the error where the import failed and how many entries were stored before, since an import is not atomic.
 /// The member counts the lines that were sent, so for a converted file these are mapped back to the original lines.
-fn with_what_stays(error: Error, pairs: &[Pair]) -> CliError {
+fn explain_partial_import(error: Error, pairs: &[Pair]) -> CliError {
     let Some(problem) = error.problem().cloned() else { return error.into() };
     let count = |name| problem.more.get(name)?.as_u64().filter(|count| *count > 0);
     let (mut error, mut hints) = (CliError::from(error), Vec::new());
     if let Some(line) = count("line") {
         if let Some(pair) = usize::try_from(line).ok().and_then(|line| pairs.get(line - 1)) {
             let message = error.message().replace(&format!(" of line {line} "), &format!(" of line {} ", pair.line));
-            error = error.said(message);
-            hints.push(format!("it is about {}, in line {}", crate::cli::output::shown(&pair.key), pair.line));
+            error = error.with_message(message);
+            hints.push(format!("it is about {}, in line {}", crate::cli::output::escape_bytes(&pair.key), pair.line));
         } else {
             hints.push(format!(
-                "it is in line {line}; a line is an object like {EXPECTED}, and --from names other forms"
+                "it is in line {line}; a line is an object like {EXAMPLE_LINE}, and --from names other forms"
             ));
         }
     }
     hints.extend(count("imported").map(|count| format!("{count} entries were imported before that, and stay")));
-    hints.extend(crate::cli::advice::hint(&problem));
-    if hints.is_empty() { error } else { error.advised(hints.join(". ")) }
+    hints.extend(crate::cli::advice::hint_for_problem(&problem));
+    if hints.is_empty() { error } else { error.with_hint(hints.join(". ")) }
 }

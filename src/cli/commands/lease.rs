@@ -1,16 +1,16 @@
-//! `ttl` and `lease`. Other commands keep leases alive through `held`. `run` runs a command with a lease.
+//! `run_ttl_command` and `run_lease_command`. Other commands keep leases alive through `held`. `run` runs a command with a lease.
 
 mod held;
 mod run;
 
-use super::write::{Summary, tried, written};
+use super::write::{Summary, print_dry_run, print_response};
 use crate::cli::args::{LeaseCommand, LeaseGet, LeaseGrant, LeaseHold, LeaseId, LeaseLs, LeaseRevoke, Ttl};
 use crate::cli::exit::{self, CliError};
-use crate::cli::output::{Mode, shown};
-use crate::cli::session::{Session, repeatable};
-use crate::client::{Lines, Method, Request, duration_text};
+use crate::cli::output::{Mode, escape_bytes};
+use crate::cli::session::{Session, with_idempotency_key};
+use crate::client::{Lines, Method, Request, format_api_duration};
+pub(super) use held::{HoldEnd, grant_request, hold_request, hold_until_lost, revoke_best_effort};
 use held::{LEASES, Lease, lease_path};
-pub(super) use held::{Loss, grant_request, held, hold_request, revoked};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -33,63 +33,63 @@ struct Revoked {
     revision: i64,
 }
 
-fn time(ms: u64) -> String {
-    duration_text(Duration::from_millis(ms))
+fn format_millis(ms: u64) -> String {
+    format_api_duration(Duration::from_millis(ms))
 }
 
-pub(in crate::cli) async fn ttl(session: &mut Session, args: &Ttl) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    let on_key = |method| Request::on_key(method, "/v1/ttl/", &args.key.0);
+pub(in crate::cli) async fn run_ttl_command(session: &mut Session, args: &Ttl) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let on_key = |method| Request::for_key(method, "/v1/ttl/", &args.key.0);
     let request = match args.set {
-        Some(ttl) => args.fence.guard(on_key(Method::Put).with("ttl", duration_text(ttl))),
-        None if args.clear => args.fence.guard(on_key(Method::Delete)),
+        Some(ttl) => args.fence.add_to_request(on_key(Method::Put).with("ttl", format_api_duration(ttl))),
+        None if args.clear => args.fence.add_to_request(on_key(Method::Delete)),
         None => on_key(Method::Get),
     };
     let is_tried = args.trial.dry_run && request.method != Method::Get;
     let request = request.flag("dry_run", is_tried);
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     if is_tried {
-        return tried(session, mode, &answer);
+        return print_dry_run(session, mode, &answer);
     }
     // As in Redis, scripts get -1 for a key without a TTL.
-    written(session, mode, &answer, |ttl: KeyTtl| match (ttl.ttl_ms, ttl.remaining_ms) {
+    print_response(session, mode, &answer, |ttl: KeyTtl| match (ttl.ttl_ms, ttl.remaining_ms) {
         (Some(ttl_ms), Some(left_ms)) => {
             let lease = ttl.lease.map(|lease| format!(", lease {lease}")).unwrap_or_default();
-            Summary::new(format!("{} left of {}{lease}", time(left_ms), time(ttl_ms)), left_ms)
+            Summary::new(format!("{} left of {}{lease}", format_millis(left_ms), format_millis(ttl_ms)), left_ms)
         }
         _ => Summary::new("no TTL: it stays", -1),
     })
 }
 
-pub(in crate::cli) async fn lease(session: &mut Session, command: &LeaseCommand) -> Result<(), CliError> {
+pub(in crate::cli) async fn run_lease_command(session: &mut Session, command: &LeaseCommand) -> Result<(), CliError> {
     match command {
         LeaseCommand::Grant(grant) => self::grant(session, grant).await,
-        LeaseCommand::Ls(ls) => self::ls(session, ls).await,
-        LeaseCommand::Get(get) => self::get(session, get).await,
+        LeaseCommand::Ls(ls) => self::list_leases(session, ls).await,
+        LeaseCommand::Get(get) => self::show_lease(session, get).await,
         LeaseCommand::Keepalive(lease) => keep_alive(session, lease).await,
-        LeaseCommand::Hold(hold) if hold.command.is_empty() => self::hold(session, hold).await,
+        LeaseCommand::Hold(hold) if hold.command.is_empty() => self::hold_lease(session, hold).await,
         LeaseCommand::Hold(hold) => run::run(session, hold).await,
         LeaseCommand::Revoke(lease) => revoke(session, lease).await,
     }
 }
 
 async fn grant(session: &mut Session, args: &LeaseGrant) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let metadata = args.metadata.as_ref().map(|metadata| {
         let metadata = serde_json::from_str(metadata).ok().filter(Value::is_object);
         metadata.ok_or_else(|| CliError::Usage("--metadata is not a JSON object".to_owned()))
     });
     let request = grant_request(args.ttl, args.name.as_deref(), args.id.as_deref(), metadata.transpose()?);
-    let request = args.fence.guard(repeatable(request, &args.retry));
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
+    let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     // Human mode also prints only the id, since that is what the next command needs.
-    written(session, mode, &answer, |lease: Lease| Summary::new(&lease.id, &lease.id))
+    print_response(session, mode, &answer, |lease: Lease| Summary::new(&lease.id, &lease.id))
 }
 
-async fn ls(session: &mut Session, args: &LeaseLs) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    let mut request = Request::new(Method::Get, LEASES).maybe("prefix", args.prefix.as_ref());
-    if session.prints_curl(&request)? {
+async fn list_leases(session: &mut Session, args: &LeaseLs) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let mut request = Request::new(Method::Get, LEASES).with_optional_param("prefix", args.prefix.as_ref());
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     let mut items: Vec<Value> = Vec::new();
@@ -104,65 +104,67 @@ async fn ls(session: &mut Session, args: &LeaseLs) -> Result<(), CliError> {
         }
     }
     match mode {
-        Mode::Json => return session.out.json(&json!({ "items": items, "more": false })),
-        Mode::Ndjson => return items.iter().try_for_each(|item| session.out.json_line(item)),
+        Mode::Json => return session.out.print_json(&json!({ "items": items, "more": false })),
+        Mode::Ndjson => return items.iter().try_for_each(|item| session.out.print_json_line(item)),
         _ => {}
     }
     let parse = |item| serde_json::from_value(item).map_err(|error| CliError::other(format!("lease ls: {error}")));
     let leases = items.into_iter().map(parse).collect::<Result<Vec<Lease>, _>>()?;
     if mode == Mode::Value {
-        return leases.iter().try_for_each(|lease| session.out.line(&lease.id));
+        return leases.iter().try_for_each(|lease| session.out.print_line(&lease.id));
     }
     let row = |lease: &Lease| {
-        let name = lease.name.as_ref().map_or("-".to_owned(), |name| shown(name.as_bytes()));
-        vec![lease.id.clone(), time(lease.ttl_ms), time(lease.remaining_ms), name]
+        let name = lease.name.as_ref().map_or("-".to_owned(), |name| escape_bytes(name.as_bytes()));
+        vec![lease.id.clone(), format_millis(lease.ttl_ms), format_millis(lease.remaining_ms), name]
     };
-    session.out.table(&["ID", "TTL", "LEFT", "NAME"], leases.iter().map(row).collect())
+    session.out.print_table(&["ID", "TTL", "LEFT", "NAME"], leases.iter().map(row).collect())
 }
 
-async fn get(session: &mut Session, args: &LeaseGet) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
+async fn show_lease(session: &mut Session, args: &LeaseGet) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = Request::new(Method::Get, lease_path(&args.lease.id, "")?).flag("keys", args.keys);
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
-    written(session, mode, &answer, |lease: Lease| {
-        let mut text = format!("{} left of {}", time(lease.remaining_ms), time(lease.ttl_ms));
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    print_response(session, mode, &answer, |lease: Lease| {
+        let mut text = format!("{} left of {}", format_millis(lease.remaining_ms), format_millis(lease.ttl_ms));
         if let Some(name) = &lease.name {
-            text += &format!("\nname {}", shown(name.as_bytes()));
+            text += &format!("\nname {}", escape_bytes(name.as_bytes()));
         }
         if let Some(metadata) = &lease.metadata {
-            text += &format!("\nmetadata {}", shown(metadata.to_string().as_bytes()));
+            text += &format!("\nmetadata {}", escape_bytes(metadata.to_string().as_bytes()));
         }
         for key in lease.keys.iter().flatten() {
-            text += &format!("\nkey {}", shown(&key.key_bytes()));
+            text += &format!("\nkey {}", escape_bytes(&key.key_bytes()));
         }
         Summary::new(text, lease.remaining_ms)
     })
 }
 
 async fn keep_alive(session: &mut Session, args: &LeaseId) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = Request::new(Method::Post, lease_path(&args.id, "/keepalive")?);
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
-    written(session, mode, &answer, |kept: Kept| Summary::new(format!("{} left", time(kept.ttl_ms)), kept.ttl_ms))
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    print_response(session, mode, &answer, |kept: Kept| {
+        Summary::new(format!("{} left", format_millis(kept.ttl_ms)), kept.ttl_ms)
+    })
 }
 
 async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    let request = args.fence.guard(Request::new(Method::Delete, lease_path(&args.lease.id, "")?));
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
-    written(session, mode, &answer, |done: Revoked| {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = args.fence.add_to_request(Request::new(Method::Delete, lease_path(&args.lease.id, "")?));
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    print_response(session, mode, &answer, |done: Revoked| {
         Summary::new(format!("revoked, deleted {}, revision {}", done.deleted, done.revision), done.deleted)
     })
 }
 
 /// Holds the lease until the stream ends. If this process exits first, its connection closes and the server revokes the
 /// lease.
-async fn hold(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
-    let mode = session.mode.among(&[Mode::Human, Mode::Ndjson])?;
+async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(&[Mode::Human, Mode::Ndjson])?;
     let id = args.id.as_deref().unwrap_or_default();
     lease_path(id, "")?;
     let request = hold_request(id, args.every, args.keep);
-    if session.prints_curl(&request)? {
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     let mut lines = Lines::new(session.open_stream(&request).await?);
@@ -171,8 +173,10 @@ async fn hold(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
         let held: held::Line =
             serde_json::from_slice(&line).map_err(|error| CliError::other(format!("hold: {error}")))?;
         match (mode, held.ttl_ms) {
-            (Mode::Ndjson, _) => session.out.json_line_as_sent(&line)?,
-            (_, Some(ttl_ms)) => session.out.line(format!("{} {id}, {} left", held.r#type, time(ttl_ms)))?,
+            (Mode::Ndjson, _) => session.out.print_raw_json_line(&line)?,
+            (_, Some(ttl_ms)) => {
+                session.out.print_line(format!("{} {id}, {} left", held.r#type, format_millis(ttl_ms)))?
+            }
             (_, None) => {}
         }
         session.out.flush()?;

@@ -1,45 +1,46 @@
-//! `member` and `leader`: showing and changing membership and leadership.
+//! `run_member_command` and `show_or_move_leader`: showing and changing membership and leadership.
 
 mod replace;
 
-use super::listing::{list, text};
+use super::listing::{fetch_and_print_list, format_cell};
 use crate::cli::args::{LeaderCommand, MemberAdd, MemberCommand};
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
-use crate::cli::session::{Session, note};
-use crate::client::{Method, Request, duration_text, quote};
-use replace::{AS_SERVICE, CHANGE, MEMBERS};
+use crate::cli::session::{Session, print_note};
+use crate::client::{Method, Request, format_api_duration, quote};
+use replace::{MEMBER_CHANGE_TIMEOUT, MEMBERS, SYSTEMD_HINT};
 use serde_json::Value;
 
-pub(in crate::cli) async fn member(session: &mut Session, command: &MemberCommand) -> Result<(), CliError> {
+pub(in crate::cli) async fn run_member_command(session: &mut Session, command: &MemberCommand) -> Result<(), CliError> {
     match command {
-        MemberCommand::List => members(session).await,
+        MemberCommand::List => list_members(session).await,
         MemberCommand::Add(MemberAdd { name, peer_url, client_url }) => {
             let request = Request::new(Method::Post, MEMBERS)
                 .with("name", name)
                 .with("peer_url", peer_url)
-                .maybe("client_url", client_url.as_ref());
-            let Some(added) = session.fetch_for_human::<Value>(&request).await? else { return Ok(()) };
-            session.out.line(format!("added {name} as a learner; on its host run"))?;
-            session.out.line(format!("  {}", text(&added["join"])))?;
-            note(AS_SERVICE);
-            note(&format!("once it has caught up: tenure member promote {}", quote(name.as_bytes())));
+                .with_optional_param("client_url", client_url.as_ref());
+            let Some(added) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
+            session.out.print_line(format!("added {name} as a learner; on its host run"))?;
+            session.out.print_line(format!("  {}", format_cell(&added["join"])))?;
+            print_note(SYSTEMD_HINT);
+            print_note(&format!("once it has caught up: tenure member promote {}", quote(name.as_bytes())));
             Ok(())
         }
         MemberCommand::Promote(promote) => {
-            let request = Request::on_name(Method::Post, MEMBERS, &promote.member, "/promote")
-                .with("wait", duration_text(promote.wait))
-                .maybe("max_lag", promote.max_lag)
-                .waiting(promote.wait + CHANGE);
-            if session.fetch_for_human::<Value>(&request).await?.is_some() {
-                session.out.line(format!("{} votes", promote.member))?;
+            let request = Request::for_named_resource(Method::Post, MEMBERS, &promote.member, "/promote")
+                .with("wait", format_api_duration(promote.wait))
+                .with_optional_param("max_lag", promote.max_lag)
+                .with_wait(promote.wait + MEMBER_CHANGE_TIMEOUT);
+            if session.fetch_or_print_json::<Value>(&request).await?.is_some() {
+                session.out.print_line(format!("{} votes", promote.member))?;
             }
             Ok(())
         }
         MemberCommand::Remove(remove) => {
-            let request = Request::on_name(Method::Delete, MEMBERS, &remove.member, "").flag("force", remove.force);
-            if session.fetch_for_human::<Value>(&request).await?.is_some() {
-                session.out.line(format!("{} is no member any more", remove.member))?;
+            let request =
+                Request::for_named_resource(Method::Delete, MEMBERS, &remove.member, "").flag("force", remove.force);
+            if session.fetch_or_print_json::<Value>(&request).await?.is_some() {
+                session.out.print_line(format!("{} is no member any more", remove.member))?;
             }
             Ok(())
         }
@@ -47,26 +48,30 @@ pub(in crate::cli) async fn member(session: &mut Session, command: &MemberComman
     }
 }
 
-pub(in crate::cli) async fn leader(session: &mut Session, command: Option<&LeaderCommand>) -> Result<(), CliError> {
+pub(in crate::cli) async fn show_or_move_leader(
+    session: &mut Session,
+    command: Option<&LeaderCommand>,
+) -> Result<(), CliError> {
     if let Some(LeaderCommand::Move { to }) = command {
-        let request = Request::new(Method::Post, "/v1/cluster/leader").maybe("to", to.as_ref());
-        let Some(moved) = session.fetch_for_human::<Value>(&request).await? else { return Ok(()) };
-        return session.out.line(format!("{} leads", text(&moved["leader"])));
+        let request = Request::new(Method::Post, "/v1/cluster/leader").with_optional_param("to", to.as_ref());
+        let Some(moved) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
+        return session.out.print_line(format!("{} leads", format_cell(&moved["leader"])));
     }
-    let mode = session.mode.among(Mode::BASIC)?;
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/cluster");
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     let cluster: Value = answer.json()?;
     let leader = cluster["leader"].as_str();
     match (mode, leader) {
-        (Mode::Human, Some(leader)) => session.out.line(leader),
+        (Mode::Human, Some(leader)) => session.out.print_line(leader),
         (Mode::Human, None) => Err(CliError::other("no leader is known")),
-        _ => session.out.json(&serde_json::json!({ "leader": leader, "term": cluster["term"] })),
+        _ => session.out.print_json(&serde_json::json!({ "leader": leader, "term": cluster["term"] })),
     }
 }
 
-async fn members(session: &mut Session) -> Result<(), CliError> {
+async fn list_members(session: &mut Session) -> Result<(), CliError> {
     let names = ["name", "id", "role", "state", "lag_entries", "peer_url", "client_url"];
-    let row = |member: &Value| names.map(|name| text(&member[name])).to_vec();
-    list(session, MEMBERS, "members", &["NAME", "ID", "ROLE", "STATE", "LAG", "PEER", "CLIENT"], row).await
+    let row = |member: &Value| names.map(|name| format_cell(&member[name])).to_vec();
+    fetch_and_print_list(session, MEMBERS, "members", &["NAME", "ID", "ROLE", "STATE", "LAG", "PEER", "CLIENT"], row)
+        .await
 }

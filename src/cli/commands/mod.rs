@@ -39,27 +39,30 @@ pub(super) mod users;
 pub(super) mod watch;
 pub(super) mod write;
 
-use super::args::Verbatim;
+use super::args::RawBytes;
 use super::exit::CliError;
 use crate::client::{Error, Kind};
 
 /// Checks whether an error is transient, so that a retry may succeed.
-fn may_pass(error: &Error) -> bool {
+fn is_transient(error: &Error) -> bool {
     matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown)
         || error.problem().is_some_and(|problem| problem.status >= 500)
 }
 
 /// The key or prefix selected by `KEY`, `--prefix P` or `P --prefix`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Chosen<'a> {
+enum KeyOrPrefix<'a> {
     Key(&'a [u8]),
     Prefix(&'a [u8]),
 }
 
-fn chosen<'a>(key: Option<&'a Verbatim>, prefix: Option<&'a Option<Verbatim>>) -> Result<Chosen<'a>, CliError> {
+fn select_key_or_prefix<'a>(
+    key: Option<&'a RawBytes>,
+    prefix: Option<&'a Option<RawBytes>>,
+) -> Result<KeyOrPrefix<'a>, CliError> {
     match (key, prefix) {
-        (Some(key), None) => Ok(Chosen::Key(&key.0)),
-        (None, Some(Some(prefix))) | (Some(prefix), Some(None)) => Ok(Chosen::Prefix(&prefix.0)),
+        (Some(key), None) => Ok(KeyOrPrefix::Key(&key.0)),
+        (None, Some(Some(prefix))) | (Some(prefix), Some(None)) => Ok(KeyOrPrefix::Prefix(&prefix.0)),
         (Some(_), Some(Some(_))) => Err(CliError::Usage("give a key or a prefix, not both".to_owned())),
         (None, Some(None)) => Err(CliError::Usage("--prefix needs a prefix".to_owned())),
         (None, None) => Err(CliError::Usage("give a key or --prefix".to_owned())),
@@ -71,13 +74,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_stands_on_either_side() {
-        let text = Verbatim(b"app/".to_vec());
-        assert_eq!(chosen(Some(&text), None).unwrap(), Chosen::Key(b"app/"));
-        assert_eq!(chosen(Some(&text), Some(&None)).unwrap(), Chosen::Prefix(b"app/"));
-        assert_eq!(chosen(None, Some(&Some(text.clone()))).unwrap(), Chosen::Prefix(b"app/"));
+    fn prefix_may_come_before_or_after_the_flag() {
+        let text = RawBytes(b"app/".to_vec());
+        assert_eq!(select_key_or_prefix(Some(&text), None).unwrap(), KeyOrPrefix::Key(b"app/"));
+        assert_eq!(select_key_or_prefix(Some(&text), Some(&None)).unwrap(), KeyOrPrefix::Prefix(b"app/"));
+        assert_eq!(select_key_or_prefix(None, Some(&Some(text.clone()))).unwrap(), KeyOrPrefix::Prefix(b"app/"));
         for (key, prefix) in [(Some(&text), Some(&Some(text.clone()))), (None, Some(&None)), (None, None)] {
-            assert_eq!(chosen(key, prefix).unwrap_err().exit_code(), 2);
+            assert_eq!(select_key_or_prefix(key, prefix).unwrap_err().exit_code(), 2);
         }
     }
 }

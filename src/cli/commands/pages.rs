@@ -2,7 +2,7 @@
 
 use crate::cli::exit::CliError;
 use crate::cli::session::Session;
-use crate::client::{BytesForm, Entry, Request};
+use crate::client::{Entry, Request, TextOrBase64};
 use serde::Deserialize;
 
 #[derive(Debug, Default, Deserialize)]
@@ -19,8 +19,8 @@ pub(super) struct Page {
 
 impl Page {
     /// Returns the common prefixes that the delimiter produced.
-    pub(super) fn groups(&self) -> impl Iterator<Item = Vec<u8>> {
-        let encoded = |text| BytesForm { text: None, base64: Some(text) }.bytes();
+    pub(super) fn common_prefixes(&self) -> impl Iterator<Item = Vec<u8>> {
+        let encoded = |text| TextOrBase64 { text: None, base64: Some(text) }.to_bytes();
         let plain = self.prefixes.iter().map(|group| group.as_bytes().to_vec());
         plain.chain(self.prefixes_base64.iter().map(move |group| encoded(group.as_str())))
     }
@@ -37,7 +37,7 @@ impl Pager {
         Self { request, ended: false }
     }
 
-    pub(super) async fn next(&mut self, session: &mut Session) -> Result<Option<Page>, CliError> {
+    pub(super) async fn next_page(&mut self, session: &mut Session) -> Result<Option<Page>, CliError> {
         if self.ended {
             return Ok(None);
         }

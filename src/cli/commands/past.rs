@@ -1,12 +1,12 @@
-//! `log`, `diff`, `revert` and `undelete`.
+//! `show_change_log`, `show_diff`, `revert` and `undelete`.
 
-use super::history::diff as line_diff;
-use super::write::{Summary, can_ask, confirmed, written};
+use super::history::print_diff as line_diff;
+use super::write::{Summary, ask_confirmation, can_prompt, print_response};
 use crate::cli::args::{Below, Diff, Log, Revert, Undelete};
 use crate::cli::exit::{self, CliError};
-use crate::cli::output::{Mode, shown};
-use crate::cli::session::{Session, note, repeatable};
-use crate::client::{BytesForm, Method, Request};
+use crate::cli::output::{Mode, escape_bytes};
+use crate::cli::session::{Session, print_note, with_idempotency_key};
+use crate::client::{Method, Request, TextOrBase64};
 use owo_colors::Style;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -79,25 +79,25 @@ struct Done {
     deleted: u64,
 }
 
-fn keys(count: u64) -> String {
+fn format_key_count(count: u64) -> String {
     if count == 1 { "1 key".to_owned() } else { format!("{count} keys") }
 }
 
-fn bytes(text: Option<&String>, base64: Option<&String>) -> Vec<u8> {
-    BytesForm { text: text.map(String::as_str), base64: base64.map(String::as_str) }.bytes()
+fn decode_text_or_base64(text: Option<&String>, base64: Option<&String>) -> Vec<u8> {
+    TextOrBase64 { text: text.map(String::as_str), base64: base64.map(String::as_str) }.to_bytes()
 }
 
 impl Item {
-    fn of(item: &Value) -> Result<Self, CliError> {
+    fn from_json(item: &Value) -> Result<Self, CliError> {
         serde_json::from_value(item.clone()).map_err(|error| CliError::other(format!("the answer: {error}")))
     }
 
-    fn key(&self) -> String {
-        shown(&bytes(self.key.as_ref(), self.key_base64.as_ref()))
+    fn escaped_key(&self) -> String {
+        escape_bytes(&decode_text_or_base64(self.key.as_ref(), self.key_base64.as_ref()))
     }
 
     /// Describes the change in a word or two.
-    fn what(&self) -> String {
+    fn describe_change(&self) -> String {
         match (self.r#type.as_str(), self.version, self.reason.as_deref()) {
             ("put", 1, _) => "created".to_owned(),
             ("put", ..) => "changed".to_owned(),
@@ -109,13 +109,13 @@ impl Item {
 }
 
 impl State {
-    fn bytes(state: Option<&Self>) -> Vec<u8> {
-        state.map_or_else(Vec::new, |state| bytes(state.value.as_ref(), state.value_base64.as_ref()))
+    fn value_or_empty(state: Option<&Self>) -> Vec<u8> {
+        state.map_or_else(Vec::new, |state| decode_text_or_base64(state.value.as_ref(), state.value_base64.as_ref()))
     }
 }
 
 /// Adds the selected key or prefix to the request.
-fn on(request: Request, below: &Below) -> Request {
+fn with_key_or_prefix(request: Request, below: &Below) -> Request {
     match (&below.path, &below.prefix) {
         (Some(path), _) if path.0.ends_with(b"/") => request.with("prefix", &path.0),
         (Some(key), _) => request.with("key", &key.0),
@@ -124,11 +124,12 @@ fn on(request: Request, below: &Below) -> Request {
     }
 }
 
-pub(in crate::cli) async fn log(session: &mut Session, args: &Log) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
-    let request = on(Request::new(Method::Get, "/v1/log"), &args.below).maybe("before", args.before.as_ref());
+pub(in crate::cli) async fn show_change_log(session: &mut Session, args: &Log) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let request = with_key_or_prefix(Request::new(Method::Get, "/v1/log"), &args.below)
+        .with_optional_param("before", args.before.as_ref());
     let mut request = request.with("limit", args.limit.min(PAGE_MAX).to_string());
-    if session.prints_curl(&request)? {
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     let mut items: Vec<Value> = Vec::new();
@@ -140,29 +141,29 @@ pub(in crate::cli) async fn log(session: &mut Session, args: &Log) -> Result<(),
         request = request.with("cursor", next).with("limit", left.min(PAGE_MAX).to_string());
     }
     match mode {
-        Mode::Json => session.out.json(&json!({ "items": items })),
-        Mode::Ndjson => items.iter().try_for_each(|item| session.out.json_line(item)),
+        Mode::Json => session.out.print_json(&json!({ "items": items })),
+        Mode::Ndjson => items.iter().try_for_each(|item| session.out.print_json_line(item)),
         _ => {
             let row = |item: &Value| {
-                let item = Item::of(item)?;
-                let value = shown(&bytes(item.value.as_ref(), item.value_base64.as_ref()));
-                let (what, key) = (item.what(), item.key());
+                let item = Item::from_json(item)?;
+                let value = escape_bytes(&decode_text_or_base64(item.value.as_ref(), item.value_base64.as_ref()));
+                let (what, key) = (item.describe_change(), item.escaped_key());
                 let (at, by) = (item.at.unwrap_or_default(), item.by.unwrap_or_default());
                 Ok(vec![item.revision.to_string(), at, by, what, key, value])
             };
             let rows = items.iter().map(row).collect::<Result<Vec<_>, CliError>>()?;
-            super::history::note_visitors(&items);
-            session.out.table(&["REVISION", "AT", "BY", "CHANGE", "KEY", "VALUE"], rows)
+            super::history::note_cluster_user_writes(&items);
+            session.out.print_table(&["REVISION", "AT", "BY", "CHANGE", "KEY", "VALUE"], rows)
         }
     }
 }
 
-pub(in crate::cli) async fn diff(session: &mut Session, args: &Diff) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
-    let request = on(Request::new(Method::Get, "/v1/diff"), &args.below);
-    let request = request.with("from", args.from.to_string()).maybe("to", args.to.as_ref());
+pub(in crate::cli) async fn show_diff(session: &mut Session, args: &Diff) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let request = with_key_or_prefix(Request::new(Method::Get, "/v1/diff"), &args.below);
+    let request = request.with("from", args.from.to_string()).with_optional_param("to", args.to.as_ref());
     let mut request = request.flag("keys_only", args.keys);
-    if session.prints_curl(&request)? {
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     let mut all: Vec<Value> = Vec::new();
@@ -172,14 +173,14 @@ pub(in crate::cli) async fn diff(session: &mut Session, args: &Diff) -> Result<(
         if ends.is_none() {
             ends = page.from.zip(page.to);
             if let (Mode::Human, Some((from, to))) = (mode, &ends) {
-                note(&format!("from {from} to {to}"));
+                print_note(&format!("from {from} to {to}"));
             }
         }
         count += page.items.len();
         match mode {
             Mode::Json => all.extend(page.items),
-            Mode::Ndjson => page.items.iter().try_for_each(|item| session.out.json_line(item))?,
-            _ => page.items.iter().try_for_each(|item| difference(session, item, args.keys))?,
+            Mode::Ndjson => page.items.iter().try_for_each(|item| session.out.print_json_line(item))?,
+            _ => page.items.iter().try_for_each(|item| print_key_diff(session, item, args.keys))?,
         }
         let Some(next) = page.next else { break };
         request = request.with("cursor", next);
@@ -187,10 +188,10 @@ pub(in crate::cli) async fn diff(session: &mut Session, args: &Diff) -> Result<(
     match (mode, ends) {
         (Mode::Json, Some((from, to))) => {
             let point = |point: &Point| json!({ "revision": point.revision, "at": point.at });
-            session.out.json(&json!({ "from": point(&from), "to": point(&to), "items": all }))
+            session.out.print_json(&json!({ "from": point(&from), "to": point(&to), "items": all }))
         }
         (Mode::Human, _) if count == 0 => {
-            note("nothing differs");
+            print_note("nothing differs");
             Ok(())
         }
         _ => Ok(()),
@@ -198,60 +199,77 @@ pub(in crate::cli) async fn diff(session: &mut Session, args: &Diff) -> Result<(
 }
 
 /// Prints how a key changed, when and by whom, followed by a diff of its value.
-fn difference(session: &mut Session, item: &Value, keys_only: bool) -> Result<(), CliError> {
-    let item = Item::of(item)?;
+fn print_key_diff(session: &mut Session, item: &Value, keys_only: bool) -> Result<(), CliError> {
+    let item = Item::from_json(item)?;
     let at = item.at.as_ref().map_or(String::new(), |at| format!("  {at}"));
     let by = item.by.as_ref().map_or(String::new(), |by| format!("  by {by}"));
-    let head = format!("{:<8} {}  revision {}{at}{by}", item.change, item.key(), item.revision);
-    let head = session.out.paint(&head, Style::new().yellow());
-    session.out.raw_line(head)?;
+    let head = format!("{:<8} {}  revision {}{at}{by}", item.change, item.escaped_key(), item.revision);
+    let head = session.out.colourize(&head, Style::new().yellow());
+    session.out.print_raw_line(head)?;
     if keys_only {
         return Ok(());
     }
-    line_diff(&mut session.out, &State::bytes(item.before.as_ref()), &State::bytes(item.after.as_ref()))
+    line_diff(
+        &mut session.out,
+        &State::value_or_empty(item.before.as_ref()),
+        &State::value_or_empty(item.after.as_ref()),
+    )
 }
 
 pub(in crate::cli) async fn revert(session: &mut Session, args: &Revert) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     if args.below.path.is_none() && args.below.prefix.is_none() && !args.all {
         return Err(CliError::Usage("give a key, a directory like app/, --prefix, or --all".to_owned()));
     }
-    let request = on(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
+    let request = with_key_or_prefix(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
     let request = request.with("to", args.to.to_string()).flag("leased", args.leased);
-    let request = args.fence.guard(repeatable(request, &args.retry));
+    let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
     let trial = request.clone().flag("dry_run", true);
-    if session.prints_curl(if args.dry_run { &trial } else { &request })? {
+    if session.print_if_curl(if args.dry_run { &trial } else { &request })? {
         return Ok(());
     }
     let answer = session.send(&trial).await?;
     if args.dry_run && mode != Mode::Human {
-        return session.out.json_as_sent(&answer.body);
+        return session.out.print_raw_json(&answer.body);
     }
     let planned: Planned = answer.json()?;
     if mode == Mode::Human {
-        planned.items.iter().try_for_each(|item| difference(session, item, false))?;
+        planned.items.iter().try_for_each(|item| print_key_diff(session, item, false))?;
         session.out.flush()?;
     }
     let Planned { unchanged_since, to, written: writes, deleted, left_alone, .. } = planned;
     if left_alone > 0 {
-        note(&format!("left alone, since they hang on leases: {} (--leased takes them, too)", keys(left_alone)));
+        print_note(&format!(
+            "left alone, since they hang on leases: {} (--leased takes them, too)",
+            format_key_count(left_alone)
+        ));
     }
     if writes + deleted == 0 {
-        note(&format!("it is as it was at {to}"));
+        print_note(&format!("it is as it was at {to}"));
         return Ok(());
     }
     if args.dry_run {
-        return session.out.line(format!("would write {writes} and delete {}, as at {to}", keys(deleted)));
+        return session
+            .out
+            .print_line(format!("would write {writes} and delete {}, as at {to}", format_key_count(deleted)));
     }
-    if !args.yes && can_ask() && !confirmed(&format!("write {writes} and delete {}, as at {to}?", keys(deleted)))? {
-        note("nothing was changed");
-        return Err(CliError::Told(exit::OTHER));
+    if !args.yes
+        && can_prompt()
+        && !ask_confirmation(&format!("write {writes} and delete {}, as at {to}?", format_key_count(deleted)))?
+    {
+        print_note("nothing was changed");
+        return Err(CliError::SilentExit(exit::OTHER));
     }
     // Apply exactly the plan that was shown, or nothing.
     let request = request.with("to", to.revision.to_string()).with("unchanged_since", unchanged_since.to_string());
     let answer = session.send(&request).await?;
-    written(session, mode, &answer, |done: Done| {
-        let said = format!("wrote {} and deleted {}, revision {}", done.written, keys(done.deleted), done.revision);
+    print_response(session, mode, &answer, |done: Done| {
+        let said = format!(
+            "wrote {} and deleted {}, revision {}",
+            done.written,
+            format_key_count(done.deleted),
+            done.revision
+        );
         Summary::new(said, done.revision)
     })
 }
@@ -262,11 +280,11 @@ struct Newest {
 }
 
 pub(in crate::cli) async fn undelete(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    session.no_curl("undelete")?;
-    let request = Request::on_key(Method::Get, "/v1/history/", &args.key.0).with("limit", "2").flag("keys_only", true);
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    session.reject_curl("undelete")?;
+    let request = Request::for_key(Method::Get, "/v1/history/", &args.key.0).with("limit", "2").flag("keys_only", true);
     let newest: Newest = session.send(&request).await?.json()?;
-    let key = shown(&args.key.0);
+    let key = escape_bytes(&args.key.0);
     let deleted = match newest.items.as_slice() {
         [newest, ..] if newest.r#type == "put" => {
             return Err(CliError::other(format!("{key} exists, since revision {}", newest.revision)));
@@ -276,8 +294,8 @@ pub(in crate::cli) async fn undelete(session: &mut Session, args: &Undelete) -> 
     };
     let request = Request::new(Method::Post, "/v1/revert").with("key", &args.key.0).flag("leased", true);
     let request = request.with("to", (deleted - 1).to_string()).with("unchanged_since", deleted.to_string());
-    let answer = session.send(&args.fence.guard(request)).await?;
-    written(session, mode, &answer, |done: Done| {
+    let answer = session.send(&args.fence.add_to_request(request)).await?;
+    print_response(session, mode, &answer, |done: Done| {
         Summary::new(format!("{key} is back, revision {}", done.revision), done.revision)
     })
 }

@@ -1,12 +1,16 @@
 //! `txn --interactive`: asks etcdctl's three questions and converts the answers into the API's JSON.
 
 use crate::cli::exit::CliError;
-use crate::client::form_of;
+use crate::client::bytes_to_json_field;
 use serde_json::{Map, Value, json};
 use std::io::{BufRead, Write};
 
 /// Reads compares, then operations for success and for failure; an empty line ends each part.
-pub(super) fn read(input: &mut dyn BufRead, prompts: &mut dyn Write, asks: bool) -> Result<Value, CliError> {
+pub(super) fn read_interactive_txn(
+    input: &mut dyn BufRead,
+    prompts: &mut dyn Write,
+    asks: bool,
+) -> Result<Value, CliError> {
     let mut part = |question: &str, parse: fn(&str) -> Result<Value, String>| -> Result<Vec<Value>, CliError> {
         let mut values = Vec::new();
         if asks {
@@ -22,21 +26,21 @@ pub(super) fn read(input: &mut dyn BufRead, prompts: &mut dyn Write, asks: bool)
                 .push(parse(line.trim()).map_err(|problem| CliError::Usage(format!("{:?}: {problem}", line.trim())))?);
         }
     };
-    let compares = part("compares, such as value(\"k\") = \"v\", mod(\"k\") > \"3\":", compare)?;
-    let success = part("success requests (get, put, del):", operation)?;
-    let failure = part("failure requests (get, put, del):", operation)?;
+    let compares = part("compares, such as value(\"k\") = \"v\", mod(\"k\") > \"3\":", parse_compare)?;
+    let success = part("success requests (get, put, del):", parse_operation)?;
+    let failure = part("failure requests (get, put, del):", parse_operation)?;
     Ok(json!({ "if": compares, "then": success, "else": failure }))
 }
 
 /// Parses `TARGET("KEY") OP "OPERAND"`, with etcdctl's targets.
-fn compare(line: &str) -> Result<Value, String> {
+fn parse_compare(line: &str) -> Result<Value, String> {
     const EXPECTED: &str =
         "expected TARGET(\"KEY\") OP \"VALUE\" with target value, mod, create or version and =, !=, < or >";
     let (target, rest) = line.split_once('(').ok_or(EXPECTED)?;
-    let (key, rest) = word(rest.trim_start()).ok_or(EXPECTED)?;
+    let (key, rest) = split_first_word(rest.trim_start()).ok_or(EXPECTED)?;
     let rest = rest.trim_start().strip_prefix(')').ok_or(EXPECTED)?.trim_start();
     let operator = ["!=", "=", "<", ">"].into_iter().find(|operator| rest.starts_with(operator)).ok_or(EXPECTED)?;
-    let (operand, rest) = word(rest[operator.len()..].trim_start()).ok_or(EXPECTED)?;
+    let (operand, rest) = split_first_word(rest[operator.len()..].trim_start()).ok_or(EXPECTED)?;
     if !rest.trim().is_empty() {
         return Err(EXPECTED.to_owned());
     }
@@ -58,11 +62,11 @@ fn compare(line: &str) -> Result<Value, String> {
 }
 
 /// Parses `put KEY VALUE`, `get KEY [--prefix]` or `del KEY [--prefix]`.
-fn operation(line: &str) -> Result<Value, String> {
+fn parse_operation(line: &str) -> Result<Value, String> {
     let mut words = Vec::new();
     let mut rest = line.trim();
     while !rest.is_empty() {
-        let (next, after) = word(rest).ok_or("a quotation mark is not closed")?;
+        let (next, after) = split_first_word(rest).ok_or("a quotation mark is not closed")?;
         words.push(next);
         rest = after.trim_start();
     }
@@ -71,7 +75,7 @@ fn operation(line: &str) -> Result<Value, String> {
         ["put", key, value] => {
             let mut put = Map::new();
             for (name, bytes) in [("key", key), ("value", value)] {
-                let (name, text) = form_of(name, bytes.as_bytes());
+                let (name, text) = bytes_to_json_field(name, bytes.as_bytes());
                 put.insert(name, text.into());
             }
             Ok(json!({ "put": put }))
@@ -86,7 +90,7 @@ fn operation(line: &str) -> Result<Value, String> {
 
 /// Returns the first word and the rest of the text. A word in double quotes may have backslash escapes for a quote, a
 /// backslash, a newline and a tab. A bare word ends at white space or `)`.
-fn word(text: &str) -> Option<(String, &str)> {
+fn split_first_word(text: &str) -> Option<(String, &str)> {
     let Some(quoted) = text.strip_prefix('"') else {
         let end = text.find(|c: char| c.is_whitespace() || c == ')').unwrap_or(text.len());
         return (end > 0).then(|| (text[..end].to_owned(), &text[end..]));
@@ -112,9 +116,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn etcdctls_own_example() {
+    fn etcdctl_example_txn_is_parsed() {
         let typed = "mod(\"key1\") > \"0\"\nvalue(\"k 2\") = \"it's \\\"x\\\"\"\n\nput key1 \"overwritten key1\"\nget a --prefix\n\nput key1 \"created-key1\"\ndel key2\n";
-        let txn = read(&mut typed.as_bytes(), &mut Vec::new(), false).unwrap();
+        let txn = read_interactive_txn(&mut typed.as_bytes(), &mut Vec::new(), false).unwrap();
         assert_eq!(
             txn,
             json!({
@@ -126,26 +130,26 @@ mod tests {
     }
 
     #[test]
-    fn prompts_only_for_people() {
+    fn prompts_are_printed_only_when_interactive() {
         let mut prompts = Vec::new();
-        read(&mut &b"\n\n\n"[..], &mut prompts, true).unwrap();
+        read_interactive_txn(&mut &b"\n\n\n"[..], &mut prompts, true).unwrap();
         assert_eq!(prompts.iter().filter(|byte| **byte == b'\n').count(), 3);
         let mut prompts = Vec::new();
-        read(&mut &b""[..], &mut prompts, false).unwrap();
+        read_interactive_txn(&mut &b""[..], &mut prompts, false).unwrap();
         assert!(prompts.is_empty());
     }
 
     #[test]
-    fn what_makes_no_sense_is_a_usage_error() {
+    fn invalid_input_is_a_usage_error() {
         for typed in
             ["mod(k) ~ 1", "mod(k) = x", "size(k) = 1", "mod k = 1", "value(\"k) = \"v\"", "value(k) = v extra"]
         {
-            let error = read(&mut typed.as_bytes(), &mut Vec::new(), false).unwrap_err();
+            let error = read_interactive_txn(&mut typed.as_bytes(), &mut Vec::new(), false).unwrap_err();
             assert_eq!(error.exit_code(), 2, "{typed}");
         }
         for typed in ["\nput k", "\nfly k", "\nput k \"v"] {
-            assert!(read(&mut typed.as_bytes(), &mut Vec::new(), false).is_err(), "{typed}");
+            assert!(read_interactive_txn(&mut typed.as_bytes(), &mut Vec::new(), false).is_err(), "{typed}");
         }
-        assert_eq!(compare("version(k) != 3").unwrap(), json!({"key": "k", "version": {"ne": 3}}));
+        assert_eq!(parse_compare("version(k) != 3").unwrap(), json!({"key": "k", "version": {"ne": 3}}));
     }
 }

@@ -1,17 +1,17 @@
 //! `recover`: creates a new cluster, offline, from a surviving member of one that lost its quorum.
 
-use super::backup::print_outcome;
+use super::backup::print_restore_outcome;
 use crate::cli::args::Recover;
 use crate::cli::exit::{CliError, OTHER};
-use crate::cli::output::{Mode, Out};
-use crate::cli::session::note;
+use crate::cli::output::{Mode, Printer};
+use crate::cli::session::print_note;
 use crate::client::quote;
 use crate::node::recover::recover_member;
 use crate::node::restore::{Outcome, Plan, RestoreError};
 use serde_json::json;
 
-pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Out) -> Result<(), CliError> {
-    let mode = mode.among(Mode::BASIC)?;
+pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+    let mode = mode.require_one_of(Mode::BASIC)?;
     let mut plan = Plan::new(&args.name);
     plan.keep_leases = args.keep_leases;
     let outcome = recover_member(&args.data_dir, &args.into, &plan).map_err(|error| {
@@ -40,20 +40,22 @@ pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Out) -> Resu
         "last_index": source.last.index,
         "last_term": source.last.term,
     });
-    print_outcome(&outcome, text, fields, mode, out)?;
+    print_restore_outcome(&outcome, text, fields, mode, out)?;
     if let Some(index) = source.stopped_at {
-        note(&format!(
+        print_note(&format!(
             "warning: log entry {index} restored a backup that never reached this member, so this is the state before \
              that restore. Prefer another member, or that backup"
         ));
     }
     let leases = if args.keep_leases { "" } else { "leases, " };
-    note(&format!("writes that only the lost members had are gone; {leases}locks and idempotency keys are dropped"));
-    note(
+    print_note(&format!(
+        "writes that only the lost members had are gone; {leases}locks and idempotency keys are dropped"
+    ));
+    print_note(
         "of several members that are left, the one with the highest term, then entry, has the most: compare before you go on",
     );
-    note("never start the members of the former cluster on their old data again: delete it once this one serves");
-    note(&format!(
+    print_note("never start the members of the former cluster on their old data again: delete it once this one serves");
+    print_note(&format!(
         "next: tenure serve --name {} --data-dir {}; then let others --join it",
         quote(args.name.as_bytes()),
         quote(args.into.as_os_str().as_encoded_bytes())

@@ -1,22 +1,22 @@
-//! `restore` and `backup`: showing and restoring the backups that members write to `--backup-to`.
+//! `restore_to_data_dir` and `backup`: showing and restoring the backups that members write to `--backup-to`.
 
-use super::backup::{failed, plan_restore, print_outcome, restore_running};
-use super::restore_keys::{self, Done};
-use crate::cli::args::{Backups, Global, Restore, cluster_id};
+use super::backup::{build_restore_plan, print_restore_outcome, restore_error_to_cli, restore_running_cluster};
+use super::restore_keys::{self, RestoreCounts};
+use crate::cli::args::{Backups, Global, Restore, parse_cluster_id};
 use crate::cli::exit::{CliError, OTHER};
-use crate::cli::output::{Mode, Out};
-use crate::cli::session::{Session, note};
+use crate::cli::output::{Mode, Printer};
+use crate::cli::session::{Session, print_note};
 use crate::client::{Method, Request};
-use crate::env::{Clock as _, SystemClock, TaskSet, moment};
+use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
 use crate::node::backups::{
-    Catalog, Details, Image, Place, Wanted, catalogs, inspect_images, keys_of, list_cluster_ids, restore_backup,
-    restore_to_file,
+    Catalog, Image, ImageDetails, Place, RebuildRequest, catalogs, inspect_images, list_cluster_ids, read_backup_keys,
+    restore_backup, restore_to_file,
 };
 use crate::node::restore::Outcome;
 use serde_json::{Value, json};
 
 /// One row of `backup status`: what can be restored from one image.
-struct Line {
+struct BackupRow {
     cluster: u64,
     image: Image,
     until_ms: u64,
@@ -26,9 +26,13 @@ struct Line {
     load_s: Option<f64>,
 }
 
-pub(in crate::cli) async fn status(backups: &Backups, mode: Mode, out: &mut Out) -> Result<(), CliError> {
-    let mode = mode.among(Mode::BASIC)?;
-    let (place, found) = catalogs(&backups.from).await.map_err(failed)?;
+pub(in crate::cli) async fn show_backup_status(
+    backups: &Backups,
+    mode: Mode,
+    out: &mut Printer,
+) -> Result<(), CliError> {
+    let mode = mode.require_one_of(Mode::BASIC)?;
+    let (place, found) = catalogs(&backups.from).await.map_err(restore_error_to_cli)?;
     if found.is_empty() {
         return Err(CliError::Failed {
             message: format!("{} has no backups", backups.from),
@@ -40,41 +44,48 @@ pub(in crate::cli) async fn status(backups: &Backups, mode: Mode, out: &mut Out)
     let mut lines = Vec::new();
     for (cluster, catalog) in &found {
         let details = inspect_images(&place, backups.backup_key_file.as_deref(), *cluster, catalog).await;
-        for (image, Details { proof, covered_revision, .. }) in catalog.images.iter().zip(details) {
+        for (image, ImageDetails { proof, covered_revision, .. }) in catalog.images.iter().zip(details) {
             let load_s = proof.map(|proof| std::time::Duration::from_millis(proof.load_ms).as_secs_f64());
-            let (until_ms, log_bytes) = (catalog.reach(image).1, log_bytes(catalog, image));
-            lines.push(Line { cluster: *cluster, image: image.clone(), until_ms, log_bytes, covered_revision, load_s });
+            let (until_ms, log_bytes) = (catalog.last_restorable_entry(image).1, log_bytes_after_image(catalog, image));
+            lines.push(BackupRow {
+                cluster: *cluster,
+                image: image.clone(),
+                until_ms,
+                log_bytes,
+                covered_revision,
+                load_s,
+            });
         }
     }
     if mode != Mode::Human {
-        return lines.iter().try_for_each(|line| out.json_line(&line.json())).and_then(|()| out.flush());
+        return lines.iter().try_for_each(|line| out.print_json_line(&line.to_json())).and_then(|()| out.flush());
     }
     let header = ["CLUSTER", "FROM", "UNTIL", "REVISION", "IMAGE", "LOG", "READ BACK", "COVERED REVISION"];
-    out.table(&header, lines.iter().map(Line::cells).collect())?;
+    out.print_table(&header, lines.iter().map(BackupRow::to_table_cells).collect())?;
     out.flush()
 }
 
 fn print_warning(text: &str) {
-    note(&format!("warning: {text}"));
+    print_note(&format!("warning: {text}"));
 }
 
-fn log_bytes(catalog: &Catalog, image: &Image) -> u64 {
-    let (last, _) = catalog.reach(image);
+fn log_bytes_after_image(catalog: &Catalog, image: &Image) -> u64 {
+    let (last, _) = catalog.last_restorable_entry(image);
     let behind = catalog.segments.iter().filter(|segment| segment.last > image.index && segment.first <= last);
     behind.map(|segment| segment.bytes).sum()
 }
 
-fn mebibytes(bytes: u64) -> String {
+fn format_mebibytes(bytes: u64) -> String {
     let tenths = bytes.saturating_mul(10) >> 20;
     format!("{}.{} MiB", tenths / 10, tenths % 10)
 }
 
-impl Line {
-    fn json(&self) -> Value {
+impl BackupRow {
+    fn to_json(&self) -> Value {
         json!({
             "cluster": format!("{:016x}", self.cluster),
-            "from": moment(self.image.at_ms),
-            "until": moment(self.until_ms),
+            "from": format_timestamp(self.image.at_ms),
+            "until": format_timestamp(self.until_ms),
             "revision": self.image.revision,
             "covered_revision": self.covered_revision,
             "image_bytes": self.image.bytes,
@@ -85,7 +96,7 @@ impl Line {
         })
     }
 
-    fn cells(&self) -> Vec<String> {
+    fn to_table_cells(&self) -> Vec<String> {
         let unknown = if self.image.is_sealed && self.load_s.is_none() { "needs the key" } else { "unknown" };
         let proved = match (self.image.is_proved, self.load_s) {
             (false, _) => "not yet".to_owned(),
@@ -94,31 +105,33 @@ impl Line {
         };
         vec![
             format!("{:016x}", self.cluster),
-            moment(self.image.at_ms),
-            moment(self.until_ms),
+            format_timestamp(self.image.at_ms),
+            format_timestamp(self.until_ms),
             self.image.revision.to_string(),
-            mebibytes(self.image.bytes),
-            mebibytes(self.log_bytes),
+            format_mebibytes(self.image.bytes),
+            format_mebibytes(self.log_bytes),
             proved,
             self.covered_revision.map_or_else(|| unknown.to_owned(), |revision| revision.to_string()),
         ]
     }
 }
 
-async fn choose_backup(args: &Restore, global: &Global) -> Result<Wanted, CliError> {
+async fn choose_backup(args: &Restore, global: &Global) -> Result<RebuildRequest, CliError> {
     let at_ms = match &args.at {
         None => None,
         Some(when) if when.revision().is_some() => {
             let problem = "--at takes a time, such as 1h or '2026-12-18 09:14:59'";
             return Err(CliError::Usage(problem.to_owned()));
         }
-        Some(when) => crate::env::parse_moment(&when.to_string()),
+        Some(when) => crate::env::parse_timestamp(&when.to_string()),
     };
     if let Some(at_ms) = at_ms.filter(|at_ms| *at_ms > SystemClock::new().wall_ms()) {
-        note(&format!("warning: --at {} is in the future, so you get the newest state", moment(at_ms)));
+        print_note(&format!("warning: --at {} is in the future, so you get the newest state", format_timestamp(at_ms)));
     }
-    let place = Place::open(&args.backups.from).map_err(|error| failed(error.into()))?.with_warnings(print_warning);
-    Ok(Wanted {
+    let place = Place::open(&args.backups.from)
+        .map_err(|error| restore_error_to_cli(error.into()))?
+        .with_warnings(print_warning);
+    Ok(RebuildRequest {
         place: place.clone(),
         key_file: args.backups.backup_key_file.clone(),
         cluster: match args.cluster {
@@ -132,35 +145,39 @@ async fn choose_backup(args: &Restore, global: &Global) -> Result<Wanted, CliErr
 
 /// Returns the running cluster's id if it is one of several that have backups in this place.
 async fn choose_running_cluster(place: &Place, global: &Global) -> Result<Option<u64>, CliError> {
-    let found = list_cluster_ids(place).await.map_err(|error| failed(error.into()))?;
+    let found = list_cluster_ids(place).await.map_err(|error| restore_error_to_cli(error.into()))?;
     if found.len() < 2 {
         return Ok(None);
     }
     let chosen = fetch_cluster_id(global).await.filter(|running| found.contains(running));
     if let Some(id) = chosen {
-        note(&format!("using the backups of the running cluster {id:x}; --cluster chooses those of another"));
+        print_note(&format!("using the backups of the running cluster {id:x}; --cluster chooses those of another"));
     }
     Ok(chosen)
 }
 
 async fn fetch_cluster_id(global: &Global) -> Option<u64> {
     let answer = Session::open(global).ok()?.send(&Request::new(Method::Get, "/v1/status")).await.ok()?;
-    cluster_id(answer.json::<Value>().ok()?["cluster_id"].as_str()?).ok()
+    parse_cluster_id(answer.json::<Value>().ok()?["cluster_id"].as_str()?).ok()
 }
 
 /// Restores a backup into a fresh data directory.
-pub(in crate::cli) async fn restore(args: &Restore, global: &Global, out: &mut Out) -> Result<(), CliError> {
-    let mode = global.output.unwrap_or_default().among(Mode::BASIC)?;
+pub(in crate::cli) async fn restore_to_data_dir(
+    args: &Restore,
+    global: &Global,
+    out: &mut Printer,
+) -> Result<(), CliError> {
+    let mode = global.output.unwrap_or_default().require_one_of(Mode::BASIC)?;
     let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is missing".to_owned())) };
-    let (plan, wanted) = (plan_restore(&args.target)?, choose_backup(args, global).await?);
-    let outcome = restore_backup(&wanted, dir, plan, &TaskSet::new()).await.map_err(failed)?;
+    let (plan, wanted) = (build_restore_plan(&args.target)?, choose_backup(args, global).await?);
+    let outcome = restore_backup(&wanted, dir, plan, &TaskSet::new()).await.map_err(restore_error_to_cli)?;
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, dir.to_string_lossy());
-    let (time, before) = (moment(source.moment.at_ms), source.moment.revision);
+    let (time, before) = (format_timestamp(source.moment.at_ms), source.moment.revision);
     let text = format!("restored {keys} keys into {into}: as of {time}, revision {revision} (then {before})");
     let cluster = format!("{:016x}", source.cluster_id);
     let fields =
         json!({ "into": into, "cluster": cluster, "keys": keys, "revision": revision, "backup_revision": before });
-    print_outcome(&outcome, text, fields, mode, out)
+    print_restore_outcome(&outcome, text, fields, mode, out)
 }
 
 /// Restores a backup into a running cluster, replacing all its data or only the keys under `--prefix`.
@@ -169,32 +186,37 @@ pub(in crate::cli) async fn restore_to_cluster(
     args: &Restore,
     global: &Global,
 ) -> Result<(), CliError> {
-    session.no_curl("a restore that is built first")?;
-    let mode = session.mode.among(Mode::BASIC)?;
+    session.reject_curl("a restore that is built first")?;
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
     let (dir, tasks) = (std::env::temp_dir().join(format!("tenure-restore-{}", std::process::id())), TaskSet::new());
-    let _gone = Gone(dir.clone());
+    let _gone = TempDirGuard(dir.clone());
     let wanted = choose_backup(args, global).await?;
     if let Some(prefix) = &args.prefix {
-        let (keys, at) = keys_of(&wanted, &prefix.0, &dir, &tasks).await.map_err(failed)?;
-        let Done { written, deleted, left_alone } = restore_keys::restore(session, &prefix.0, keys).await?;
-        let at = moment(at.at_ms);
+        let (keys, at) = read_backup_keys(&wanted, &prefix.0, &dir, &tasks).await.map_err(restore_error_to_cli)?;
+        let RestoreCounts { written, deleted, skipped_leased: left_alone } =
+            restore_keys::restore_prefix(session, &prefix.0, keys).await?;
+        let at = format_timestamp(at.at_ms);
         if mode != Mode::Human {
             let done = json!({ "written": written, "deleted": deleted, "left_alone": left_alone, "backup_time": at });
-            return session.out.json(&done);
+            return session.out.print_json(&done);
         }
         let left =
             if left_alone > 0 { format!(", {left_alone} left alone that hang on leases") } else { String::new() };
-        return session.out.line(format!("as of {at}: {written} keys written, {deleted} deleted{left}"));
+        return session.out.print_line(format!("as of {at}: {written} keys written, {deleted} deleted{left}"));
     }
-    let (file, restored) = restore_to_file(&wanted, &dir, &tasks).await.map_err(failed)?;
-    note(&format!("the backup as of {} is built: {} keys", moment(restored.moment.at_ms), restored.keys));
-    restore_running(session, &file, &args.backups.from, &args.target).await
+    let (file, restored) = restore_to_file(&wanted, &dir, &tasks).await.map_err(restore_error_to_cli)?;
+    print_note(&format!(
+        "the backup as of {} is built: {} keys",
+        format_timestamp(restored.moment.at_ms),
+        restored.keys
+    ));
+    restore_running_cluster(session, &file, &args.backups.from, &args.target).await
 }
 
 /// Deletes a directory when dropped.
-struct Gone(std::path::PathBuf);
+struct TempDirGuard(std::path::PathBuf);
 
-impl Drop for Gone {
+impl Drop for TempDirGuard {
     fn drop(&mut self) {
         drop(std::fs::remove_dir_all(&self.0));
     }

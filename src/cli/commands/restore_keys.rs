@@ -5,7 +5,7 @@
 
 use crate::cli::exit::{CONDITION_FAILED, CliError};
 use crate::cli::session::Session;
-use crate::client::{Entry, Lines, Method, Request, form_of};
+use crate::client::{Entry, Lines, Method, Request, bytes_to_json_field};
 use crate::model::KeyValue;
 use crate::model::limits::TXN_OPS_MAX;
 use serde_json::{Map, Value, json};
@@ -13,19 +13,19 @@ use std::collections::BTreeMap;
 
 /// The number of keys that the restore wrote, deleted and skipped.
 #[derive(Debug, Default)]
-pub(super) struct Done {
+pub(super) struct RestoreCounts {
     pub(super) written: usize,
     pub(super) deleted: usize,
     /// Keys that differ but were skipped because they are attached to leases.
-    pub(super) left_alone: usize,
+    pub(super) skipped_leased: usize,
 }
 
-fn keyed(key: &[u8]) -> Map<String, Value> {
-    let (name, text) = form_of("key", key);
+fn key_json_field(key: &[u8]) -> Map<String, Value> {
+    let (name, text) = bytes_to_json_field("key", key);
     Map::from_iter([(name, text.into())])
 }
 
-async fn present(session: &mut Session, prefix: &[u8]) -> Result<BTreeMap<Vec<u8>, Entry>, CliError> {
+async fn fetch_current_entries(session: &mut Session, prefix: &[u8]) -> Result<BTreeMap<Vec<u8>, Entry>, CliError> {
     let request = Request::new(Method::Get, "/v1/kv").with("prefix", prefix);
     let mut lines =
         Lines::new(session.open_stream(&request.header("Accept", super::transfer::NDJSON).streaming()).await?);
@@ -44,11 +44,11 @@ struct Change {
 }
 
 /// Returns the change that restores a key, or `None` if it already matches the backup.
-fn change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Option<Change> {
+fn plan_key_change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Option<Change> {
     let is_same = |before: &Entry, after: &KeyValue| {
         before.value_bytes() == after.value && before.content_type == after.content_type
     };
-    let mut compare = keyed(key);
+    let mut compare = key_json_field(key);
     match before {
         Some(before) => compare.insert("revision".to_owned(), before.mod_revision.into()),
         None => compare.insert("exists".to_owned(), false.into()),
@@ -56,28 +56,32 @@ fn change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Optio
     let op = match (before, after) {
         (Some(before), Some(after)) if is_same(before, after) => return None,
         (_, Some(after)) => {
-            let mut put = keyed(key);
-            let (name, text) = form_of("value", &after.value);
+            let mut put = key_json_field(key);
+            let (name, text) = bytes_to_json_field("value", &after.value);
             put.insert(name, text.into());
             put.extend(after.content_type.clone().map(|declared| ("content_type".to_owned(), declared.into())));
             json!({ "put": put })
         }
-        (_, None) => json!({ "delete": keyed(key) }),
+        (_, None) => json!({ "delete": key_json_field(key) }),
     };
     Some(Change { compare: compare.into(), op })
 }
 
-pub(super) async fn restore(session: &mut Session, prefix: &[u8], then: Vec<KeyValue>) -> Result<Done, CliError> {
-    let now = present(session, prefix).await?;
+pub(super) async fn restore_prefix(
+    session: &mut Session,
+    prefix: &[u8],
+    then: Vec<KeyValue>,
+) -> Result<RestoreCounts, CliError> {
+    let now = fetch_current_entries(session, prefix).await?;
     let then: BTreeMap<Vec<u8>, KeyValue> = then.into_iter().map(|entry| (entry.key.to_vec(), entry)).collect();
-    let mut done = Done::default();
+    let mut done = RestoreCounts::default();
     let mut changes = Vec::new();
     let keys = now.keys().chain(then.keys().filter(|key| !now.contains_key(*key)));
     for key in keys {
         let (before, after) = (now.get(key), then.get(key));
-        let Some(change) = change(key, before, after) else { continue };
+        let Some(change) = plan_key_change(key, before, after) else { continue };
         if before.is_some_and(|before| before.lease.is_some()) {
-            done.left_alone += 1;
+            done.skipped_leased += 1;
             continue;
         }
         *(if after.is_some() { &mut done.written } else { &mut done.deleted }) += 1;
@@ -86,7 +90,7 @@ pub(super) async fn restore(session: &mut Session, prefix: &[u8], then: Vec<KeyV
     for part in changes.chunks(TXN_OPS_MAX) {
         let (compares, ops): (Vec<&Value>, Vec<&Value>) =
             part.iter().map(|change| (&change.compare, &change.op)).unzip();
-        let request = Request::new(Method::Post, "/v1/txn").json(&json!({ "if": compares, "then": ops }));
+        let request = Request::new(Method::Post, "/v1/txn").with_json_body(&json!({ "if": compares, "then": ops }));
         let answer: Value = session.send(&request).await?.json()?;
         if answer["succeeded"] != true {
             return Err(CliError::Failed {

@@ -1,8 +1,8 @@
 //! A role's rules in their three forms: the options of `tenure role`, the API's JSON, and words.
 //!
-//! Invariant: the option that `write_option` returns grants exactly that rule again. It must not send requests.
+//! Invariant: the option that `rule_to_option` returns grants exactly that rule again. It must not send requests.
 
-use super::listing::{items, joined, text};
+use super::listing::{array_items, format_cell, join_cells};
 use crate::cli::args::RoleSet;
 use crate::client::quote;
 use crate::model::key::{COMPACT_KEY, RATE_LIMIT_PREFIX};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 /// Parses a key pattern into a rule's field and value. `app/` and `app*` are prefixes, `*` is all keys, and anything
 /// else is a single key.
-pub(super) fn parse_keys(text: &str) -> (&'static str, Value) {
+pub(super) fn parse_key_pattern(text: &str) -> (&'static str, Value) {
     match text.strip_suffix('*') {
         Some("") => ("all", json!(true)),
         Some(prefix) => ("prefix", json!(prefix)),
@@ -19,12 +19,14 @@ pub(super) fn parse_keys(text: &str) -> (&'static str, Value) {
     }
 }
 
-pub(super) fn parse_options(set: &RoleSet) -> Vec<Value> {
+pub(super) fn options_to_rules(set: &RoleSet) -> Vec<Value> {
     let mut rules = Vec::new();
     let limits = set.ratelimit.iter().map(|keys| format!("{RATE_LIMIT_PREFIX}{keys}")).collect();
     for (actions, all) in [(&["read"][..], &set.read), (&["write"], &set.write), (&["read", "write"], &limits)] {
         rules.extend(
-            all.iter().map(|keys| parse_keys(keys)).map(|(name, value)| json!({"actions": actions, name: value})),
+            all.iter()
+                .map(|keys| parse_key_pattern(keys))
+                .map(|(name, value)| json!({"actions": actions, name: value})),
         );
     }
     for (action, kind, names) in [
@@ -43,10 +45,10 @@ pub(super) fn parse_options(set: &RoleSet) -> Vec<Value> {
 }
 
 /// Turns a list of rules into rules with one action each.
-pub(super) fn split_actions(rules: &Value) -> Vec<Value> {
+pub(super) fn split_rules_by_action(rules: &Value) -> Vec<Value> {
     let mut single = Vec::new();
-    for rule in items(rules) {
-        for action in items(&rule["actions"]) {
+    for rule in array_items(rules) {
+        for action in array_items(&rule["actions"]) {
             let mut rule = rule.clone();
             rule["actions"] = json!([action]);
             single.push(rule);
@@ -56,14 +58,14 @@ pub(super) fn split_actions(rules: &Value) -> Vec<Value> {
 }
 
 /// Returns the option that grants a rule with one action, quoted for a shell.
-pub(super) fn write_option(rule: &Value) -> String {
-    let action = text(&rule["actions"][0]);
+pub(super) fn rule_to_option(rule: &Value) -> String {
+    let action = format_cell(&rule["actions"][0]);
     let target = rule.as_object().into_iter().flatten().find(|(name, _)| *name != "actions");
-    let (kind, name) = target.map_or(("", String::new()), |(kind, name)| (kind, text(name)));
+    let (kind, name) = target.map_or(("", String::new()), |(kind, name)| (kind, format_cell(name)));
     let (option, value) = match (&*action, kind) {
         _ if name.contains(char::is_control) || name.starts_with('-') => ("rule".to_owned(), rule.to_string()),
         ("read" | "write", "all") => (action, "*".to_owned()),
-        ("read" | "write", "key" | "prefix") if parse_keys(&name) == (kind, json!(name)) => (action, name),
+        ("read" | "write", "key" | "prefix") if parse_key_pattern(&name) == (kind, json!(name)) => (action, name),
         ("read" | "write", "prefix") => (action, format!("{name}*")),
         ("lock", _) => (kind.trim_end_matches('s').to_owned(), name),
         ("take", "locks" | "semaphores" | "elections") => (format!("take-{}", kind.trim_end_matches('s')), name),
@@ -74,9 +76,9 @@ pub(super) fn write_option(rule: &Value) -> String {
 
 /// Describes a rule in a few words, such as `read app/*`.
 pub(super) fn describe_rule(rule: &Value) -> String {
-    let mut said = joined(&rule["actions"]);
+    let mut said = join_cells(&rule["actions"]);
     for (name, value) in rule.as_object().into_iter().flatten().filter(|(name, _)| *name != "actions") {
-        said += &match (&**name, text(value)) {
+        said += &match (&**name, format_cell(value)) {
             ("all", _) => " *".to_owned(),
             ("key", key) => format!(" {key}"),
             ("prefix", prefix) => format!(" {prefix}*"),
@@ -96,5 +98,9 @@ pub(super) fn describe_rights(rules: &Value) -> Vec<String> {
         "on-call" => "may look after members, but not add or move any".to_owned(),
         words => format!("may {words}"),
     };
-    if *rules == json!([]) { vec!["has no rights".to_owned()] } else { items(rules).iter().map(describe).collect() }
+    if *rules == json!([]) {
+        vec!["has no rights".to_owned()]
+    } else {
+        array_items(rules).iter().map(describe).collect()
+    }
 }

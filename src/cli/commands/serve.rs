@@ -5,12 +5,12 @@ use crate::cli::server_flags::ServerFlags;
 use crate::node;
 
 pub(in crate::cli) fn run(flags: ServerFlags) -> Result<(), CliError> {
-    if let Some(parent) = flags.end_with() {
-        end_with(parent)?;
+    if let Some(parent) = flags.parent_pid() {
+        exit_with_parent(parent)?;
     }
-    shun_huge_pages();
-    let checked = flags.clone().layered()?.check()?;
-    let reread = Box::new(move || flags.clone().layered()?.check());
+    disable_huge_pages();
+    let checked = flags.clone().into_config()?.check()?;
+    let reread = Box::new(move || flags.clone().into_config()?.check());
     node::run(checked, reread).map_err(|error| CliError::other(error.to_string()))
 }
 
@@ -18,17 +18,17 @@ pub(in crate::cli) fn run(flags: ServerFlags) -> Result<(), CliError> {
 /// and the rest counts as used memory: 90 to 150 bytes per key with a million keys. Zeroing them also costs writes more
 /// than it saves.
 #[cfg(target_os = "linux")]
-fn shun_huge_pages() {
+fn disable_huge_pages() {
     // A kernel without huge pages returns an error, which is fine.
     rustix::thread::disable_transparent_huge_pages(true).ok();
 }
 
 #[cfg(not(target_os = "linux"))]
-fn shun_huge_pages() {}
+fn disable_huge_pages() {}
 
 /// Asks the kernel to kill this process when its parent exits, even if the parent is killed.
 #[cfg(target_os = "linux")]
-fn end_with(parent: u32) -> Result<(), CliError> {
+fn exit_with_parent(parent: u32) -> Result<(), CliError> {
     use rustix::process::{Signal, getppid, set_parent_process_death_signal};
     let asked = set_parent_process_death_signal(Some(Signal::KILL));
     asked.map_err(|error| CliError::io("end with the parent process", &error.into()))?;
@@ -38,6 +38,6 @@ fn end_with(parent: u32) -> Result<(), CliError> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn end_with(_: u32) -> Result<(), CliError> {
+fn exit_with_parent(_: u32) -> Result<(), CliError> {
     Ok(())
 }

@@ -1,10 +1,10 @@
-//! `status`, `health`, `hash` and `compact`: commands about members rather than keys.
+//! `show_status`, `check_health`, `show_hashes` and `compact_history`: commands about members rather than keys.
 
 use crate::cli::args::{Compact, Hash, Status};
 use crate::cli::exit::{self, CliError};
-use crate::cli::output::{Mode, shown};
-use crate::cli::session::{Session, note};
-use crate::client::{Answer, Endpoint, Error, Method, Request, duration_text};
+use crate::cli::output::{Mode, escape_bytes};
+use crate::cli::session::{Session, print_note};
+use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
 use indicatif::HumanBytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -47,7 +47,7 @@ struct Reply {
 }
 
 /// Sends the same request to every endpoint, without failover.
-async fn ask_each(session: &Session, request: &Request) -> Vec<Reply> {
+async fn send_to_each_endpoint(session: &Session, request: &Request) -> Vec<Reply> {
     let mut answers = Vec::new();
     for endpoint in session.client.endpoints() {
         answers.push(Reply { endpoint: endpoint.clone(), answer: session.client.send_to(endpoint, request).await });
@@ -56,28 +56,28 @@ async fn ask_each(session: &Session, request: &Request) -> Vec<Reply> {
 }
 
 /// Returns the first failure as the command's error. Called after all responses have been printed.
-fn first_failure(answers: Vec<Reply>) -> Result<(), CliError> {
+fn fail_on_first_error(answers: Vec<Reply>) -> Result<(), CliError> {
     let failed = answers.into_iter().find_map(|reply| reply.answer.err());
     failed.map_or(Ok(()), |error| Err(error.into()))
 }
 
-pub(in crate::cli) async fn status(session: &mut Session, args: &Status) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
+pub(in crate::cli) async fn show_status(session: &mut Session, args: &Status) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/status");
-    if session.prints_curl(&request)? {
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     loop {
-        let answers = ask_each(session, &request).await;
+        let answers = send_to_each_endpoint(session, &request).await;
         if args.watch.is_some() && session.out.is_terminal() {
             session.out.clear_screen()?;
         }
         match mode {
-            Mode::Human => status_table(session, &answers)?,
-            _ => documents(session, mode, &answers)?,
+            Mode::Human => print_status_table(session, &answers)?,
+            _ => print_replies_as_json(session, mode, &answers)?,
         }
         match args.watch {
-            None => return first_failure(answers),
+            None => return fail_on_first_error(answers),
             Some(every) => {
                 session.out.flush()?;
                 tokio::time::sleep(every.max(Duration::from_millis(100))).await;
@@ -86,7 +86,7 @@ pub(in crate::cli) async fn status(session: &mut Session, args: &Status) -> Resu
     }
 }
 
-fn status_table(session: &mut Session, answers: &[Reply]) -> Result<(), CliError> {
+fn print_status_table(session: &mut Session, answers: &[Reply]) -> Result<(), CliError> {
     let (mut rows, mut certificates, mut failures) = (Vec::new(), Vec::new(), Vec::new());
     for Reply { endpoint, answer } in answers {
         let Ok(answer) = answer else { continue };
@@ -102,7 +102,7 @@ fn status_table(session: &mut Session, answers: &[Reply]) -> Result<(), CliError
             certificates.push(format!(
                 "{}: {usage} certificate of {} until {not_after}",
                 facts.name,
-                shown(subject.as_bytes())
+                escape_bytes(subject.as_bytes())
             ));
         }
         let role = match (facts.is_leader, facts.learner) {
@@ -131,98 +131,104 @@ fn status_table(session: &mut Session, answers: &[Reply]) -> Result<(), CliError
             "ENDPOINT", "NAME", "VERSION", "ROLE", "LEADER", "TERM", "REVISION", "APPLIED", "KEYS", "DATA", "DISK",
             "UP", "ALARMS",
         ];
-        session.out.table(&header, rows)?;
+        session.out.print_table(&header, rows)?;
     }
-    certificates.iter().try_for_each(|line| session.out.line(line))?;
-    failures.iter().for_each(|line| note(line));
+    certificates.iter().try_for_each(|line| session.out.print_line(line))?;
+    failures.iter().for_each(|line| print_note(line));
     // With a single endpoint, its failure is reported as the command's error instead.
     for Reply { answer, .. } in answers.iter().filter(|_| answers.len() > 1) {
         if let Err(error) = answer {
-            note(&error.to_string());
+            print_note(&error.to_string());
         }
     }
     Ok(())
 }
 
 /// Prints one JSON document for a single endpoint, or an array for several. NDJSON has a line for each.
-fn documents(session: &mut Session, mode: Mode, answers: &[Reply]) -> Result<(), CliError> {
+fn print_replies_as_json(session: &mut Session, mode: Mode, answers: &[Reply]) -> Result<(), CliError> {
     if let ([Reply { answer: Ok(answer), .. }], Mode::Json) = (answers, mode) {
-        return session.out.json_as_sent(&answer.body);
+        return session.out.print_raw_json(&answer.body);
     }
     let mut documents = Vec::new();
     for Reply { endpoint, answer } in answers {
         match answer {
             Ok(answer) => {
                 let mut document: Value = answer.json()?;
-                document["endpoint"] = endpoint.base().into();
+                document["endpoint"] = endpoint.base_url().into();
                 documents.push(document);
             }
             Err(error) if answers.len() > 1 => {
-                documents.push(json!({ "endpoint": endpoint.base(), "error": error.to_string() }));
+                documents.push(json!({ "endpoint": endpoint.base_url(), "error": error.to_string() }));
             }
             Err(_) => {}
         }
     }
     match mode {
-        Mode::Ndjson => documents.iter().try_for_each(|document| session.out.json_line(document)),
+        Mode::Ndjson => documents.iter().try_for_each(|document| session.out.print_json_line(document)),
         _ if documents.is_empty() => Ok(()),
-        _ => session.out.json(&documents),
+        _ => session.out.print_json(&documents),
     }
 }
 
-pub(in crate::cli) async fn health(session: &mut Session) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
+pub(in crate::cli) async fn check_health(session: &mut Session) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/readyz").flag("verbose", true);
-    if session.prints_curl(&request)? {
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
-    let answers = ask_each(session, &request).await;
-    let verdicts: Vec<(&Endpoint, Option<String>)> =
-        answers.iter().map(|Reply { endpoint, answer }| (endpoint, answer.as_ref().err().map(reason))).collect();
+    let answers = send_to_each_endpoint(session, &request).await;
+    let verdicts: Vec<(&Endpoint, Option<String>)> = answers
+        .iter()
+        .map(|Reply { endpoint, answer }| (endpoint, answer.as_ref().err().map(describe_health_failure)))
+        .collect();
     match mode {
         Mode::Human => {
             for (endpoint, reason) in &verdicts {
                 match reason {
-                    None => session.out.line(format!("{endpoint} is healthy"))?,
-                    Some(reason) => session.out.line(format!("{endpoint} is unhealthy: {reason}"))?,
+                    None => session.out.print_line(format!("{endpoint} is healthy"))?,
+                    Some(reason) => session.out.print_line(format!("{endpoint} is unhealthy: {reason}"))?,
                 }
             }
         }
         _ => {
             for (endpoint, reason) in &verdicts {
                 let healthy = reason.is_none();
-                let document = json!({ "endpoint": endpoint.base(), "healthy": healthy, "reason": reason });
-                session.out.json_line(&document)?;
+                let document = json!({ "endpoint": endpoint.base_url(), "healthy": healthy, "reason": reason });
+                session.out.print_json_line(&document)?;
             }
         }
     }
-    if verdicts.iter().any(|(_, reason)| reason.is_some()) { Err(CliError::Told(exit::UNHEALTHY)) } else { Ok(()) }
+    if verdicts.iter().any(|(_, reason)| reason.is_some()) {
+        Err(CliError::SilentExit(exit::UNHEALTHY))
+    } else {
+        Ok(())
+    }
 }
 
 /// Returns the failed checks if the member listed them, or else the error's summary.
-fn reason(error: &Error) -> String {
+fn describe_health_failure(error: &Error) -> String {
     let Some(problem) = error.problem() else { return error.to_string() };
     let failed: Vec<&str> = problem.document.lines().filter_map(|line| line.strip_prefix("[-]")).collect();
     if failed.is_empty() { problem.summary() } else { failed.join(", ") }
 }
 
-pub(in crate::cli) async fn compact(session: &mut Session, args: &Compact) -> Result<(), CliError> {
+pub(in crate::cli) async fn compact_history(session: &mut Session, args: &Compact) -> Result<(), CliError> {
     let request = Request::new(Method::Post, "/v1/compact")
-        .maybe("revision", args.up_to.revision.as_ref())
-        .maybe("keep_revisions", args.up_to.keep_revisions)
-        .maybe("keep", args.up_to.keep.map(duration_text));
-    let request = args.fence.guard(request);
-    let Some(compacted) = session.fetch_for_human::<Value>(&request).await? else { return Ok(()) };
-    session.out.line(format!("history is kept after revision {}", compacted["compacted_revision"]))
+        .with_optional_param("revision", args.up_to.revision.as_ref())
+        .with_optional_param("keep_revisions", args.up_to.keep_revisions)
+        .with_optional_param("keep", args.up_to.keep.map(format_api_duration));
+    let request = args.fence.add_to_request(request);
+    let Some(compacted) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
+    session.out.print_line(format!("history is kept after revision {}", compacted["compacted_revision"]))
 }
 
-pub(in crate::cli) async fn hash(session: &mut Session, args: &Hash) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
-    let request = Request::new(Method::Get, "/v1/hash").maybe("revision", args.rev);
-    if session.prints_curl(&request)? {
+pub(in crate::cli) async fn show_hashes(session: &mut Session, args: &Hash) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let request = Request::new(Method::Get, "/v1/hash").with_optional_param("revision", args.rev);
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
-    let answers = ask_each(session, &request).await;
+    let answers = send_to_each_endpoint(session, &request).await;
     if mode == Mode::Human {
         let mut rows = Vec::new();
         for Reply { endpoint, answer } in &answers {
@@ -233,10 +239,10 @@ pub(in crate::cli) async fn hash(session: &mut Session, args: &Hash) -> Result<(
             rows.push([vec![endpoint.authority().to_owned(), digits], numbers.to_vec()].concat());
         }
         if !rows.is_empty() {
-            session.out.table(&["ENDPOINT", "HASH", "REVISION", "COMPACTED", "APPLIED"], rows)?;
+            session.out.print_table(&["ENDPOINT", "HASH", "REVISION", "COMPACTED", "APPLIED"], rows)?;
         }
     } else {
-        documents(session, mode, &answers)?;
+        print_replies_as_json(session, mode, &answers)?;
     }
-    first_failure(answers)
+    fail_on_first_error(answers)
 }

@@ -3,12 +3,12 @@
 mod show;
 mod sum;
 
-use super::doctor::members::{self, Found, Place, unless_denied};
+use super::doctor::members::{self, DiscoveredCluster, MemberEndpoint, describe_unless_denied};
 use crate::cli::args::Top;
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::Mode;
 use crate::cli::session::Session;
-use crate::client::{Endpoint, Kind, Method, Request, duration_text};
+use crate::client::{Endpoint, Kind, Method, Request, format_api_duration};
 use futures_util::future::join_all;
 use rustix::termios::tcgetwinsize;
 use std::collections::BTreeMap;
@@ -16,28 +16,31 @@ use std::time::Duration;
 use sum::{Report, Seen};
 
 /// Time allowed for a member's response, in addition to the sampling period.
-const PATIENCE: Duration = Duration::from_secs(1);
+const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
 const ROWS: usize = 10;
 const ROWS_MIN: usize = 3;
-const NEEDS: &str = "with authentication on, this takes a user with the role `root`, since it shows keys: --user NAME";
+const PERMISSION_HINT: &str =
+    "with authentication on, this takes a user with the role `root`, since it shows keys: --user NAME";
 
 pub(in crate::cli) async fn top(session: &mut Session, args: &Top) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
-    if session.prints_curl(&request(args).flag("sizes", true))? {
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    if session.print_if_curl(&build_top_request(args).flag("sizes", true))? {
         return Ok(());
     }
     let goes_on = mode == Mode::Human && session.out.is_terminal() && !args.once;
     loop {
-        let report = Box::pin(look(session, args)).await.map_err(|error| members::advised(error, NEEDS))?;
+        let report = Box::pin(collect_report(session, args))
+            .await
+            .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;
         match mode {
             Mode::Human => {
                 if goes_on {
                     session.out.clear_screen()?;
                 }
-                show::show(&mut session.out, &report, args.rows.unwrap_or_else(|| rows(goes_on)))?;
+                show::print_report(&mut session.out, &report, args.rows.unwrap_or_else(|| rows_per_list(goes_on)))?;
             }
-            Mode::Ndjson => session.out.json_line(&report)?,
-            _ => session.out.json(&report)?,
+            Mode::Ndjson => session.out.print_json_line(&report)?,
+            _ => session.out.print_json(&report)?,
         }
         if !goes_on {
             return Ok(());
@@ -46,22 +49,23 @@ pub(in crate::cli) async fn top(session: &mut Session, args: &Top) -> Result<(),
     }
 }
 
-fn request(args: &Top) -> Request {
-    Request::new(Method::Get, "/v1/top").with("for", duration_text(args.lasts)).waiting(args.lasts)
+fn build_top_request(args: &Top) -> Request {
+    Request::new(Method::Get, "/v1/top").with("for", format_api_duration(args.lasts)).with_wait(args.lasts)
 }
 
 /// Returns the number of rows per list. When refreshing, all lists must fit on the terminal.
-fn rows(goes_on: bool) -> usize {
+fn rows_per_list(goes_on: bool) -> usize {
     let height = tcgetwinsize(std::io::stdout()).map(|size| usize::from(size.ws_row)).ok();
     let height = height.filter(|height| goes_on && *height > 0);
-    height.map_or(ROWS, |height| (height.saturating_sub(show::FRAME) / show::LISTS).clamp(ROWS_MIN, ROWS))
+    height.map_or(ROWS, |height| (height.saturating_sub(show::FRAME_LINES) / show::LIST_COUNT).clamp(ROWS_MIN, ROWS))
 }
 
-async fn look(session: &Session, args: &Top) -> Result<Report, CliError> {
+async fn collect_report(session: &Session, args: &Top) -> Result<Report, CliError> {
     // Look up the members each time, since membership can change.
-    let Found { places, silent, .. } = members::find(session).await?;
+    let DiscoveredCluster { member_endpoints: places, silent_endpoints: silent, .. } =
+        members::discover_members(session).await?;
     // All members have the same keys, so only one computes the sizes, preferably not the leader.
-    let answering = |place: &&Place| place.endpoint.is_ok();
+    let answering = |place: &&MemberEndpoint| place.endpoint.is_ok();
     let sums = places.iter().filter(answering).min_by_key(|place| place.member.state == "leader");
     let sums = sums.map(|place| place.member.id.clone());
     let asked = places.iter().map(|place| async {
@@ -70,13 +74,13 @@ async fn look(session: &Session, args: &Top) -> Result<Report, CliError> {
             Ok(endpoint) => endpoint,
             Err(why) => return Ok(Err(why.clone())),
         };
-        let answer = ask(session, endpoint, request(args).flag("sizes", with_sizes));
+        let answer = fetch_member_stats(session, endpoint, build_top_request(args).flag("sizes", with_sizes));
         // A stalled member must not hold up the report of the others.
-        let answer = tokio::time::timeout(args.lasts + PATIENCE, answer).await;
+        let answer = tokio::time::timeout(args.lasts + RESPONSE_MARGIN, answer).await;
         answer.unwrap_or_else(|_| Ok(Err("timed out".to_owned())))
     });
     let mut seen = Vec::new();
-    let mut missing: BTreeMap<String, String> = silent.into_iter().map(|silent| (silent.url, silent.why)).collect();
+    let mut missing: BTreeMap<String, String> = silent.into_iter().map(|silent| (silent.url, silent.reason)).collect();
     for (place, answer) in places.iter().zip(join_all(asked).await) {
         match answer? {
             Ok(answer) => seen.push(answer),
@@ -91,17 +95,21 @@ async fn look(session: &Session, args: &Top) -> Result<Report, CliError> {
             code: exit::UNAVAILABLE,
         });
     }
-    Ok(sum::sum(seen, missing))
+    Ok(sum::merge_member_stats(seen, missing))
 }
 
 /// Returns a member's statistics. The inner error says why they are unavailable.
-async fn ask(session: &Session, endpoint: &Endpoint, request: Request) -> Result<Result<Seen, String>, CliError> {
+async fn fetch_member_stats(
+    session: &Session,
+    endpoint: &Endpoint,
+    request: Request,
+) -> Result<Result<Seen, String>, CliError> {
     let answer = session.client.send_to(endpoint, &request).await;
     match answer.and_then(|answer| answer.json()) {
         Ok(seen) => Ok(Ok(seen)),
         Err(error) if error.kind() == Kind::Other && error.problem().is_some_and(|problem| problem.status == 400) => {
             Err(error.into())
         }
-        Err(error) => unless_denied(error).map(Err),
+        Err(error) => describe_unless_denied(error).map(Err),
     }
 }

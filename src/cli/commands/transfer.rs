@@ -4,7 +4,7 @@ use crate::cli::args::Export;
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
 use crate::cli::progress::Progress;
-use crate::cli::session::{Session, note, reading};
+use crate::cli::session::{Session, print_note, with_read_options};
 use crate::client::{Lines, Method, Request, Upload};
 use std::ffi::OsStr;
 use std::fs::{File, Permissions};
@@ -18,38 +18,38 @@ use tokio::io::{AsyncRead, ReadBuf};
 pub(super) const NDJSON: &str = "application/x-ndjson";
 
 pub(in crate::cli) async fn export(session: &mut Session, args: &Export) -> Result<(), CliError> {
-    session.mode.among(&[Mode::Human, Mode::Ndjson])?;
+    session.mode.require_one_of(&[Mode::Human, Mode::Ndjson])?;
     let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
-    let request = reading(Request::new(Method::Get, "/v1/kv").with("prefix", prefix), &args.read)
+    let request = with_read_options(Request::new(Method::Get, "/v1/kv").with("prefix", prefix), &args.read)
         .header("Accept", NDJSON)
         .streaming();
     let mut printed = request.clone();
     printed.save_as.clone_from(&args.file);
-    if session.prints_curl(&printed)? {
+    if session.print_if_curl(&printed)? {
         return Ok(());
     }
     let stream = session.open_stream(&request).await?;
     let revision = stream.header("tenure-revision").map(str::to_owned);
     let mut lines = Lines::new(stream);
-    let mut target = args.file.as_deref().map(Target::create).transpose()?;
+    let mut target = args.file.as_deref().map(AtomicFile::create).transpose()?;
     // On standard output, the data itself shows the progress.
-    let mut progress = target.is_some().then(|| Progress::bytes("exporting", None));
+    let mut progress = target.is_some().then(|| Progress::for_bytes("exporting", None));
     let mut count: u64 = 0;
     while let Some(line) = lines.next().await? {
         match &mut target {
-            Some(target) => target.line(&line)?,
-            None => session.out.json_line_as_sent(&line)?,
+            Some(target) => target.write_line(&line)?,
+            None => session.out.print_raw_json_line(&line)?,
         }
         if let Some(progress) = &mut progress {
-            progress.add(line.len() + 1);
+            progress.advance(line.len() + 1);
         }
         count += 1;
     }
     drop(progress);
     if let Some(target) = target {
-        target.publish()?;
+        target.commit()?;
         let at = revision.map(|revision| format!(" at revision {revision}")).unwrap_or_default();
-        note(&format!("exported {count} entries{at}"));
+        print_note(&format!("exported {count} entries{at}"));
     }
     Ok(())
 }
@@ -57,14 +57,14 @@ pub(in crate::cli) async fn export(session: &mut Session, args: &Export) -> Resu
 /// An output file that appears under its name only when it is complete and on disk. Only its owner can read it, unless
 /// it replaces a file that others may read. Anything but a regular file, such as a pipe, is written directly.
 #[derive(Debug)]
-pub(super) struct Target {
+pub(super) struct AtomicFile {
     path: PathBuf,
     /// The temporary path, until the file is published.
-    part: Option<PathBuf>,
+    temp_path: Option<PathBuf>,
     writer: BufWriter<File>,
 }
 
-impl Target {
+impl AtomicFile {
     pub(super) fn create(path: &Path) -> Result<Self, CliError> {
         let Some(name) = path.file_name() else {
             return Err(CliError::Usage(format!("{} does not name a file", path.display())));
@@ -72,32 +72,32 @@ impl Target {
         let is_special = std::fs::metadata(path).is_ok_and(|there| !there.is_file());
         let part = (!is_special).then(|| path.with_file_name([name, OsStr::new(".part")].join(OsStr::new(""))));
         let file = match &part {
-            Some(part) => private(part),
+            Some(part) => create_private_file(part),
             None => File::options().write(true).open(path),
         };
         let shown = part.as_deref().unwrap_or(path).display();
         let file = file.map_err(|error| CliError::io(&shown.to_string(), &error))?;
-        Ok(Self { path: path.to_owned(), part, writer: BufWriter::with_capacity(1 << 20, file) })
+        Ok(Self { path: path.to_owned(), temp_path: part, writer: BufWriter::with_capacity(1 << 20, file) })
     }
 
-    pub(super) fn bytes(&mut self, bytes: &[u8]) -> Result<(), CliError> {
+    pub(super) fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), CliError> {
         self.writer.write_all(bytes).map_err(|error| CliError::io(&self.path.display().to_string(), &error))
     }
 
-    fn line(&mut self, line: &[u8]) -> Result<(), CliError> {
-        self.bytes(line)?;
-        self.bytes(b"\n")
+    fn write_line(&mut self, line: &[u8]) -> Result<(), CliError> {
+        self.write_bytes(line)?;
+        self.write_bytes(b"\n")
     }
 
     /// Renames the file into place, and syncs both the file and its directory.
-    pub(super) fn publish(mut self) -> Result<(), CliError> {
-        self.try_publish().map_err(|error| CliError::io(&self.path.display().to_string(), &error))
+    pub(super) fn commit(mut self) -> Result<(), CliError> {
+        self.try_commit().map_err(|error| CliError::io(&self.path.display().to_string(), &error))
     }
 
-    fn try_publish(&mut self) -> std::io::Result<()> {
+    fn try_commit(&mut self) -> std::io::Result<()> {
         self.writer.flush()?;
-        let Some(part) = &self.part else { return Ok(()) };
-        if !self.is_ours(part) {
+        let Some(part) = &self.temp_path else { return Ok(()) };
+        if !self.owns_temp_file(part) {
             return Err(std::io::Error::other("another command writes it, too"));
         }
         if let Ok(there) = std::fs::metadata(&self.path) {
@@ -105,22 +105,22 @@ impl Target {
         }
         self.writer.get_ref().sync_all()?;
         std::fs::rename(part, &self.path)?;
-        self.part = None;
+        self.temp_path = None;
         let directory = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
         File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
     }
 
     /// Checks that `part` is still our file. Another command that writes the same target replaces it.
-    fn is_ours(&self, part: &Path) -> bool {
+    fn owns_temp_file(&self, part: &Path) -> bool {
         let named = std::fs::symlink_metadata(part).map(|named| (named.dev(), named.ino()));
         let ours = self.writer.get_ref().metadata().map(|ours| (ours.dev(), ours.ino()));
         matches!((named, ours), (Ok(named), Ok(ours)) if named == ours)
     }
 }
 
-impl Drop for Target {
+impl Drop for AtomicFile {
     fn drop(&mut self) {
-        if let Some(part) = self.part.as_ref().filter(|part| self.is_ours(part)) {
+        if let Some(part) = self.temp_path.as_ref().filter(|part| self.owns_temp_file(part)) {
             // A partial file is useless. If it cannot be removed, its `.part` name identifies it.
             std::fs::remove_file(part).ok();
         }
@@ -128,7 +128,7 @@ impl Drop for Target {
 }
 
 /// Creates a file that only its owner can ever read, whatever the umask is.
-fn private(path: &Path) -> std::io::Result<File> {
+fn create_private_file(path: &Path) -> std::io::Result<File> {
     let create = || File::options().write(true).create_new(true).mode(0o600).open(path);
     let file = match create() {
         // A command that was killed left it behind.
@@ -140,13 +140,13 @@ fn private(path: &Path) -> std::io::Result<File> {
 }
 
 /// Opens a file for an upload that shows progress.
-pub(super) async fn upload_of(path: &Path) -> Result<Upload, CliError> {
-    let (file, length) = opened(path).await?;
-    Ok(Upload::from_reader(Counted::new(file, length)))
+pub(super) async fn open_upload(path: &Path) -> Result<Upload, CliError> {
+    let (file, length) = open_with_length(path).await?;
+    Ok(Upload::from_reader(ProgressReader::new(file, length)))
 }
 
 /// Opens a file for reading and returns its length, if known.
-pub(super) async fn opened(path: &Path) -> Result<(tokio::fs::File, Option<u64>), CliError> {
+pub(super) async fn open_with_length(path: &Path) -> Result<(tokio::fs::File, Option<u64>), CliError> {
     let shown = path.display().to_string();
     let file = tokio::fs::File::open(path).await.map_err(|error| CliError::io(&shown, &error))?;
     let metadata = file.metadata().await.ok();
@@ -157,18 +157,18 @@ pub(super) async fn opened(path: &Path) -> Result<(tokio::fs::File, Option<u64>)
 }
 
 /// A reader that shows progress.
-pub(super) struct Counted<R> {
+pub(super) struct ProgressReader<R> {
     inner: R,
     progress: Progress,
 }
 
-impl<R> Counted<R> {
+impl<R> ProgressReader<R> {
     pub(super) fn new(inner: R, total: Option<u64>) -> Self {
-        Self { inner, progress: Progress::bytes("importing", total) }
+        Self { inner, progress: Progress::for_bytes("importing", total) }
     }
 }
 
-impl<R: AsyncRead + Unpin> AsyncRead for Counted<R> {
+impl<R: AsyncRead + Unpin> AsyncRead for ProgressReader<R> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -178,7 +178,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for Counted<R> {
         let polled = Pin::new(&mut self.inner).poll_read(context, buffer);
         let read = buffer.filled().len() - before;
         if read > 0 {
-            self.progress.add(read);
+            self.progress.advance(read);
         }
         polled
     }
@@ -189,46 +189,46 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_appears_complete_or_not_at_all() {
+    fn output_file_appears_complete_or_not_at_all() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("out.ndjson");
-        let mut dropped = Target::create(&path).unwrap();
-        dropped.line(b"half").unwrap();
+        let mut dropped = AtomicFile::create(&path).unwrap();
+        dropped.write_line(b"half").unwrap();
         drop(dropped);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
-        let mut whole = Target::create(&path).unwrap();
-        whole.line(b"whole").unwrap();
+        let mut whole = AtomicFile::create(&path).unwrap();
+        whole.write_line(b"whole").unwrap();
         assert!(!path.exists());
-        whole.publish().unwrap();
+        whole.commit().unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"whole\n");
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 
     #[test]
-    fn what_was_exported_is_for_its_owner_unless_the_file_was_there() {
+    fn new_file_is_private_and_existing_file_keeps_its_mode() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("out");
         let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
         // A file left by a killed command may be readable by anyone.
         std::fs::write(dir.path().join("out.part"), "old").unwrap();
-        let target = Target::create(&path).unwrap();
+        let target = AtomicFile::create(&path).unwrap();
         assert_eq!(mode(&dir.path().join("out.part")), 0o600);
-        target.publish().unwrap();
+        target.commit().unwrap();
         assert_eq!(mode(&path), 0o600);
         std::fs::set_permissions(&path, Permissions::from_mode(0o640)).unwrap();
-        Target::create(&path).unwrap().publish().unwrap();
+        AtomicFile::create(&path).unwrap().commit().unwrap();
         assert_eq!(mode(&path), 0o640);
     }
 
     #[test]
-    fn of_two_that_write_the_same_file_one_says_so() {
+    fn one_of_two_concurrent_writers_fails() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("out");
-        let (mut first, mut second) = (Target::create(&path).unwrap(), Target::create(&path).unwrap());
-        first.line(b"first").unwrap();
-        second.line(b"second").unwrap();
-        assert!(first.publish().unwrap_err().to_string().contains("another command"));
-        second.publish().unwrap();
+        let (mut first, mut second) = (AtomicFile::create(&path).unwrap(), AtomicFile::create(&path).unwrap());
+        first.write_line(b"first").unwrap();
+        second.write_line(b"second").unwrap();
+        assert!(first.commit().unwrap_err().to_string().contains("another command"));
+        second.commit().unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"second\n");
     }
 }

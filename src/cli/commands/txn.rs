@@ -1,12 +1,12 @@
 //! `txn`: runs a transaction from a file, from standard input, or from interactive prompts.
 
 use super::prompt;
-use super::write::tried;
+use super::write::print_dry_run;
 use crate::cli::args::Txn;
 use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, shown};
-use crate::cli::session::{Session, repeatable};
-use crate::client::{Body, BytesForm, Entry, Method, Request};
+use crate::cli::output::{Mode, escape_bytes};
+use crate::cli::session::{Session, with_idempotency_key};
+use crate::client::{Body, Entry, Method, Request, TextOrBase64};
 use serde::Deserialize;
 use serde_json::Value;
 use std::io::IsTerminal as _;
@@ -22,10 +22,10 @@ struct TxnResult {
 }
 
 pub(in crate::cli) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::BASIC)?;
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
     let body = if args.interactive {
         let asks = std::io::stdin().is_terminal();
-        let txn = prompt::read(&mut std::io::stdin().lock(), &mut std::io::stderr(), asks)?;
+        let txn = prompt::read_interactive_txn(&mut std::io::stdin().lock(), &mut std::io::stderr(), asks)?;
         Body::Inline(txn.to_string().into())
     } else if args.file == Path::new("-") {
         Body::Stdin
@@ -36,42 +36,43 @@ pub(in crate::cli) async fn txn(session: &mut Session, args: &Txn) -> Result<(),
         .flag("strict", args.strict)
         .header("Content-Type", "application/json")
         .body(body);
-    let request = args.fence.guard(repeatable(request, &args.retry)).flag("dry_run", args.trial.dry_run);
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
+    let request =
+        args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     match mode {
-        _ if args.trial.dry_run => tried(session, mode, &answer),
-        Mode::Json => session.out.json_as_sent(&answer.body),
-        Mode::Ndjson => session.out.json_line(&answer.json::<Value>()?),
-        _ => tell(session, &answer.json()?),
+        _ if args.trial.dry_run => print_dry_run(session, mode, &answer),
+        Mode::Json => session.out.print_raw_json(&answer.body),
+        Mode::Ndjson => session.out.print_json_line(&answer.json::<Value>()?),
+        _ => print_txn_result(session, &answer.json()?),
     }
 }
 
-fn tell(session: &mut Session, txn: &TxnResult) -> Result<(), CliError> {
+fn print_txn_result(session: &mut Session, txn: &TxnResult) -> Result<(), CliError> {
     let outcome = if txn.succeeded {
         format!("succeeded, revision {}", txn.revision)
     } else {
         let failed: Vec<String> = txn.failed_if.iter().map(u64::to_string).collect();
         format!("did not succeed (compare {}), revision {}", failed.join(", "), txn.revision)
     };
-    session.out.line(outcome)?;
+    session.out.print_line(outcome)?;
     for result in &txn.results {
-        for line in result_lines(result) {
-            session.out.line(format!("  {line}"))?;
+        for line in format_operation_result(result) {
+            session.out.print_line(format!("  {line}"))?;
         }
     }
     Ok(())
 }
 
-fn result_lines(result: &Value) -> Vec<String> {
+fn format_operation_result(result: &Value) -> Vec<String> {
     let Some((kind, body)) = result.as_object().and_then(|members| members.iter().next()) else {
         return vec![result.to_string()];
     };
     let key = || {
-        let form = BytesForm { text: body["key"].as_str(), base64: body["key_base64"].as_str() };
-        shown(&form.bytes())
+        let form = TextOrBase64 { text: body["key"].as_str(), base64: body["key_base64"].as_str() };
+        escape_bytes(&form.to_bytes())
     };
     let entry_line = |entry: &Value| match serde_json::from_value::<Entry>(entry.clone()) {
-        Ok(entry) => format!("{} = {}", shown(&entry.key_bytes()), shown(&entry.value_bytes())),
+        Ok(entry) => format!("{} = {}", escape_bytes(&entry.key_bytes()), escape_bytes(&entry.value_bytes())),
         Err(_) => entry.to_string(),
     };
     match kind.as_str() {
@@ -99,8 +100,8 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn results_in_words() {
-        let lines = |result: Value| result_lines(&result).join("|");
+    fn operation_results_are_formatted_as_text() {
+        let lines = |result: Value| format_operation_result(&result).join("|");
         assert_eq!(lines(json!({"put": {"key": "a", "revision": 3, "version": 1, "created": true}})), "put a: created");
         assert_eq!(
             lines(json!({"put": {"key": "a", "revision": 3, "version": 2, "created": false}})),

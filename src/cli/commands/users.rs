@@ -1,28 +1,28 @@
-//! `user` and `passwd`: accounts, their roles and their passwords.
+//! `run_user_command` and `change_own_password`: accounts, their roles and their passwords.
 //!
 //! Invariants: a command that takes roles away says on standard error how to put them back; no output shows a password.
 
-use super::accounts::{USERS, change, look_up, send_and_print, warn_about_operator, with_json};
+use super::accounts::{USERS, fetch_or_null, json_request, send_and_print, send_and_report, warn_about_operator_role};
 use super::auth::WHOAMI;
-use super::listing::{items, joined, list, text};
+use super::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
 use super::rules::describe_rights;
 use crate::cli::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
 use crate::cli::credentials::{Login, ask_current_password, read_new_login};
 use crate::cli::exit::CliError;
-use crate::cli::session::{Session, note};
+use crate::cli::session::{Session, print_note};
 use crate::client::{Kind, Method, Request, quote};
 use serde_json::{Value, json};
 
-const INSTEAD: &str = "--new-password-file FILE, or as NAME:PASSWORD";
+const PASSWORD_OPTIONS_HINT: &str = "--new-password-file FILE, or as NAME:PASSWORD";
 
-pub(super) fn on_user(method: Method, name: &str) -> Request {
-    Request::on_name(method, USERS, name, "")
+pub(super) fn user_request(method: Method, name: &str) -> Request {
+    Request::for_named_resource(method, USERS, name, "")
 }
 
-pub(in crate::cli) async fn user(session: &mut Session, command: &UserCommand) -> Result<(), CliError> {
+pub(in crate::cli) async fn run_user_command(session: &mut Session, command: &UserCommand) -> Result<(), CliError> {
     match command {
         UserCommand::List => {
-            list(session, USERS, "users", &["NAME", "ROLES", "PASSWORD", "LAST LOG-IN"], |user| {
+            fetch_and_print_list(session, USERS, "users", &["NAME", "ROLES", "PASSWORD", "LAST LOG-IN"], |user| {
                 describe_user(user).to_vec()
             })
             .await
@@ -38,16 +38,18 @@ pub(in crate::cli) async fn user(session: &mut Session, command: &UserCommand) -
                 [head, describe_rights(&user["rules"]), holdings.iter().map(|held| format!("has {held}")).collect()]
                     .concat()
             };
-            send_and_print(session, &on_user(Method::Get, &user.name).flag("details", true), describe).await.map(drop)
+            send_and_print(session, &user_request(Method::Get, &user.name).flag("details", true), describe)
+                .await
+                .map(drop)
         }
         UserCommand::Add(add) => add_user(session, add).await,
         UserCommand::Passwd(passwd) => {
-            session.no_curl_with_secrets()?;
+            session.reject_curl_with_secrets()?;
             let Login { name, password, .. } =
-                read_new_login(&passwd.login.0, passwd.new_password_file.as_deref(), INSTEAD)?;
-            let request = on_user(Method::Patch, &name).json(&json!({"password": password}));
-            change(session, &request, &describe_new_password(&name)).await?;
-            warn_if_empty(&name, &password);
+                read_new_login(&passwd.login.0, passwd.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
+            let request = user_request(Method::Patch, &name).with_json_body(&json!({"password": password}));
+            send_and_report(session, &request, &describe_new_password(&name)).await?;
+            warn_if_empty_password(&name, &password);
             Ok(())
         }
         UserCommand::Roles(user) => replace_roles(session, user).await,
@@ -57,21 +59,21 @@ pub(in crate::cli) async fn user(session: &mut Session, command: &UserCommand) -
 
 fn describe_user(user: &Value) -> [String; 4] {
     let password = if user["has_password"] == true { "yes" } else { "no" };
-    [text(&user["name"]), joined(&user["roles"]), password.to_owned(), text(&user["last_login_at"])]
+    [format_cell(&user["name"]), join_cells(&user["roles"]), password.to_owned(), format_cell(&user["last_login_at"])]
 }
 
 fn describe_tokens(holdings: &Value) -> Vec<String> {
-    items(&holdings["tokens"])
+    array_items(&holdings["tokens"])
         .iter()
-        .map(|token| format!("token {} ({})", text(&token["name"]), text(&token["id"])))
+        .map(|token| format!("token {} ({})", format_cell(&token["name"]), format_cell(&token["id"])))
         .collect()
 }
 
 fn describe_leases(holdings: &Value) -> Vec<String> {
-    let leases = items(&holdings["leases"]).iter().map(|id| format!("lease {}", text(id)));
-    let claims = items(&holdings["claims"])
+    let leases = array_items(&holdings["leases"]).iter().map(|id| format!("lease {}", format_cell(id)));
+    let claims = array_items(&holdings["claims"])
         .iter()
-        .map(|claim| format!("a claim on the {} {}", text(&claim["kind"]), text(&claim["name"])));
+        .map(|claim| format!("a claim on the {} {}", format_cell(&claim["kind"]), format_cell(&claim["name"])));
     let more = holdings["more"].as_u64().filter(|more| *more > 0).map(|more| format!("{more} more leases and claims"));
     leases.chain(claims).chain(more).collect()
 }
@@ -80,53 +82,56 @@ fn describe_new_password(name: &str) -> String {
     format!("user {name} has the new password; tokens from before have ended")
 }
 
-fn warn_if_empty(name: &str, password: &str) {
+fn warn_if_empty_password(name: &str, password: &str) {
     if password.is_empty() {
-        note(&format!("warning: the password was empty, so {name} has none and cannot log in with one"));
+        print_note(&format!("warning: the password was empty, so {name} has none and cannot log in with one"));
     }
 }
 
 async fn add_user(session: &mut Session, add: &UserAdd) -> Result<(), CliError> {
-    session.no_curl_with_secrets()?;
+    session.reject_curl_with_secrets()?;
     let mut user = json!({"name": add.login.0, "roles": add.roles});
     if !add.no_password {
-        let Login { name, password, .. } = read_new_login(&add.login.0, add.new_password_file.as_deref(), INSTEAD)?;
+        let Login { name, password, .. } =
+            read_new_login(&add.login.0, add.new_password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
         (user["name"], user["password"]) = (json!(name), json!(password));
     }
-    let name = text(&user["name"]);
-    change(session, &with_json(Method::Post, USERS, &user), &format!("user {name} is there")).await?;
-    user["password"].as_str().into_iter().for_each(|password| warn_if_empty(&name, password));
-    warn_about_operator(session, &add.roles).await;
+    let name = format_cell(&user["name"]);
+    send_and_report(session, &json_request(Method::Post, USERS, &user), &format!("user {name} is there")).await?;
+    user["password"].as_str().into_iter().for_each(|password| warn_if_empty_password(&name, password));
+    warn_about_operator_role(session, &add.roles).await;
     Ok(())
 }
 
 async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRoles) -> Result<(), CliError> {
-    let before: Vec<String> =
-        items(&look_up(session, &on_user(Method::Get, name)).await["roles"]).iter().map(text).collect();
-    let request = on_user(Method::Patch, name).json(&json!({"roles": roles}));
-    change(session, &request, &format!("user {name} has the roles {}", joined(&json!(roles)))).await?;
+    let before: Vec<String> = array_items(&fetch_or_null(session, &user_request(Method::Get, name)).await["roles"])
+        .iter()
+        .map(format_cell)
+        .collect();
+    let request = user_request(Method::Patch, name).with_json_body(&json!({"roles": roles}));
+    send_and_report(session, &request, &format!("user {name} has the roles {}", join_cells(&json!(roles)))).await?;
     let removed: Vec<&String> = before.iter().filter(|role| !roles.contains(role)).collect();
     if !removed.is_empty() {
-        note(&format!("removed the roles {}", joined(&json!(removed))));
+        print_note(&format!("removed the roles {}", join_cells(&json!(removed))));
         let words: Vec<String> =
             [name].into_iter().chain(roles).chain(removed).map(|word| quote(word.as_bytes())).collect();
-        note(&format!("to put that back: {} user roles {}", session.command_prefix(), words.join(" ")));
+        print_note(&format!("to put that back: {} user roles {}", session.command_prefix(), words.join(" ")));
     }
     if roles.is_empty() {
-        note("to look at a user without changing anything, use `tenure user show`");
+        print_note("to look at a user without changing anything, use `tenure user show`");
     }
-    warn_about_operator(session, roles).await;
+    warn_about_operator_role(session, roles).await;
     Ok(())
 }
 
 async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemove) -> Result<(), CliError> {
-    let request = on_user(Method::Delete, name).flag("all", *all);
+    let request = user_request(Method::Delete, name).flag("all", *all);
     let answer = send_and_print(session, &request, |_| vec![format!("user {name} is gone")]).await?.unwrap_or_default();
-    describe_tokens(&answer["holdings"]).iter().for_each(|token| note(&format!("ended: {token}")));
+    describe_tokens(&answer["holdings"]).iter().for_each(|token| print_note(&format!("ended: {token}")));
     let leases = describe_leases(&answer["holdings"]);
-    leases.iter().for_each(|lease| note(&format!("{}: {lease}", if *all { "ended" } else { "left behind" })));
+    leases.iter().for_each(|lease| print_note(&format!("{}: {lease}", if *all { "ended" } else { "left behind" })));
     if !all && !leases.is_empty() {
-        note(&format!(
+        print_note(&format!(
             "they last until they expire; to end them now: {} user rm --all {}",
             session.command_prefix(),
             quote(name.as_bytes())
@@ -135,13 +140,13 @@ async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemov
     Ok(())
 }
 
-pub(in crate::cli) async fn passwd(session: &mut Session, args: &Passwd) -> Result<(), CliError> {
-    session.no_curl_with_secrets()?;
+pub(in crate::cli) async fn change_own_password(session: &mut Session, args: &Passwd) -> Result<(), CliError> {
+    session.reject_curl_with_secrets()?;
     let me: Value = session.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
     let Some(name) = me["user"].as_str() else {
         return Err(CliError::Usage("authentication is off: name the user with `tenure user passwd NAME`".to_owned()));
     };
-    let on_account = |method| on_user(method, name).maybe("ns", me["user_namespace"].as_str());
+    let on_account = |method| user_request(method, name).with_optional_param("ns", me["user_namespace"].as_str());
     let account = session.client.send(&on_account(Method::Get)).await.and_then(|answer| answer.json::<Value>());
     match account {
         Ok(account) if account["has_password"] == true && !name.contains(':') => {}
@@ -161,9 +166,9 @@ pub(in crate::cli) async fn passwd(session: &mut Session, args: &Passwd) -> Resu
         return Err(CliError::Usage("the new password is empty: nothing was changed".to_owned()));
     }
     body["password"] = json!(password);
-    change(session, &on_account(Method::Patch).json(&body), &describe_new_password(name)).await?;
+    send_and_report(session, &on_account(Method::Patch).with_json_body(&body), &describe_new_password(name)).await?;
     if me["via"] == "token" {
-        note(&format!("log in again: {} login {}", session.command_prefix(), quote(name.as_bytes())));
+        print_note(&format!("log in again: {} login {}", session.command_prefix(), quote(name.as_bytes())));
     }
     Ok(())
 }

@@ -5,45 +5,46 @@ mod child;
 mod run;
 mod show;
 
-use crate::cli::args::{Verbatim, Watch};
+use crate::cli::args::{RawBytes, Watch};
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
 use crate::cli::session::Session;
 use crate::cli::signals::Signals;
-use crate::cli::when::When;
-use crate::client::{Follow, Method, Request};
+use crate::cli::when::RevisionOrTime;
+use crate::client::{Method, ReconnectingWatch, Request};
 use checkpoint::Checkpoint;
-pub(super) use show::event_line;
+pub(super) use show::format_event;
 
 pub(in crate::cli) async fn watch(session: &mut Session, args: &Watch) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let mut checkpoint = args.checkpoint.as_deref().map(Checkpoint::open).transpose()?;
     // A saved checkpoint takes precedence over `--after`.
     let reached = checkpoint.as_ref().and_then(Checkpoint::revision);
-    let after = reached.or(args.after.as_ref().and_then(When::revision));
-    let request = request(args).maybe("after", args.after.as_ref().filter(|_| after.is_none()));
-    if session.prints_curl(&Follow::new(&session.client, request.clone(), after).request())? {
+    let after = reached.or(args.after.as_ref().and_then(RevisionOrTime::revision));
+    let request =
+        build_watch_request(args).with_optional_param("after", args.after.as_ref().filter(|_| after.is_none()));
+    if session.print_if_curl(&ReconnectingWatch::new(&session.client, request.clone(), after).reconnect_request())? {
         return Ok(());
     }
-    let mut follow = Follow::new(&session.client, request, after);
+    let mut follow = ReconnectingWatch::new(&session.client, request, after);
     let ended = if args.command.is_empty() {
-        show::show(&mut follow, &mut session.out, mode, &mut checkpoint, &mut Signals::listen_for_stop()?).await
+        show::print_events(&mut follow, &mut session.out, mode, &mut checkpoint, &mut Signals::listen_for_stop()?).await
     } else {
-        run::run(&mut follow, args, &mut checkpoint, &mut Signals::listen_unless_ignored()?).await
+        run::run(&mut follow, args, &mut checkpoint, &mut Signals::listen_respecting_nohup()?).await
     };
     let saved = checkpoint.map_or(Ok(()), |mut checkpoint| checkpoint.flush());
     ended.and(saved)
 }
 
-fn request(args: &Watch) -> Request {
+fn build_watch_request(args: &Watch) -> Request {
     let mut request = Request::new(Method::Get, "/v1/watch");
     // `watch a/ --prefix` is `watch --prefix a/`, as with the other commands.
     let bare = args.prefixes.iter().any(|prefix| prefix.0.is_empty()) && !args.keys.is_empty();
-    let add = |request: Request, name, items: &[Verbatim]| {
+    let add = |request: Request, name, items: &[RawBytes]| {
         items
             .iter()
             .filter(|item| !(bare && item.0.is_empty()))
-            .fold(request, |request, item| request.also(name, &item.0))
+            .fold(request, |request, item| request.append_param(name, &item.0))
     };
     request = add(request, if bare { "prefix" } else { "key" }, &args.keys);
     request = add(request, "prefix", &args.prefixes);
@@ -61,19 +62,22 @@ mod tests {
     use crate::cli::args::{Cli, Command};
     use clap::Parser as _;
 
-    fn target(args: &[&str]) -> String {
+    fn request_target(args: &[&str]) -> String {
         let cli = Cli::try_parse_from([&["tenure", "watch"], args].concat()).unwrap();
         let Command::Watch(watch) = cli.command else { unreachable!() };
-        request(&watch).target()
+        build_watch_request(&watch).path_and_query()
     }
 
     #[test]
-    fn targets() {
-        assert_eq!(target(&[]), "/v1/watch");
-        assert_eq!(target(&["a", "b c", "--prefix", "p/"]), "/v1/watch?key=a&key=b%20c&prefix=p/");
-        assert_eq!(target(&["a/", "b/", "--prefix"]), "/v1/watch?prefix=a/&prefix=b/");
-        assert_eq!(target(&["--prefix", ""]), "/v1/watch?prefix=");
-        assert_eq!(target(&["a", "--initial", "--types", "delete,put"]), "/v1/watch?key=a&types=delete,put&initial");
-        assert_eq!(target(&["a", "--", "true"]), "/v1/watch?key=a&prev");
+    fn arguments_map_to_watch_query_parameters() {
+        assert_eq!(request_target(&[]), "/v1/watch");
+        assert_eq!(request_target(&["a", "b c", "--prefix", "p/"]), "/v1/watch?key=a&key=b%20c&prefix=p/");
+        assert_eq!(request_target(&["a/", "b/", "--prefix"]), "/v1/watch?prefix=a/&prefix=b/");
+        assert_eq!(request_target(&["--prefix", ""]), "/v1/watch?prefix=");
+        assert_eq!(
+            request_target(&["a", "--initial", "--types", "delete,put"]),
+            "/v1/watch?key=a&types=delete,put&initial"
+        );
+        assert_eq!(request_target(&["a", "--", "true"]), "/v1/watch?key=a&prev");
     }
 }

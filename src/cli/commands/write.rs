@@ -1,11 +1,11 @@
 //! `put`, `del` and `incr`.
 
-use super::{Chosen, chosen};
+use super::{KeyOrPrefix, select_key_or_prefix};
 use crate::cli::args::{Del, Incr, Put};
 use crate::cli::exit::{self, CliError};
-use crate::cli::output::{Mode, shown};
-use crate::cli::session::{Session, note, repeatable};
-use crate::client::{self, Answer, Body, BytesForm, Method, Request, duration_text};
+use crate::cli::output::{Mode, escape_bytes};
+use crate::cli::session::{Session, print_note, with_idempotency_key};
+use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_api_duration};
 use serde::Deserialize;
 use serde_json::Value;
 use std::ffi::OsStr;
@@ -31,14 +31,17 @@ struct Counter {
 }
 
 pub(in crate::cli) async fn put(session: &mut Session, args: &Put) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let body = match args.value.as_ref().map(|value| value.0.as_slice()) {
         None | Some(b"-") => Body::Stdin,
         Some([b'@', path @ ..]) if !path.is_empty() => Body::File(OsStr::from_bytes(path).into()),
         Some(value) => Body::Inline(value.to_vec().into()),
     };
-    let mut request = Request::on_key(Method::Put, "/v1/kv/", &args.key.0).maybe("cas", args.cas).body(body);
-    request = request.maybe("ttl", args.ttl.map(duration_text)).maybe("lease", args.lease.as_ref());
+    let mut request =
+        Request::for_key(Method::Put, "/v1/kv/", &args.key.0).with_optional_param("cas", args.cas).body(body);
+    request = request
+        .with_optional_param("ttl", args.ttl.map(format_api_duration))
+        .with_optional_param("lease", args.lease.as_ref());
     request = request.flag("keep_ttl", args.keep_ttl);
     if args.create {
         request = request.header("If-None-Match", "*");
@@ -46,90 +49,95 @@ pub(in crate::cli) async fn put(session: &mut Session, args: &Put) -> Result<(),
     if let Some(content_type) = &args.content_type {
         request = request.header("Content-Type", content_type.clone());
     }
-    let request = args.fence.guard(repeatable(request, &args.retry)).flag("dry_run", args.trial.dry_run);
-    if session.prints_curl(&request)? {
+    let request =
+        args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     if args.value.is_none() && std::io::stdin().is_terminal() {
-        note("reading the value from standard input; Ctrl-D ends it");
+        print_note("reading the value from standard input; Ctrl-D ends it");
     }
-    let answer = session.send(&request).await.map_err(|error| unlike(error, &args.key.0, args.cas))?;
+    let answer =
+        session.send(&request).await.map_err(|error| explain_failed_precondition(error, &args.key.0, args.cas))?;
     if args.trial.dry_run {
-        return tried(session, mode, &answer);
+        return print_dry_run(session, mode, &answer);
     }
-    written(session, mode, &answer, |put: PutResult| match put.created {
+    print_response(session, mode, &answer, |put: PutResult| match put.created {
         true => Summary::new(format!("created, revision {}", put.revision), put.revision),
         false => Summary::new(format!("updated, revision {}, version {}", put.revision, put.version), put.revision),
     })
 }
 
 /// Rewords a failed precondition to describe the key's actual state.
-fn unlike(error: CliError, key: &[u8], cas: Option<u64>) -> CliError {
+fn explain_failed_precondition(error: CliError, key: &[u8], cas: Option<u64>) -> CliError {
     let CliError::Client(client::Error::Refused(problem)) = &error else { return error };
     if problem.code != "precondition-failed" {
         return error;
     }
     let at = problem.more.get("current").and_then(|current| current.get("mod_revision")?.as_i64());
-    let key = shown(key);
+    let key = escape_bytes(key);
     let message = match (at, cas.filter(|cas| *cas > 0)) {
         (Some(at), None) => format!("{key} exists already, at revision {at}"),
         (Some(at), Some(cas)) => format!("{key} is at revision {at}, not at {cas}"),
         (None, _) => format!("{key} does not exist"),
     };
-    error.said(message)
+    error.with_message(message)
 }
 
 pub(in crate::cli) async fn del(session: &mut Session, args: &Del) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let range = Request::new(Method::Delete, "/v1/kv");
     let (request, question) = if args.all {
         (range.flag("all", true), Some("every key".to_owned()))
     } else {
-        match chosen(args.target.key.as_ref(), args.target.prefix.as_ref())? {
-            Chosen::Key(key) => (Request::on_key(Method::Delete, "/v1/kv/", key).maybe("cas", args.cas), None),
-            Chosen::Prefix(b"") => {
+        match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
+            KeyOrPrefix::Key(key) => {
+                (Request::for_key(Method::Delete, "/v1/kv/", key).with_optional_param("cas", args.cas), None)
+            }
+            KeyOrPrefix::Prefix(b"") => {
                 return Err(CliError::Usage("an empty prefix is every key; say --all if you mean it".to_owned()));
             }
-            Chosen::Prefix(_) if args.cas.is_some() => {
+            KeyOrPrefix::Prefix(_) if args.cas.is_some() => {
                 return Err(CliError::Usage("--cas goes with a single key".to_owned()));
             }
-            Chosen::Prefix(prefix) => {
-                (range.with("prefix", prefix), Some(format!("every key that begins with {}", shown(prefix))))
+            KeyOrPrefix::Prefix(prefix) => {
+                (range.with("prefix", prefix), Some(format!("every key that begins with {}", escape_bytes(prefix))))
             }
         }
     };
-    let request = args.fence.guard(repeatable(request, &args.retry));
+    let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
     let final_request = request.clone().flag("dry_run", args.dry_run);
-    if session.prints_curl(&final_request)? {
+    if session.print_if_curl(&final_request)? {
         return Ok(());
     }
-    if let Some(question) = question.filter(|_| !args.yes && !args.dry_run && can_ask()) {
+    if let Some(question) = question.filter(|_| !args.yes && !args.dry_run && can_prompt()) {
         let mut trial = request.flag("dry_run", true);
         trial.headers.clear();
         let found: DeleteResult = session.send(&trial).await?.json()?;
-        if !confirmed(&format!("delete {} keys, {question}?", found.deleted))? {
-            note("nothing was deleted");
-            return Err(CliError::Told(exit::OTHER));
+        if !ask_confirmation(&format!("delete {} keys, {question}?", found.deleted))? {
+            print_note("nothing was deleted");
+            return Err(CliError::SilentExit(exit::OTHER));
         }
     }
     let key = args.target.key.as_ref().map_or(&b""[..], |key| &key.0);
-    let answer = session.send(&final_request).await.map_err(|error| unlike(error, key, args.cas))?;
+    let answer =
+        session.send(&final_request).await.map_err(|error| explain_failed_precondition(error, key, args.cas))?;
     if args.dry_run {
-        return tried(session, mode, &answer);
+        return print_dry_run(session, mode, &answer);
     }
-    written(session, mode, &answer, |done: DeleteResult| {
+    print_response(session, mode, &answer, |done: DeleteResult| {
         Summary::new(format!("deleted {}, revision {}", done.deleted, done.revision), done.deleted)
     })
 }
 
 /// Checks whether we can prompt the user, which requires a terminal.
-pub(super) fn can_ask() -> bool {
+pub(super) fn can_prompt() -> bool {
     std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
 }
 
-pub(super) fn confirmed(question: &str) -> Result<bool, CliError> {
+pub(super) fn ask_confirmation(question: &str) -> Result<bool, CliError> {
     let mut stderr = std::io::stderr();
-    write!(stderr, "{} [y/N] ", shown(question.as_bytes()))
+    write!(stderr, "{} [y/N] ", escape_bytes(question.as_bytes()))
         .and_then(|()| stderr.flush())
         .map_err(|error| CliError::io("stderr", &error))?;
     let mut answer = String::new();
@@ -138,22 +146,23 @@ pub(super) fn confirmed(question: &str) -> Result<bool, CliError> {
 }
 
 pub(in crate::cli) async fn incr(session: &mut Session, args: &Incr) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    let mut request = Request::on_key(Method::Post, "/v1/counters/", &args.key.0)
-        .maybe("add", (args.by != 1).then_some(args.by))
-        .maybe("initial", args.initial)
-        .maybe("min", args.min)
-        .maybe("max", args.max)
-        .maybe("ttl", args.ttl.map(duration_text));
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let mut request = Request::for_key(Method::Post, "/v1/counters/", &args.key.0)
+        .with_optional_param("add", (args.by != 1).then_some(args.by))
+        .with_optional_param("initial", args.initial)
+        .with_optional_param("min", args.min)
+        .with_optional_param("max", args.max)
+        .with_optional_param("ttl", args.ttl.map(format_api_duration));
     if args.clamp {
         request = request.with("on_limit", "clamp");
     }
-    let request = args.fence.guard(repeatable(request, &args.retry)).flag("dry_run", args.trial.dry_run);
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
+    let request =
+        args.fence.add_to_request(with_idempotency_key(request, &args.retry)).flag("dry_run", args.trial.dry_run);
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     if args.trial.dry_run {
-        return tried(session, mode, &answer);
+        return print_dry_run(session, mode, &answer);
     }
-    written(session, mode, &answer, |counter: Counter| Summary::new(counter.value.to_string(), counter.value))
+    print_response(session, mode, &answer, |counter: Counter| Summary::new(counter.value.to_string(), counter.value))
 }
 
 #[derive(Debug, Deserialize)]
@@ -168,30 +177,30 @@ struct Tried {
 }
 
 /// Prints the result of a dry run: which keys would change, and which watches would see it.
-pub(super) fn tried(session: &mut Session, mode: Mode, answer: &Answer) -> Result<(), CliError> {
+pub(super) fn print_dry_run(session: &mut Session, mode: Mode, answer: &Answer) -> Result<(), CliError> {
     let tried: Tried = match mode {
-        Mode::Json | Mode::Ndjson => return written(session, mode, answer, |_: Value| Summary::default()),
+        Mode::Json | Mode::Ndjson => return print_response(session, mode, answer, |_: Value| Summary::default()),
         _ => answer.json()?,
     };
     if mode == Mode::Value {
-        return session.out.line((tried.written + tried.deleted).to_string());
+        return session.out.print_line((tried.written + tried.deleted).to_string());
     }
     let bytes = |of: &Value, name: &str| {
         let (text, base64) = (of[name].as_str(), of[format!("{name}_base64")].as_str());
-        (text.or(base64).is_some()).then(|| shown(&BytesForm { text, base64 }.bytes()))
+        (text.or(base64).is_some()).then(|| escape_bytes(&TextOrBase64 { text, base64 }.to_bytes()))
     };
     if tried.succeeded == Some(false) {
-        session.out.line("its conditions do not hold")?;
+        session.out.print_line("its conditions do not hold")?;
     }
     let counts = match (tried.written, tried.deleted) {
         (0, deleted) => format!("delete {deleted}"),
         (written, 0) => format!("write {written}"),
         (written, deleted) => format!("write {written} and delete {deleted}"),
     };
-    session.out.line(format!("would {counts}, revision {}", tried.revision))?;
+    session.out.print_line(format!("would {counts}, revision {}", tried.revision))?;
     for key in &tried.keys {
         let change = key["change"].as_str().unwrap_or_default();
-        session.out.line(format!("  {change:<8} {}", bytes(key, "key").unwrap_or_default()))?;
+        session.out.print_line(format!("  {change:<8} {}", bytes(key, "key").unwrap_or_default()))?;
     }
     for watched in &tried.watched {
         let what = match (bytes(watched, "key"), bytes(watched, "prefix")) {
@@ -203,7 +212,7 @@ pub(super) fn tried(session: &mut Session, mode: Mode, answer: &Answer) -> Resul
                 format!("range {start} to {end}")
             }
         };
-        session.out.line(format!("  watched  {what}, by {}", watched["watchers"]))?;
+        session.out.print_line(format!("  watched  {what}, by {}", watched["watchers"]))?;
     }
     Ok(())
 }
@@ -223,16 +232,16 @@ impl Summary {
 }
 
 /// Prints a response as JSON, or its summary.
-pub(super) fn written<T: for<'de> Deserialize<'de>>(
+pub(super) fn print_response<T: for<'de> Deserialize<'de>>(
     session: &mut Session,
     mode: Mode,
     answer: &Answer,
     summarize: impl Fn(T) -> Summary,
 ) -> Result<(), CliError> {
     match mode {
-        Mode::Json => session.out.json_as_sent(&answer.body),
-        Mode::Ndjson => session.out.json_line_as_sent(&answer.body),
-        Mode::Value => session.out.value_line(summarize(answer.json()?).value),
-        _ => session.out.lines(summarize(answer.json()?).text),
+        Mode::Json => session.out.print_raw_json(&answer.body),
+        Mode::Ndjson => session.out.print_raw_json_line(&answer.body),
+        Mode::Value => session.out.print_value_line(summarize(answer.json()?).value),
+        _ => session.out.print_lines(summarize(answer.json()?).text),
     }
 }

@@ -1,11 +1,11 @@
 //! The result of converting a file: its entries, and notes on what the store cannot represent.
 
-use crate::client::form_of;
+use crate::client::bytes_to_json_field;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 /// The size limit for a file that is converted, since it is held in memory as a whole.
-pub(in crate::cli) const WHOLE_BYTES_MAX: u64 = 256 << 20;
+pub(in crate::cli) const FILE_BYTES_MAX: u64 = 256 << 20;
 /// A note names this many lines and counts the rest.
 const NOTED_LINES_MAX: usize = 20;
 
@@ -25,7 +25,7 @@ impl Pair {
         Self { key: key.into(), value: value.into(), line, fields: Map::new() }
     }
 
-    pub(super) fn with(mut self, field: &str, value: Option<impl Into<Value>>) -> Self {
+    pub(super) fn with_field(mut self, field: &str, value: Option<impl Into<Value>>) -> Self {
         self.fields.extend(value.map(|value| (field.to_owned(), value.into())));
         self
     }
@@ -34,7 +34,7 @@ impl Pair {
     pub(in crate::cli) fn to_ndjson(&self) -> String {
         let mut members = self.fields.clone();
         for (name, bytes) in [("key", &self.key), ("value", &self.value)] {
-            let (name, text) = form_of(name, bytes);
+            let (name, text) = bytes_to_json_field(name, bytes);
             members.insert(name, text.into());
         }
         Value::from(members).to_string() + "\n"
@@ -49,14 +49,14 @@ pub(in crate::cli) struct Converted {
 }
 
 impl Converted {
-    pub(super) fn note(&mut self, line: usize, text: &'static str) {
+    pub(super) fn add_note(&mut self, line: usize, text: &'static str) {
         let lines = self.notes.entry(text).or_default();
         if lines.last() != Some(&line) {
             lines.push(line);
         }
     }
 
-    pub(in crate::cli) fn notes(&self) -> impl Iterator<Item = String> {
+    pub(in crate::cli) fn format_notes(&self) -> impl Iterator<Item = String> {
         self.notes.iter().map(|(text, lines)| {
             let named = lines.iter().take(NOTED_LINES_MAX).map(usize::to_string).collect::<Vec<_>>().join(", ");
             match lines.len() {

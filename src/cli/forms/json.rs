@@ -1,7 +1,7 @@
 //! Reads JSON: arbitrary trees, and the key listings that Tenure, Consul and etcd write.
 
 use super::converted::{Converted, Pair};
-use super::source::Source;
+use super::source::LineIndex;
 use super::tree::{Member, Tree, check_depth};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,25 +15,25 @@ use std::fmt;
 const INCOMPLETE: &str = "the listing is incomplete: there were more keys than the file holds";
 
 /// An object's members in their original order and text, so that numbers keep their digits.
-struct Members<'t>(Vec<(String, &'t RawValue)>);
+struct ObjectMembers<'t>(Vec<(String, &'t RawValue)>);
 
-impl<'de> Deserialize<'de> for Members<'de> {
+impl<'de> Deserialize<'de> for ObjectMembers<'de> {
     fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
-        json.deserialize_map(Reading)
+        json.deserialize_map(MembersVisitor)
     }
 }
 
-struct Reading;
+struct MembersVisitor;
 
-impl<'de> Visitor<'de> for Reading {
-    type Value = Members<'de>;
+impl<'de> Visitor<'de> for MembersVisitor {
+    type Value = ObjectMembers<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut object: A) -> Result<Self::Value, A::Error> {
-        std::iter::from_fn(|| object.next_entry().transpose()).collect::<Result<_, _>>().map(Members)
+        std::iter::from_fn(|| object.next_entry().transpose()).collect::<Result<_, _>>().map(ObjectMembers)
     }
 }
 
@@ -46,19 +46,19 @@ fn parse_part<'t, T: Deserialize<'t>>(line: usize, part: &'t RawValue) -> Result
     })
 }
 
-pub(super) fn tree(text: &str) -> Result<Tree, String> {
-    read_tree(&Source::new(text), serde_json::from_str(text).map_err(|error| error.to_string())?, 0)
+pub(super) fn parse_tree(text: &str) -> Result<Tree, String> {
+    read_tree(&LineIndex::new(text), serde_json::from_str(text).map_err(|error| error.to_string())?, 0)
 }
 
-fn read_tree(source: &Source<'_>, value: &RawValue, depth: usize) -> Result<Tree, String> {
-    let line = source.line_of(value.get());
+fn read_tree(source: &LineIndex<'_>, value: &RawValue, depth: usize) -> Result<Tree, String> {
+    let line = source.line_of_slice(value.get());
     check_depth(line, depth)?;
     Ok(match value.get().as_bytes().first() {
         Some(b'{') => {
-            let Members(members) = parse_part(line, value)?;
+            let ObjectMembers(members) = parse_part(line, value)?;
             let mut names = BTreeSet::new();
             let members = members.iter().map(|(name, value)| {
-                let line = source.line_of(value.get());
+                let line = source.line_of_slice(value.get());
                 if !names.insert(name) {
                     return Err(format!("line {line}: {name} is given twice"));
                 }
@@ -75,7 +75,7 @@ fn read_tree(source: &Source<'_>, value: &RawValue, depth: usize) -> Result<Tree
     })
 }
 
-fn decode(line: usize, field: &str, base64: &str) -> Result<Vec<u8>, String> {
+fn decode_base64_field(line: usize, field: &str, base64: &str) -> Result<Vec<u8>, String> {
     STANDARD.decode(base64).map_err(|error| format!("line {line}: the {field} is not base64: {error}"))
 }
 
@@ -89,19 +89,23 @@ struct ConsulPair {
     partition: Option<String>,
 }
 
-pub(super) fn consul(text: &str) -> Result<Converted, String> {
+pub(super) fn parse_consul_export(text: &str) -> Result<Converted, String> {
     let foreign = |error: String| format!("this is not what `consul kv export` writes: {error}");
-    let (source, mut converted) = (Source::new(text), Converted::default());
+    let (source, mut converted) = (LineIndex::new(text), Converted::default());
     for item in serde_json::from_str::<Vec<&RawValue>>(text).map_err(|error| foreign(error.to_string()))? {
-        let line = source.line_of(item.get());
+        let line = source.line_of_slice(item.get());
         let pair: ConsulPair = parse_part(line, item).map_err(foreign)?;
         if pair.flags != 0 {
-            converted.note(line, "the flags are left out: there are none here");
+            converted.add_note(line, "the flags are left out: there are none here");
         }
         if [pair.namespace, pair.partition].iter().flatten().any(|name| !matches!(&**name, "" | "default")) {
-            converted.note(line, "Consul's namespace and partition are left out; --ns chooses a namespace here");
+            converted.add_note(line, "Consul's namespace and partition are left out; --ns chooses a namespace here");
         }
-        converted.pairs.push(Pair::new(line, pair.key, decode(line, "value", &pair.value.unwrap_or_default())?));
+        converted.pairs.push(Pair::new(
+            line,
+            pair.key,
+            decode_base64_field(line, "value", &pair.value.unwrap_or_default())?,
+        ));
     }
     Ok(converted)
 }
@@ -121,24 +125,24 @@ struct EtcdPair {
     lease: Option<Value>,
 }
 
-pub(super) fn etcdctl(text: &str) -> Result<Converted, String> {
+pub(super) fn parse_etcdctl_output(text: &str) -> Result<Converted, String> {
     let foreign = |error: String| format!("this is not what `etcdctl get -w json` writes: {error}");
     let answer: EtcdAnswer<'_> = serde_json::from_str(text).map_err(|error| foreign(error.to_string()))?;
     if answer.header.is_none() && answer.kvs.is_none() {
         return Err(foreign("it has neither `header` nor `kvs`".to_owned()));
     }
-    let (source, mut converted) = (Source::new(text), Converted::default());
+    let (source, mut converted) = (LineIndex::new(text), Converted::default());
     for item in answer.kvs.unwrap_or_default() {
-        let line = source.line_of(item.get());
+        let line = source.line_of_slice(item.get());
         let pair: EtcdPair = parse_part(line, item).map_err(foreign)?;
         if pair.lease.is_some_and(|lease| lease != 0 && lease != "0") {
-            converted.note(line, "leases are left out: these keys stay until they are deleted");
+            converted.add_note(line, "leases are left out: these keys stay until they are deleted");
         }
-        let value = decode(line, "value", &pair.value.unwrap_or_default())?;
-        converted.pairs.push(Pair::new(line, decode(line, "key", &pair.key)?, value));
+        let value = decode_base64_field(line, "value", &pair.value.unwrap_or_default())?;
+        converted.pairs.push(Pair::new(line, decode_base64_field(line, "key", &pair.key)?, value));
     }
     if let Some(more) = answer.more.filter(|more| more.get() == "true") {
-        converted.note(source.line_of(more.get()), INCOMPLETE);
+        converted.add_note(source.line_of_slice(more.get()), INCOMPLETE);
     }
     Ok(converted)
 }
@@ -166,21 +170,21 @@ struct Entry {
 }
 
 /// Reads one entry, an array of entries, or a listing that has them as its `items`.
-pub(super) fn entries(text: &str) -> Result<Converted, String> {
+pub(super) fn parse_entries(text: &str) -> Result<Converted, String> {
     let whole: &RawValue = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    let (source, mut converted) = (Source::new(text), Converted::default());
-    let first_line = source.line_of(whole.get());
+    let (source, mut converted) = (LineIndex::new(text), Converted::default());
+    let first_line = source.line_of_slice(whole.get());
     let items = if whole.get().starts_with('[') {
         parse_part(first_line, whole)?
     } else {
         let listing: Listing<'_> = parse_part(first_line, whole)?;
         if let Some(sign) = listing.more.filter(|more| more.get() == "true").or(listing.prefixes.first().copied()) {
-            converted.note(source.line_of(sign.get()), INCOMPLETE);
+            converted.add_note(source.line_of_slice(sign.get()), INCOMPLETE);
         }
         listing.items.unwrap_or_else(|| vec![whole])
     };
     converted.pairs =
-        items.iter().map(|item| read_entry(source.line_of(item.get()), item)).collect::<Result<_, _>>()?;
+        items.iter().map(|item| read_entry(source.line_of_slice(item.get()), item)).collect::<Result<_, _>>()?;
     Ok(converted)
 }
 
@@ -192,12 +196,15 @@ fn read_entry(line: usize, item: &RawValue) -> Result<Pair, String> {
     }
     let bytes = |field, text: Option<String>, base64: Option<String>| match (text, base64) {
         (Some(text), None) => Ok(text.into_bytes()),
-        (None, Some(base64)) => decode(line, field, &base64),
+        (None, Some(base64)) => decode_base64_field(line, field, &base64),
         _ => Err(format!("line {line}: an entry needs either `{field}` or `{field}_base64`")),
     };
     let pair =
         Pair::new(line, bytes("key", entry.key, entry.key_base64)?, bytes("value", entry.value, entry.value_base64)?);
-    Ok(pair.with("content_type", entry.content_type).with("lease", entry.lease).with("ttl_ms", entry.ttl_ms))
+    Ok(pair
+        .with_field("content_type", entry.content_type)
+        .with_field("lease", entry.lease)
+        .with_field("ttl_ms", entry.ttl_ms))
 }
 
 #[cfg(test)]
@@ -205,29 +212,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn consuls_and_etcds_own() {
+    fn consul_and_etcdctl_exports_are_converted() {
         let text = r#"[{"key":"app/","flags":0,"value":""},{"key":"app/a","flags":7,"value":"/w=="}]"#;
-        let converted = consul(text).unwrap();
+        let converted = parse_consul_export(text).unwrap();
         assert_eq!(converted.pairs, [Pair::new(1, "app/", ""), Pair::new(1, "app/a", &b"\xff"[..])]);
-        assert!(consul("[{\"value\":\"\"}]").unwrap_err().contains("consul kv export"));
+        assert!(parse_consul_export("[{\"value\":\"\"}]").unwrap_err().contains("consul kv export"));
         let text =
             r#"{"header":{"cluster_id":1},"kvs":[{"key":"YQ==","value":"MQ==","lease":5},{"key":"Yg=="}],"count":2}"#;
-        let converted = etcdctl(text).unwrap();
+        let converted = parse_etcdctl_output(text).unwrap();
         assert_eq!(converted.pairs, [Pair::new(1, "a", "1"), Pair::new(1, "b", "")]);
-        assert!(etcdctl(r#"{"a":1}"#).is_err());
-        assert!(etcdctl(r#"{"kvs":[{"key":"*"}]}"#).is_err());
+        assert!(parse_etcdctl_output(r#"{"a":1}"#).is_err());
+        assert!(parse_etcdctl_output(r#"{"kvs":[{"key":"*"}]}"#).is_err());
     }
 
     #[test]
-    fn a_name_is_given_once() {
-        assert!(tree(r#"{"a":1,"a":2}"#).unwrap_err().contains("a is given twice"));
-        assert!(tree("{\"a\":\n}").unwrap_err().contains("line 2"));
+    fn duplicate_names_are_rejected() {
+        assert!(parse_tree(r#"{"a":1,"a":2}"#).unwrap_err().contains("a is given twice"));
+        assert!(parse_tree("{\"a\":\n}").unwrap_err().contains("line 2"));
     }
 
     #[test]
     fn depth_is_limited() {
         let nested = |depth: usize| format!("{{\"a\":{}{}}}", "[".repeat(depth), "]".repeat(depth));
-        assert!(tree(&nested(100)).is_ok());
-        assert!(tree(&nested(100_000)).unwrap_err().contains("128 levels"));
+        assert!(parse_tree(&nested(100)).is_ok());
+        assert!(parse_tree(&nested(100_000)).unwrap_err().contains("128 levels"));
     }
 }

@@ -8,36 +8,36 @@ use std::str::Chars;
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 
 /// Parses an env file. Quoting works as in a shell. An unquoted value runs to the end of the line or to a comment.
-pub(super) fn env(text: &str) -> Result<Converted, String> {
+pub(super) fn parse_env(text: &str) -> Result<Converted, String> {
     let has_unix_lines = text.split_inclusive('\n').any(|line| line.ends_with('\n') && !line.ends_with("\r\n"));
     let mut reader =
-        Reader { chars: text.chars().peekable(), line: 1, has_unix_lines, converted: Converted::default() };
+        EnvReader { chars: text.chars().peekable(), line: 1, has_unix_lines, converted: Converted::default() };
     while reader.chars.peek().is_some() {
         let start = reader.line;
-        let name: String = reader.until(|c| matches!(c, '=' | '\n'));
+        let name: String = reader.take_until(|c| matches!(c, '=' | '\n'));
         let name = name.trim_start().trim_end();
         if name.is_empty() && reader.chars.peek() != Some(&'=') || name.starts_with('#') {
-            reader.until(|c| c == '\n');
-            reader.take();
+            reader.take_until(|c| c == '\n');
+            reader.take_char();
             continue;
         }
         let name = name.strip_prefix("export ").map_or(name, str::trim_start).to_owned();
         let fits = |c: char| c.is_alphanumeric() || "_.-/".contains(c);
-        if reader.take() != Some('=') || name.is_empty() || !name.chars().all(fits) {
+        if reader.take_char() != Some('=') || name.is_empty() || !name.chars().all(fits) {
             return Err(format!("line {start}: expected NAME=value"));
         }
-        let value = reader.value()?;
+        let value = reader.parse_value()?;
         reader.converted.pairs.push(Pair::new(start, name, value));
     }
     Ok(reader.converted)
 }
 
 /// Normalizes all line endings to Unix style.
-fn ended(text: &str) -> String {
+fn normalize_line_endings(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
-struct Reader<'t> {
+struct EnvReader<'t> {
     chars: Peekable<Chars<'t>>,
     line: usize,
     /// Whether the file has Unix line endings. If so, a carriage return within quotes is part of the value. Otherwise
@@ -46,10 +46,10 @@ struct Reader<'t> {
     converted: Converted,
 }
 
-impl Reader<'_> {
+impl EnvReader<'_> {
     /// Takes the next character. Any kind of line end comes back as `\n`.
-    fn take(&mut self) -> Option<char> {
-        let taken = self.peek()?;
+    fn take_char(&mut self) -> Option<char> {
+        let taken = self.peek_char()?;
         if self.chars.next() == Some('\r') {
             self.chars.next_if_eq(&'\n');
         }
@@ -57,38 +57,38 @@ impl Reader<'_> {
         Some(taken)
     }
 
-    fn peek(&mut self) -> Option<char> {
+    fn peek_char(&mut self) -> Option<char> {
         self.chars.peek().map(|c| if *c == '\r' { '\n' } else { *c })
     }
 
-    fn take_quoted(&mut self) -> Option<char> {
-        self.chars.next_if(|c| *c == '\r' && self.has_unix_lines).or_else(|| self.take())
+    fn take_quoted_char(&mut self) -> Option<char> {
+        self.chars.next_if(|c| *c == '\r' && self.has_unix_lines).or_else(|| self.take_char())
     }
 
-    fn note_variable(&mut self) {
-        self.converted.note(self.line, "variables are not expanded: the value is stored with its `$`");
+    fn note_unexpanded_variable(&mut self) {
+        self.converted.add_note(self.line, "variables are not expanded: the value is stored with its `$`");
     }
 
     /// Takes the characters before the first one that matches `is_end`.
-    fn until(&mut self, is_end: impl Fn(char) -> bool) -> String {
+    fn take_until(&mut self, is_end: impl Fn(char) -> bool) -> String {
         let mut text = String::new();
-        while self.peek().is_some_and(|c| !is_end(c)) {
-            text.extend(self.take());
+        while self.peek_char().is_some_and(|c| !is_end(c)) {
+            text.extend(self.take_char());
         }
         text
     }
 
-    fn value(&mut self) -> Result<String, String> {
-        let blanks = self.until(|c| !BLANKS.contains(&c));
+    fn parse_value(&mut self) -> Result<String, String> {
+        let blanks = self.take_until(|c| !BLANKS.contains(&c));
         if !matches!(self.chars.peek(), Some('\'' | '"')) {
-            let line = blanks + &self.until(|c| c == '\n');
+            let line = blanks + &self.take_until(|c| c == '\n');
             // As in a shell, `#` starts a comment only after a blank.
             let comment = line.match_indices('#').find(|(at, _)| line[..*at].ends_with(BLANKS));
             let value = comment.map_or(&*line, |(at, _)| &line[..at]).trim_matches(BLANKS);
-            if value.split('$').skip(1).any(|rest| rest.starts_with(starts_variable)) {
-                self.note_variable();
+            if value.split('$').skip(1).any(|rest| rest.starts_with(is_variable_start)) {
+                self.note_unexpanded_variable();
             }
-            self.take();
+            self.take_char();
             return Ok(value.to_owned());
         }
         let start = self.line;
@@ -96,22 +96,22 @@ impl Reader<'_> {
         let mut value = String::new();
         // Adjacent pieces form one word, as in 'it'\''s'.
         loop {
-            match self.take() {
+            match self.take_char() {
                 None | Some('\n') => return Ok(value),
                 Some('\'') => loop {
-                    match self.take_quoted().ok_or_else(open)? {
+                    match self.take_quoted_char().ok_or_else(open)? {
                         '\'' => break,
                         c => value.push(c),
                     }
                 },
                 Some('"') => loop {
-                    match self.take_quoted().ok_or_else(open)? {
-                        '$' if self.peek().is_some_and(starts_variable) => {
-                            self.note_variable();
+                    match self.take_quoted_char().ok_or_else(open)? {
+                        '$' if self.peek_char().is_some_and(is_variable_start) => {
+                            self.note_unexpanded_variable();
                             value.push('$');
                         }
                         '"' => break,
-                        '\\' => match self.take().ok_or_else(open)? {
+                        '\\' => match self.take_char().ok_or_else(open)? {
                             'n' => value.push('\n'),
                             'r' => value.push('\r'),
                             't' => value.push('\t'),
@@ -122,10 +122,10 @@ impl Reader<'_> {
                         c => value.push(c),
                     }
                 },
-                Some('\\') => value.extend(self.take()),
+                Some('\\') => value.extend(self.take_char()),
                 Some(' ' | '\t') => {
-                    let rest = self.until(|c| c == '\n');
-                    self.take();
+                    let rest = self.take_until(|c| c == '\n');
+                    self.take_char();
                     return match rest.trim_start() {
                         "" => Ok(value),
                         comment if comment.starts_with('#') => Ok(value),
@@ -138,14 +138,14 @@ impl Reader<'_> {
     }
 }
 
-fn starts_variable(c: char) -> bool {
+fn is_variable_start(c: char) -> bool {
     c.is_ascii_alphabetic() || matches!(c, '_' | '{' | '(')
 }
 
 /// Parses a properties file as `java.util.Properties` does.
-pub(super) fn properties(text: &str, separator: &str) -> Result<Converted, String> {
+pub(super) fn parse_properties(text: &str, separator: &str) -> Result<Converted, String> {
     let mut pairs = Vec::new();
-    let text = ended(text);
+    let text = normalize_line_endings(text);
     let mut lines = text.lines().enumerate();
     while let Some((at, line)) = lines.next() {
         let line = line.trim_start_matches(BLANKS);
@@ -158,9 +158,9 @@ pub(super) fn properties(text: &str, separator: &str) -> Result<Converted, Strin
             whole.pop();
             whole.push_str(lines.next().map_or("", |(_, next)| next.trim_start_matches(BLANKS)));
         }
-        let (name, value) = halves(&whole);
+        let (name, value) = split_name_and_value(&whole);
         let unescaped = |text| {
-            unescaped(text)
+            unescape_property(text)
                 .ok_or_else(|| format!("line {}: \\u takes four hex digits, and surrogates come in pairs", at + 1))
         };
         pairs.push(Pair::new(at + 1, unescaped(name)?.replace('.', separator), unescaped(value)?));
@@ -169,7 +169,7 @@ pub(super) fn properties(text: &str, separator: &str) -> Result<Converted, Strin
 }
 
 /// Splits a line into name and value at the first unescaped `=`, `:` or blank.
-fn halves(line: &str) -> (&str, &str) {
+fn split_name_and_value(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.char_indices().find(|(_, c)| {
         let ends = !is_escaped && (matches!(c, '=' | ':') || BLANKS.contains(c));
@@ -182,7 +182,7 @@ fn halves(line: &str) -> (&str, &str) {
     (name, rest)
 }
 
-fn unescaped(text: &str) -> Option<String> {
+fn unescape_property(text: &str) -> Option<String> {
     let mut units: Vec<u16> = Vec::new();
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
@@ -210,10 +210,10 @@ fn unescaped(text: &str) -> Option<String> {
 mod tests {
     use super::*;
     use crate::cli::forms::Form;
-    use crate::cli::forms::tests::{converted, pairs};
+    use crate::cli::forms::tests::{convert_to_strings, to_string_pairs};
 
     #[test]
-    fn env_files_as_people_write_them() {
+    fn env_files_support_comments_quotes_and_export() {
         let text = "# a comment\r\n\r\nHOST=db1\r\nexport PORT = 5432 # usual\r\nEMPTY=\r\nSAID='it'\\''s' \r\n\
                     MOTTO=\"two\\nlines \\\"q\\\"\" # so\r\nURL=http://a/#b\r\nSPACED=a b\r\nNONE= # nothing\r\n\
                     COLOR=#ff8800\t# a # b\r\nKEY='a\r\nb'\r\nUNIT=5\u{a0}";
@@ -230,15 +230,15 @@ mod tests {
             ("KEY", "a\nb"),
             ("UNIT", "5\u{a0}"),
         ];
-        assert_eq!(converted(text, Form::Env), pairs(&expected));
-        assert_eq!(converted(&text.replace("\r\n", "\r"), Form::Env), pairs(&expected));
+        assert_eq!(convert_to_strings(text, Form::Env), to_string_pairs(&expected));
+        assert_eq!(convert_to_strings(&text.replace("\r\n", "\r"), Form::Env), to_string_pairs(&expected));
         for (wrong, line) in [("A=1\nB", "line 2"), ("A='x", "line 1"), ("A='x' y", "line 1"), ("A B=1", "line 1")] {
-            assert!(env(wrong).unwrap_err().contains(line), "{wrong}");
+            assert!(parse_env(wrong).unwrap_err().contains(line), "{wrong}");
         }
     }
 
     #[test]
-    fn properties_as_java_reads_them() {
+    fn properties_are_parsed_as_java_does() {
         let text = "! old\r\ndb.host = db1\ndb.port:5432\na\\ b c\nlong=one, \\\n   two\nsmile=\\ud83d\\ude00\\t\npath=c:\\\\x\nempty\n";
         let expected = [
             ("db/host", "db1"),
@@ -249,7 +249,7 @@ mod tests {
             ("path", "c:\\x"),
             ("empty", ""),
         ];
-        assert_eq!(converted(text, Form::Properties), pairs(&expected));
-        assert!(properties("a=1\nb=\\u12", "/").unwrap_err().contains("line 2"));
+        assert_eq!(convert_to_strings(text, Form::Properties), to_string_pairs(&expected));
+        assert!(parse_properties("a=1\nb=\\u12", "/").unwrap_err().contains("line 2"));
     }
 }

@@ -12,13 +12,13 @@ mod toml;
 mod tree;
 mod yaml;
 
-pub(super) use converted::{Converted, Pair, WHOLE_BYTES_MAX};
-pub(super) use shape::{Form, by_name, is_ndjson, recognise};
+pub(super) use converted::{Converted, FILE_BYTES_MAX, Pair};
+pub(super) use shape::{Form, detect_by_content, detect_by_file_name, is_ndjson};
 
 use std::collections::BTreeMap;
 
 /// Decodes a file's text, using its byte-order mark to detect the encoding.
-pub(super) fn text_of(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
+pub(super) fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
     let units = |of: fn([u8; 2]) -> u16| {
         let units = bytes[2..].chunks(2).map(move |pair| of([pair[0], pair.get(1).copied().unwrap_or_default()]));
         char::decode_utf16(units)
@@ -48,14 +48,14 @@ pub(super) fn text_of(bytes: Vec<u8>, form: Option<Form>) -> Result<String, Stri
 pub(super) fn convert(text: &str, form: Form, separator: &str) -> Result<Converted, String> {
     let converted = match form {
         Form::Ndjson => return Err("this is sent as it is".to_owned()),
-        Form::Json => json::tree(text)?.flattened(separator)?,
+        Form::Json => json::parse_tree(text)?.flatten(separator)?,
         Form::Yaml => yaml::convert(text, separator)?,
-        Form::Toml => toml::tree(text)?.flattened(separator)?,
-        Form::Env => lines::env(text)?,
-        Form::Properties => lines::properties(text, separator)?,
-        Form::Consul => json::consul(text)?,
-        Form::Etcdctl => json::etcdctl(text)?,
-        Form::Entries => json::entries(text)?,
+        Form::Toml => toml::parse_tree(text)?.flatten(separator)?,
+        Form::Env => lines::parse_env(text)?,
+        Form::Properties => lines::parse_properties(text, separator)?,
+        Form::Consul => json::parse_consul_export(text)?,
+        Form::Etcdctl => json::parse_etcdctl_output(text)?,
+        Form::Entries => json::parse_entries(text)?,
     };
     let mut seen = BTreeMap::new();
     for Pair { key, line, .. } in &converted.pairs {
@@ -77,19 +77,19 @@ mod tests {
     use std::path::Path;
     use std::time::Duration;
 
-    pub(super) fn converted(text: &str, form: Form) -> Vec<(String, String)> {
+    pub(super) fn convert_to_strings(text: &str, form: Form) -> Vec<(String, String)> {
         let text_of = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
         let pairs = convert(text, form, "/").unwrap().pairs;
         pairs.into_iter().map(|pair| (text_of(pair.key), text_of(pair.value))).collect()
     }
 
-    pub(super) fn pairs(all: &[(&str, &str)]) -> Vec<(String, String)> {
+    pub(super) fn to_string_pairs(all: &[(&str, &str)]) -> Vec<(String, String)> {
         all.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
     }
 
     #[test]
-    fn one_tree_in_three_forms() {
-        let expected = pairs(&[
+    fn json_yaml_and_toml_flatten_to_the_same_keys() {
+        let expected = to_string_pairs(&[
             ("db/host", "db1"),
             ("db/port", "5432"),
             ("db/ratio", "1.10"),
@@ -99,16 +99,16 @@ mod tests {
         let json = r#"{"db": {"host": "db1", "port": 5432, "ratio": 1.10}, "on": true, "tags": [ "a",  2 ]}"#;
         let yaml = "db:\n  host: db1\n  port: 5432 # the usual\n  ratio: 1.10\non: true\ntags:\n- a\n- 2\n";
         let toml = "on = true\ntags = ['a', 2]\n[db]\nhost = \"db1\"\nport = 5432\nratio = 1.10\n";
-        assert_eq!(converted(json, Form::Json), expected);
-        assert_eq!(converted(yaml, Form::Yaml), expected);
-        assert_eq!(converted(&yaml.replace('\n', "\r\n"), Form::Yaml), expected);
-        let mut from_toml = converted(toml, Form::Toml);
+        assert_eq!(convert_to_strings(json, Form::Json), expected);
+        assert_eq!(convert_to_strings(yaml, Form::Yaml), expected);
+        assert_eq!(convert_to_strings(&yaml.replace('\n', "\r\n"), Form::Yaml), expected);
+        let mut from_toml = convert_to_strings(toml, Form::Toml);
         from_toml.sort();
         assert_eq!(from_toml, expected);
     }
 
     #[test]
-    fn forms_are_recognised() {
+    fn format_is_detected_from_the_file_name() {
         for (name, form) in [
             ("a.yml", Some(Form::Yaml)),
             ("A.TOML", Some(Form::Toml)),
@@ -118,22 +118,22 @@ mod tests {
             ("a.json", None),
             ("-", None),
         ] {
-            assert_eq!(by_name(Path::new(name)), form, "{name}");
+            assert_eq!(detect_by_file_name(Path::new(name)), form, "{name}");
         }
     }
 
     #[test]
-    fn texts_of_other_systems() {
+    fn utf16_bom_and_latin1_files_are_decoded() {
         let utf16 = |of: fn(u16) -> [u8; 2]| "\u{feff}gr\u{fc}n\r\n".encode_utf16().flat_map(of).collect::<Vec<u8>>();
-        assert_eq!(text_of(utf16(u16::to_le_bytes), None).unwrap(), "gr\u{fc}n\r\n");
-        assert_eq!(text_of(utf16(u16::to_be_bytes), None).unwrap(), "gr\u{fc}n\r\n");
-        assert_eq!(text_of(b"\xef\xbb\xbfa".to_vec(), None).unwrap(), "a");
-        assert_eq!(text_of(b"a=\xfc".to_vec(), Some(Form::Properties)).unwrap(), "a=\u{fc}");
-        assert!(text_of(b"a\nb: \xfc".to_vec(), Some(Form::Yaml)).unwrap_err().contains("line 2"));
+        assert_eq!(decode_text(utf16(u16::to_le_bytes), None).unwrap(), "gr\u{fc}n\r\n");
+        assert_eq!(decode_text(utf16(u16::to_be_bytes), None).unwrap(), "gr\u{fc}n\r\n");
+        assert_eq!(decode_text(b"\xef\xbb\xbfa".to_vec(), None).unwrap(), "a");
+        assert_eq!(decode_text(b"a=\xfc".to_vec(), Some(Form::Properties)).unwrap(), "a=\u{fc}");
+        assert!(decode_text(b"a\nb: \xfc".to_vec(), Some(Form::Yaml)).unwrap_err().contains("line 2"));
     }
 
     #[test]
-    fn many_names_side_by_side_are_read_quickly() {
+    fn wide_objects_are_parsed_quickly() {
         let names: Vec<String> = (0..200_000).map(|at| format!("\"k{at:06}\": \"v\"")).collect();
         let text = format!("{{\n{}\n}}", names.join(",\n"));
         let clock = SystemClock::new();
@@ -145,22 +145,22 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_to_one_key_is_refused() {
+    fn paths_that_flatten_to_the_same_key_are_rejected() {
         let refusal = convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, "/").unwrap_err();
         assert_eq!(refusal, "line 1: a/b is given twice, also in line 1");
         assert!(convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, ".").is_ok());
     }
 
     #[test]
-    fn a_line_says_all_that_is_known() {
+    fn ndjson_line_includes_all_fields() {
         let mut pair = Pair::new(1, "a", &b"\xff"[..]);
         assert_eq!(pair.to_ndjson(), "{\"key\":\"a\",\"value_base64\":\"/w==\"}\n");
-        pair = Pair::new(1, "a", "[1]").with("content_type", Some("application/json"));
+        pair = Pair::new(1, "a", "[1]").with_field("content_type", Some("application/json"));
         assert_eq!(pair.to_ndjson(), "{\"content_type\":\"application/json\",\"key\":\"a\",\"value\":\"[1]\"}\n");
     }
 
     #[test]
-    fn what_cannot_be_stored_is_reported_with_its_line() {
+    fn unsupported_content_is_reported_with_its_line() {
         let padding = "\n".repeat(300);
         for (form, text, note) in [
             (Form::Json, "{\n\"a\": null}", "null"),
@@ -173,7 +173,7 @@ mod tests {
             (Form::Entries, "{\"items\":[],\n\"more\":true}", "incomplete"),
             (Form::Entries, "{\"items\":[],\n\"prefixes\":[\"a/\"]}", "incomplete"),
         ] {
-            let notes: Vec<String> = convert(&(padding.clone() + text), form, "/").unwrap().notes().collect();
+            let notes: Vec<String> = convert(&(padding.clone() + text), form, "/").unwrap().format_notes().collect();
             assert!(
                 matches!(&notes[..], [only] if only.starts_with("line 302: ") && only.contains(note)),
                 "{text}: {notes:?}"
@@ -209,13 +209,13 @@ mod tests {
     fn assert_round_trip(form: Form, entries: impl IntoIterator<Item = (impl Into<Vec<u8>>, impl Into<Vec<u8>>)>) {
         let entries: Vec<render::Pair> = entries.into_iter().map(|(key, value)| (key.into(), value.into())).collect();
         let printed = match form {
-            Form::Env => render::env(&entries, b""),
-            Form::Properties => render::properties(&entries, b""),
-            _ => render::yaml(&entries, b""),
+            Form::Env => render::render_env(&entries, b""),
+            Form::Properties => render::render_properties(&entries, b""),
+            _ => render::render_yaml(&entries, b""),
         };
-        let text = text_of(printed.unwrap().into_bytes(), Some(form)).unwrap();
+        let text = decode_text(printed.unwrap().into_bytes(), Some(form)).unwrap();
         let converted = convert(&text, form, "/").unwrap();
-        assert_eq!(converted.notes().next(), None);
+        assert_eq!(converted.format_notes().next(), None);
         let back: Vec<_> = converted.pairs.into_iter().map(|pair| (pair.key, pair.value)).collect();
         assert_eq!(back, entries, "{text:?}");
     }

@@ -32,7 +32,7 @@ pub(in crate::cli) enum Form {
 }
 
 /// Returns the form that a file's name implies, if any.
-pub(in crate::cli) fn by_name(file: &Path) -> Option<Form> {
+pub(in crate::cli) fn detect_by_file_name(file: &Path) -> Option<Form> {
     let name = file.file_name()?.to_string_lossy().to_lowercase();
     match name.rsplit_once('.')?.1 {
         "yaml" | "yml" => Some(Form::Yaml),
@@ -70,22 +70,22 @@ pub(in crate::cli) fn is_ndjson(head: &str) -> bool {
     !head.starts_with(['{', '[']) || !rest.trim().is_empty() && parse_object(first_line).is_some()
 }
 
-pub(in crate::cli) fn recognise(text: &str) -> Result<Form, String> {
+pub(in crate::cli) fn detect_by_content(text: &str) -> Result<Form, String> {
     if is_ndjson(text) {
         return Ok(Form::Ndjson);
     }
     let whole: &RawValue = serde_json::from_str(text)
         .map_err(|error| format!("this is not valid JSON: {error}; if it has another format, name that with --from"))?;
     match parse_object(whole.get()) {
-        Some(object) => recognise_object(&object, whole.get().contains('\n')),
-        None => recognise_array(whole.get()),
+        Some(object) => detect_object_format(&object, whole.get().contains('\n')),
+        None => detect_array_format(whole.get()),
     }
 }
 
-fn recognise_object(object: &Object<'_>, has_several_lines: bool) -> Result<Form, String> {
+fn detect_object_format(object: &Object<'_>, has_several_lines: bool) -> Result<Form, String> {
     let header = object.get("header").and_then(|header| parse_object(header.get()));
     if header.is_some_and(|header| header.contains_key("cluster_id"))
-        && has_only(object, &["header", "kvs", "more", "count"])
+        && has_only_fields(object, &["header", "kvs", "more", "count"])
     {
         return Ok(Form::Etcdctl);
     }
@@ -93,11 +93,11 @@ fn recognise_object(object: &Object<'_>, has_several_lines: bool) -> Result<Form
     if has_items && object.contains_key("revision") && object.contains_key("more") {
         return Ok(Form::Entries);
     }
-    if !has_key(object) {
+    if !has_key_field(object) {
         return Ok(Form::Json);
     }
     let has_value = ["value", "value_base64", "value_json"].iter().any(|name| object.contains_key(*name));
-    match (has_several_lines, has_value, has_only(object, &ENTRY_FIELDS)) {
+    match (has_several_lines, has_value, has_only_fields(object, &ENTRY_FIELDS)) {
         (false, true, _) | (false, _, true) => Ok(Form::Ndjson),
         (true, _, true) if object.contains_key("mod_revision") => Ok(Form::Entries),
         (true, true, true) | (false, false, false) => {
@@ -107,13 +107,13 @@ fn recognise_object(object: &Object<'_>, has_several_lines: bool) -> Result<Form
     }
 }
 
-fn recognise_array(text: &str) -> Result<Form, String> {
+fn detect_array_format(text: &str) -> Result<Form, String> {
     let (mut is_consul, mut could_be_consul) = (true, true);
     for item in serde_json::from_str::<Vec<&RawValue>>(text).map_err(|error| error.to_string())? {
-        let Some(item) = parse_object(item.get()).filter(has_key) else {
+        let Some(item) = parse_object(item.get()).filter(has_key_field) else {
             return Err("an array must hold objects with `key` and `value`; to store it as one value, use `tenure put KEY @FILE`".to_owned());
         };
-        let has_consul_fields = has_only(&item, &["key", "flags", "value", "namespace", "partition"]);
+        let has_consul_fields = has_only_fields(&item, &["key", "flags", "value", "namespace", "partition"]);
         is_consul &= has_consul_fields && item.contains_key("flags");
         could_be_consul &= item.get("value").is_none_or(|value| is_base64(value))
             && !item.contains_key("mod_revision")
@@ -133,11 +133,11 @@ fn parse_object(text: &str) -> Option<Object<'_>> {
     serde_json::from_str(text).ok()
 }
 
-fn has_only(object: &Object<'_>, names: &[&str]) -> bool {
+fn has_only_fields(object: &Object<'_>, names: &[&str]) -> bool {
     object.keys().all(|name| names.contains(&name.as_str()))
 }
 
-fn has_key(object: &Object<'_>) -> bool {
+fn has_key_field(object: &Object<'_>) -> bool {
     ["key", "key_base64"].iter().any(|name| object.get(*name).is_some_and(|key| key.get().starts_with('"')))
 }
 
@@ -169,20 +169,20 @@ mod tests {
             (r#"{"revision":2,"items":[],"more":false}"#, Form::Entries),
             ("{\n\"key\":\"a\",\"value\":\"1\",\"mod_revision\":2}", Form::Entries),
         ] {
-            assert_eq!(recognise(text), Ok(form), "{text}");
+            assert_eq!(detect_by_content(text), Ok(form), "{text}");
         }
     }
 
     #[test]
-    fn an_ambiguous_text_is_refused_with_the_options() {
+    fn ambiguous_format_is_rejected_with_the_options() {
         for (text, option) in [
             (r#"[{"key":"a","value":"5432"}]"#, "--from consul"),
             ("{\n\"key\":\"a\",\"value\":\"1\"}", "--from json"),
             (r#"{"key":"a","vaule":"1"}"#, "--from json"),
         ] {
-            let refusal = recognise(text).unwrap_err();
+            let refusal = detect_by_content(text).unwrap_err();
             assert!(refusal.contains(option) && refusal.contains("--from entries"), "{text}: {refusal}");
         }
-        assert!(recognise("[1, 2]").unwrap_err().contains("tenure put"));
+        assert!(detect_by_content("[1, 2]").unwrap_err().contains("tenure put"));
     }
 }

@@ -3,13 +3,13 @@
 /// Newlines are counted per block, so that a file of nothing but newlines needs no large table.
 const BLOCK_BYTES: usize = 256;
 
-pub(super) struct Source<'t> {
+pub(super) struct LineIndex<'t> {
     text: &'t str,
     /// The line number at the start of each block.
     block_lines: Vec<usize>,
 }
 
-impl<'t> Source<'t> {
+impl<'t> LineIndex<'t> {
     pub(super) fn new(text: &'t str) -> Self {
         let ends = text.as_bytes().chunks(BLOCK_BYTES).scan(1, |line, block| {
             *line += count_newlines(block);
@@ -18,14 +18,14 @@ impl<'t> Source<'t> {
         Self { text, block_lines: std::iter::once(1).chain(ends).collect() }
     }
 
-    pub(super) fn line_at(&self, offset: usize) -> usize {
+    pub(super) fn line_at_offset(&self, offset: usize) -> usize {
         let block = offset / BLOCK_BYTES;
         self.block_lines[block] + count_newlines(&self.text.as_bytes()[block * BLOCK_BYTES..offset])
     }
 
     /// Returns the line on which `part` starts. It must be a slice of the text.
-    pub(super) fn line_of(&self, part: &str) -> usize {
-        self.line_at(part.as_ptr().addr() - self.text.as_ptr().addr())
+    pub(super) fn line_of_slice(&self, part: &str) -> usize {
+        self.line_at_offset(part.as_ptr().addr() - self.text.as_ptr().addr())
     }
 }
 

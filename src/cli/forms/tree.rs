@@ -1,6 +1,6 @@
 //! A tree of nested names and values, independent of the file format.
 
-use super::converted::{Converted, Pair, WHOLE_BYTES_MAX};
+use super::converted::{Converted, FILE_BYTES_MAX, Pair};
 use crate::model::limits::KEY_BYTES_MAX;
 use serde_json::Value;
 
@@ -24,12 +24,12 @@ pub(super) struct Member {
 }
 
 impl Tree {
-    pub(super) fn text(text: &str) -> Self {
+    pub(super) fn from_text(text: &str) -> Self {
         Self::Text(text.as_bytes().to_vec())
     }
 
     /// Flattens the tree into one key per value, by joining the names on its path.
-    pub(super) fn flattened(self, separator: &str) -> Result<Converted, String> {
+    pub(super) fn flatten(self, separator: &str) -> Result<Converted, String> {
         let Self::Map(members) = self else {
             return Err("there must be names at the top, each with a value".to_owned());
         };
@@ -79,16 +79,16 @@ impl Flattener<'_> {
             let key = [prefix, &name].concat();
             check_key_length(line, &key)?;
             self.key_bytes += key.len() as u64;
-            if self.key_bytes > WHOLE_BYTES_MAX {
+            if self.key_bytes > FILE_BYTES_MAX {
                 return Err(format!(
                     "line {line}: the keys pass the limit of {} MiB; split the file",
-                    WHOLE_BYTES_MAX >> 20
+                    FILE_BYTES_MAX >> 20
                 ));
             }
             let pair = match value {
                 Tree::Text(value) => Pair::new(line, key, value),
                 Tree::Literal(null) if null == "null" => {
-                    self.converted.note(line, "null is stored as an empty value");
+                    self.converted.add_note(line, "null is stored as an empty value");
                     Pair::new(line, key, "")
                 }
                 Tree::Literal(text) => Pair::new(line, key, text),
@@ -101,7 +101,7 @@ impl Flattener<'_> {
                     let mut json = String::new();
                     let refusal = || format!("line {line}: a list is stored as JSON, which cannot hold binary data");
                     whole.write_json(&mut json).ok_or_else(refusal)?;
-                    Pair::new(line, key, json).with("content_type", Some("application/json"))
+                    Pair::new(line, key, json).with_field("content_type", Some("application/json"))
                 }
             };
             self.converted.pairs.push(pair);
@@ -128,6 +128,6 @@ pub(super) fn check_depth(line: usize, depth: usize) -> Result<(), String> {
 }
 
 /// Checks whether the text is a JSON number, boolean or null.
-pub(super) fn is_literal(text: &str) -> bool {
+pub(super) fn is_json_literal(text: &str) -> bool {
     matches!(serde_json::from_str(text), Ok(Value::Number(_) | Value::Bool(_) | Value::Null))
 }

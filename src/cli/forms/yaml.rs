@@ -1,7 +1,7 @@
 //! Reads YAML, keeping scalars as they were written: `1.10` stays `1.10`, and `no` is a string.
 
 use super::converted::Converted;
-use super::tree::{Member, Tree, check_depth, is_literal};
+use super::tree::{Member, Tree, check_depth, is_json_literal};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use granit_parser::{Event, Parser, ScalarStyle, ScanError};
@@ -16,9 +16,9 @@ const KNOWN_TAGS: [&str; 10] = ["str", "binary", "int", "float", "bool", "null",
 pub(super) fn convert(text: &str, separator: &str) -> Result<Converted, String> {
     let parser = Parser::new_from_str(text);
     let mut reader = Reader { parser, anchors: BTreeMap::new(), copied_bytes: 0, line: 1, unknown_tags: Vec::new() };
-    let mut converted = read_document(&mut reader)?.flattened(separator)?;
+    let mut converted = read_document(&mut reader)?.flatten(separator)?;
     for line in reader.unknown_tags {
-        converted.note(line, "the tag is left out, and the value is stored as it is written");
+        converted.add_note(line, "the tag is left out, and the value is stored as it is written");
     }
     Ok(converted)
 }
@@ -26,14 +26,14 @@ pub(super) fn convert(text: &str, separator: &str) -> Result<Converted, String> 
 fn read_document(reader: &mut Reader<'_>) -> Result<Tree, String> {
     let mut found = None;
     loop {
-        match reader.next()? {
+        match reader.next_event()? {
             Event::StreamEnd => return found.ok_or_else(|| "there is nothing in it".to_owned()),
             Event::DocumentStart(..) if found.is_some() => {
                 return Err(format!("line {}: a second document begins; import them one by one", reader.line));
             }
             Event::DocumentStart(..) => {
-                let first = reader.next()?;
-                found = Some(reader.node(first, 0)?);
+                let first = reader.next_event()?;
+                found = Some(reader.read_node(first, 0)?);
             }
             _ => {}
         }
@@ -50,18 +50,18 @@ struct Reader<'t> {
 }
 
 impl<'t> Reader<'t> {
-    fn next(&mut self) -> Result<Event<'t>, String> {
+    fn next_event(&mut self) -> Result<Event<'t>, String> {
         let told = |error: ScanError| error.to_string();
         let (event, span) = self.parser.next_event().ok_or("it ends too early")?.map_err(told)?;
         self.line = span.start.line();
         Ok(event)
     }
 
-    fn wrong<T>(&self, why: &str) -> Result<T, String> {
+    fn fail_at_line<T>(&self, why: &str) -> Result<T, String> {
         Err(format!("line {}: {why}", self.line))
     }
 
-    fn node(&mut self, event: Event<'t>, depth: usize) -> Result<Tree, String> {
+    fn read_node(&mut self, event: Event<'t>, depth: usize) -> Result<Tree, String> {
         check_depth(self.line, depth)?;
         if let Event::Scalar(.., Some(tag)) | Event::SequenceStart(.., Some(tag)) | Event::MappingStart(.., Some(tag)) =
             &event
@@ -72,78 +72,79 @@ impl<'t> Reader<'t> {
         let (anchor, tree) = match event {
             Event::Alias(id) => {
                 let Some(tree) = self.anchors.get(&id) else {
-                    return self.wrong("an alias stands within what it names");
+                    return self.fail_at_line("an alias stands within what it names");
                 };
-                self.count_copy(self.measure(tree, depth)?)?;
+                self.count_copied_bytes(self.measure_copy_size(tree, depth)?)?;
                 return Ok(self.anchors[&id].clone());
             }
             Event::Scalar(text, style, anchor, tag) => {
                 let tag = tag.as_ref().map(|tag| tag.suffix().to_owned());
-                (anchor, self.scalar(&text, style, tag.as_deref())?)
+                (anchor, self.convert_scalar(&text, style, tag.as_deref())?)
             }
             Event::SequenceStart(_, anchor, _) => {
                 let mut items = Vec::new();
                 loop {
-                    match self.next()? {
+                    match self.next_event()? {
                         Event::SequenceEnd => break (anchor, Tree::List(items)),
-                        item => items.push(self.node(item, depth + 1)?),
+                        item => items.push(self.read_node(item, depth + 1)?),
                     }
                 }
             }
-            Event::MappingStart(_, anchor, _) => (anchor, self.map(depth)?),
-            _ => return self.wrong("a value is missing"),
+            Event::MappingStart(_, anchor, _) => (anchor, self.read_map(depth)?),
+            _ => return self.fail_at_line("a value is missing"),
         };
         if anchor != 0 {
-            self.count_copy(self.measure(&tree, depth)?)?;
+            self.count_copied_bytes(self.measure_copy_size(&tree, depth)?)?;
             self.anchors.insert(anchor, tree.clone());
         }
         Ok(tree)
     }
 
     /// Returns the size of a copy of `tree`. Fails if placing it at `depth` would nest too deeply.
-    fn measure(&self, tree: &Tree, depth: usize) -> Result<usize, String> {
+    fn measure_copy_size(&self, tree: &Tree, depth: usize) -> Result<usize, String> {
         check_depth(self.line, depth)?;
-        let measure_member = |member: &Member| Ok(member.name.len() + self.measure(&member.value, depth + 1)?);
+        let measure_member =
+            |member: &Member| Ok(member.name.len() + self.measure_copy_size(&member.value, depth + 1)?);
         let bytes = match tree {
             Tree::Text(text) => Ok(text.len()),
             Tree::Literal(text) => Ok(text.len()),
-            Tree::List(items) => items.iter().map(|item| self.measure(item, depth + 1)).sum(),
+            Tree::List(items) => items.iter().map(|item| self.measure_copy_size(item, depth + 1)).sum(),
             Tree::Map(members) => members.iter().map(measure_member).sum(),
         };
         bytes.map(|bytes| NODE_BYTES + bytes)
     }
 
-    fn count_copy(&mut self, bytes: usize) -> Result<(), String> {
+    fn count_copied_bytes(&mut self, bytes: usize) -> Result<(), String> {
         self.copied_bytes += bytes;
         if self.copied_bytes <= COPIED_BYTES_MAX {
             return Ok(());
         }
         let (bytes, limit) = (self.copied_bytes, COPIED_BYTES_MAX >> 20);
-        self.wrong(&format!("anchors and aliases expand to {bytes} bytes by here, the limit is {limit} MiB; use fewer aliases or split the file"))
+        self.fail_at_line(&format!("anchors and aliases expand to {bytes} bytes by here, the limit is {limit} MiB; use fewer aliases or split the file"))
     }
 
-    fn map(&mut self, depth: usize) -> Result<Tree, String> {
+    fn read_map(&mut self, depth: usize) -> Result<Tree, String> {
         let (mut members, mut merged, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
         loop {
-            let (event, line) = (self.next()?, self.line);
+            let (event, line) = (self.next_event()?, self.line);
             let is_merge = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, ..) if text == "<<");
             let name = match event {
                 Event::MappingEnd => break,
                 // A name such as `NULL` keeps its spelling.
-                Event::Scalar(text, _, 0, None) => Tree::text(&text),
-                name => self.node(name, depth + 1)?,
+                Event::Scalar(text, _, 0, None) => Tree::from_text(&text),
+                name => self.read_node(name, depth + 1)?,
             };
             let name = match name {
                 Tree::Text(name) => name,
                 Tree::Literal(name) => name.into_bytes(),
-                Tree::List(_) | Tree::Map(_) => return self.wrong("a name must be a text"),
+                Tree::List(_) | Tree::Map(_) => return self.fail_at_line("a name must be a text"),
             };
-            let value = self.next()?;
-            let value = self.node(value, depth + 1)?;
+            let value = self.next_event()?;
+            let value = self.read_node(value, depth + 1)?;
             if is_merge {
                 merged.push(value);
             } else if !names.insert(name.clone()) {
-                return self.wrong(&format!("{} is given twice", String::from_utf8_lossy(&name)));
+                return self.fail_at_line(&format!("{} is given twice", String::from_utf8_lossy(&name)));
             } else {
                 members.push(Member { name, line, value });
             }
@@ -152,26 +153,26 @@ impl<'t> Reader<'t> {
         for source in merged {
             let sources = if let Tree::List(sources) = source { sources } else { vec![source] };
             for source in sources {
-                let Tree::Map(others) = source else { return self.wrong("`<<` takes a map") };
+                let Tree::Map(others) = source else { return self.fail_at_line("`<<` takes a map") };
                 members.extend(others.into_iter().filter(|member| names.insert(member.name.clone())));
             }
         }
         Ok(Tree::Map(members))
     }
 
-    fn scalar(&self, text: &str, style: ScalarStyle, tag: Option<&str>) -> Result<Tree, String> {
+    fn convert_scalar(&self, text: &str, style: ScalarStyle, tag: Option<&str>) -> Result<Tree, String> {
         if tag == Some("binary") {
             let encoded: String = text.split_whitespace().collect();
             return match STANDARD.decode(encoded) {
                 Ok(bytes) => Ok(Tree::Text(bytes)),
-                Err(error) => self.wrong(&format!("this is no base64: {error}")),
+                Err(error) => self.fail_at_line(&format!("this is no base64: {error}")),
             };
         }
         Ok(match text {
-            _ if style != ScalarStyle::Plain || tag == Some("str") => Tree::text(text),
+            _ if style != ScalarStyle::Plain || tag == Some("str") => Tree::from_text(text),
             "" | "~" | "Null" | "NULL" => Tree::Literal("null".to_owned()),
-            _ if is_literal(text) => Tree::Literal(text.to_owned()),
-            _ => Tree::text(text),
+            _ if is_json_literal(text) => Tree::Literal(text.to_owned()),
+            _ => Tree::from_text(text),
         })
     }
 }
@@ -180,14 +181,14 @@ impl<'t> Reader<'t> {
 mod tests {
     use super::*;
 
-    fn flat(text: &str) -> Result<Vec<(String, String)>, String> {
+    fn flatten_yaml(text: &str) -> Result<Vec<(String, String)>, String> {
         let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let pairs = convert(text, "/")?.pairs;
         Ok(pairs.iter().map(|pair| (lossy(&pair.key), lossy(&pair.value))).collect())
     }
 
     #[test]
-    fn values_are_what_stands_there() {
+    fn scalars_keep_their_written_form() {
         let text = "a: no\nb: 007\nc: '5'\nd:\ne: |\n  two\n  lines\nf: !!binary aGk=\n? !!binary aw==\n: {}\n5: x\n";
         let expected = [
             ("a", "no"),
@@ -199,33 +200,36 @@ mod tests {
             ("k", "{}"),
             ("5", "x"),
         ];
-        assert_eq!(flat(text).unwrap(), expected.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        assert_eq!(flatten_yaml(text).unwrap(), expected.map(|(key, value)| (key.to_owned(), value.to_owned())));
     }
 
     #[test]
-    fn anchors_and_merges() {
+    fn anchors_and_merges_expand_within_limits() {
         let text = "base: &b {x: 1, y: 2}\nown:\n  <<: *b\n  y: 3\ncopy: *b\n";
-        let found = flat(text).unwrap();
+        let found = flatten_yaml(text).unwrap();
         let own: Vec<_> = found.iter().filter(|(key, _)| key.starts_with("own/")).map(|(_, value)| &**value).collect();
         assert_eq!(own, ["3", "1"]);
         assert!(found.contains(&("copy/x".to_owned(), "1".to_owned())));
         let level = |at: usize| format!("l{at}: &l{at} [{}]\n", vec![format!("*l{}", at - 1); 10].join(","));
         let bomb: String = std::iter::once("l0: &l0 [x]\n".to_owned()).chain((1..10).map(level)).collect();
-        assert!(flat(&bomb).unwrap_err().contains("the limit is 32 MiB"));
+        assert!(flatten_yaml(&bomb).unwrap_err().contains("the limit is 32 MiB"));
         let long_text = format!("a: &a {}\nb:\n{}", "x".repeat(100_000), "- *a\n".repeat(10_000));
-        assert!(flat(&long_text).unwrap_err().contains("the limit is 32 MiB"));
+        assert!(flatten_yaml(&long_text).unwrap_err().contains("the limit is 32 MiB"));
         let (open, close) = ("[".repeat(100), "]".repeat(100));
-        assert!(flat(&format!("a: &a {open}{close}\nb: {open}*a{close}")).unwrap_err().contains("128 levels"));
-        assert_eq!(flat("'<<': a\nNULL: b").unwrap(), super::super::tests::pairs(&[("<<", "a"), ("NULL", "b")]));
-        assert!(flat(&("[".repeat(500) + &"]".repeat(500))).is_err());
+        assert!(flatten_yaml(&format!("a: &a {open}{close}\nb: {open}*a{close}")).unwrap_err().contains("128 levels"));
+        assert_eq!(
+            flatten_yaml("'<<': a\nNULL: b").unwrap(),
+            super::super::tests::to_string_pairs(&[("<<", "a"), ("NULL", "b")])
+        );
+        assert!(flatten_yaml(&("[".repeat(500) + &"]".repeat(500))).is_err());
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_line() {
+    fn errors_name_their_line() {
         for (text, line) in [("a: 1\na: 2\n", "line 2"), ("a: [1\nb: 2\n", "line 2"), ("a: 1\n---\nb: 2\n", "line 2")] {
-            let refusal = flat(text).unwrap_err();
+            let refusal = flatten_yaml(text).unwrap_err();
             assert!(refusal.contains(line), "{text}: {refusal}");
         }
-        assert!(flat("- a\n").is_err() && flat("").is_err() && flat("just a text").is_err());
+        assert!(flatten_yaml("- a\n").is_err() && flatten_yaml("").is_err() && flatten_yaml("just a text").is_err());
     }
 }

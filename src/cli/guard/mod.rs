@@ -12,9 +12,9 @@ mod process;
 mod protocol;
 mod tree;
 
-use super::exit::{CliError, WRAPPER_FAILED, code_of};
-use super::signals::{Signals, typed};
-use protocol::{Channel, MARK, NAME, NEW_GROUP, Order, Report};
+use super::exit::{CliError, WRAPPER_FAILED, status_to_exit_code};
+use super::signals::{Signals, is_from_terminal};
+use protocol::{Channel, GUARD_ARGUMENT, GUARD_PROCESS_NAME, NEW_GROUP, Order, Report};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags, sendmsg};
 use rustix::process::{Signal, getpgrp};
 use std::ffi::OsString;
@@ -28,21 +28,21 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
-pub(super) use process::{arguments, run};
+pub(super) use process::{arguments_if_guard, run};
 
 /// Any sleep will do: it makes the runtime deliver the signals that have already arrived.
 const SIGNAL_DELIVERY: Duration = Duration::from_millis(1);
 
 /// The deadline for a command that depends only on this process: a hundred years, which still fits as a number of
 /// milliseconds.
-pub(super) const WITHOUT_END: Duration = Duration::from_secs(100 * 31_557_600);
+pub(super) const NO_DEADLINE: Duration = Duration::from_secs(100 * 31_557_600);
 
 /// A command and its guard. If this is dropped, the guard stops the command.
 #[derive(Debug)]
-pub(super) struct Guarded {
+pub(super) struct GuardedCommand {
     guard: Child,
     channel: Channel,
-    /// Kept here so that `ended` is cancel safe.
+    /// Kept here so that `wait_for_exit` is cancel safe.
     last_report: Option<Report>,
     /// Signals since the start, if the command shares our process group. Those sent to the group bypass the guard.
     signals: Option<Signals>,
@@ -50,26 +50,26 @@ pub(super) struct Guarded {
 
 /// How a command ended.
 #[derive(Debug)]
-pub(super) enum End {
-    Itself(ExitStatus),
+pub(super) enum CommandEnd {
+    Exited(ExitStatus),
     /// The guard stopped the command at its deadline.
     Stopped,
     /// The guard was killed, so the command may still be running.
-    Unguarded,
+    GuardKilled,
 }
 
-impl End {
+impl CommandEnd {
     /// Returns the wrapper's result, for a command that was not meant to be stopped.
-    pub(super) fn outcome(self) -> Result<(), CliError> {
-        let status = self.status()?;
-        if status.success() { Ok(()) } else { Err(CliError::Told(code_of(status))) }
+    pub(super) fn into_result(self) -> Result<(), CliError> {
+        let status = self.into_exit_status()?;
+        if status.success() { Ok(()) } else { Err(CliError::SilentExit(status_to_exit_code(status))) }
     }
 
-    pub(super) fn status(self) -> Result<ExitStatus, CliError> {
+    pub(super) fn into_exit_status(self) -> Result<ExitStatus, CliError> {
         let message = match self {
-            Self::Itself(status) => return Ok(status),
+            Self::Exited(status) => return Ok(status),
             Self::Stopped => "the command was stopped by its guard",
-            Self::Unguarded => "the command's guard was killed: it may run on",
+            Self::GuardKilled => "the command's guard was killed: it may run on",
         };
         Err(CliError::new(WRAPPER_FAILED, message))
     }
@@ -77,14 +77,14 @@ impl End {
 
 /// Gives client errors the exit code `WRAPPER_FAILED`, so that a wrapper's failures cannot be mistaken for its
 /// command's.
-pub(super) fn told_apart(outcome: Result<(), CliError>) -> Result<(), CliError> {
+pub(super) fn map_to_wrapper_failure(outcome: Result<(), CliError>) -> Result<(), CliError> {
     match outcome {
         Err(CliError::Client(error)) => Err(CliError::new(WRAPPER_FAILED, CliError::from(error).message())),
         outcome => outcome,
     }
 }
 
-impl Guarded {
+impl GuardedCommand {
     /// Starts a command in our process group, without a shell. `grace` is the time between SIGTERM and SIGKILL.
     pub(super) fn start(
         words: &[OsString],
@@ -93,7 +93,7 @@ impl Guarded {
         gone_by: Duration,
     ) -> std::io::Result<Self> {
         let signals = Some(Signals::listen().map_err(std::io::Error::other)?);
-        let mut guard = guard_command(words, getpgrp().as_raw_pid(), grace)?;
+        let mut guard = build_guard_command(words, getpgrp().as_raw_pid(), grace)?;
         guard.envs(environment.iter().map(|(name, value)| (*name, value)));
         Ok(Self { signals, ..Self::spawn(guard, std::io::stdin().as_fd(), gone_by)? })
     }
@@ -107,17 +107,17 @@ impl Guarded {
         grace: Duration,
     ) -> Result<Self, CliError> {
         let failed = |error| CliError::io("start the command", &error);
-        let mut guard = guard_command(words, NEW_GROUP, grace).map_err(failed)?;
+        let mut guard = build_guard_command(words, NEW_GROUP, grace).map_err(failed)?;
         for (name, value) in environment {
             match value {
                 Some(value) => guard.env(name, value),
                 None => guard.env_remove(name),
             };
         }
-        let mut command = Self::spawn(guard, stdin.as_fd(), WITHOUT_END).map_err(failed)?;
+        let mut command = Self::spawn(guard, stdin.as_fd(), NO_DEADLINE).map_err(failed)?;
         command.last_report = command.channel.receive().await;
         if let Some(Report::NotStarted { .. }) = command.last_report {
-            command.ended().await?;
+            command.wait_for_exit().await?;
         }
         Ok(command)
     }
@@ -134,40 +134,40 @@ impl Guarded {
         beside.push(SendAncillaryMessage::ScmRights(&fds));
         sendmsg(&socket, &[IoSlice::new(b"\n")], &mut beside, SendFlags::empty())?;
         let started = Self { guard, channel: Channel::new(socket)?, last_report: None, signals: None };
-        started.must_be_gone_by(gone_by);
+        started.set_deadline(gone_by);
         Ok(started)
     }
 
     /// Sets the command's deadline, in `host_time`. The guard enforces the last one it received.
-    pub(super) fn must_be_gone_by(&self, at: Duration) {
+    pub(super) fn set_deadline(&self, at: Duration) {
         self.channel.send(&Order::GoneBy(at));
     }
 
     /// Asks the guard to forward a signal to the command.
-    pub(super) fn signal(&self, signal: Signal) {
+    pub(super) fn forward_signal(&self, signal: Signal) {
         self.channel.send(&Order::Signal(signal.as_raw()));
     }
 
-    /// Sends `signal` to the whole process tree, and SIGKILL after the grace period.
+    /// Sends `forward_signal` to the whole process tree, and SIGKILL after the grace period.
     pub(super) fn stop(&self, signal: Signal) {
         self.channel.send(&Order::Stop(signal.as_raw()));
     }
 
     /// Waits for the command to exit, forwarding signals to it in the meantime. May be cancelled and called again until
     /// it has returned.
-    pub(super) async fn attended(&mut self, signals: &mut Signals) -> Result<End, CliError> {
+    pub(super) async fn wait_forwarding_signals(&mut self, signals: &mut Signals) -> Result<CommandEnd, CliError> {
         loop {
             tokio::select! {
-                end = self.ended() => return end,
-                signal = signals.next() => if !typed(signal) {
-                    self.signal(signal);
+                end = self.wait_for_exit() => return end,
+                signal = signals.next() => if !is_from_terminal(signal) {
+                    self.forward_signal(signal);
                 },
             }
         }
     }
 
     /// Waits for the command to exit. May be cancelled and called again until it has returned.
-    pub(super) async fn ended(&mut self) -> Result<End, CliError> {
+    pub(super) async fn wait_for_exit(&mut self) -> Result<CommandEnd, CliError> {
         loop {
             if let Some(Report::LeftProcesses) = self.last_report {
                 let order =
@@ -180,12 +180,12 @@ impl Guarded {
         }
         let status = self.guard.wait().await.map_err(|error| CliError::io("wait for the command", &error))?;
         match self.last_report.take() {
-            Some(Report::Exited(status)) => Ok(End::Itself(ExitStatus::from_raw(status))),
-            Some(Report::Stopped) => Ok(End::Stopped),
+            Some(Report::Exited(status)) => Ok(CommandEnd::Exited(ExitStatus::from_raw(status))),
+            Some(Report::Stopped) => Ok(CommandEnd::Stopped),
             Some(Report::NotStarted { message, code }) => Err(CliError::new(code, message)),
             // A guard dies of other signals only before it starts the command.
-            None if status.signal() != Some(Signal::KILL.as_raw()) => Ok(End::Itself(status)),
-            None | Some(Report::Started | Report::LeftProcesses) => Ok(End::Unguarded),
+            None if status.signal() != Some(Signal::KILL.as_raw()) => Ok(CommandEnd::Exited(status)),
+            None | Some(Report::Started | Report::LeftProcesses) => Ok(CommandEnd::GuardKilled),
         }
     }
 
@@ -195,14 +195,19 @@ impl Guarded {
     }
 }
 
-fn guard_command(words: &[OsString], group: i32, grace: Duration) -> std::io::Result<Command> {
-    let mut command = Command::new(own_program()?);
-    command.arg0(NAME).arg(MARK).arg(group.to_string()).arg(grace.as_millis().to_string()).args(words);
+fn build_guard_command(words: &[OsString], group: i32, grace: Duration) -> std::io::Result<Command> {
+    let mut command = Command::new(current_binary_path()?);
+    command
+        .arg0(GUARD_PROCESS_NAME)
+        .arg(GUARD_ARGUMENT)
+        .arg(group.to_string())
+        .arg(grace.as_millis().to_string())
+        .args(words);
     Ok(command)
 }
 
 /// Returns a path to the running binary, even if its file has been replaced since.
-fn own_program() -> std::io::Result<PathBuf> {
+fn current_binary_path() -> std::io::Result<PathBuf> {
     let running = Path::new("/proc/self/exe");
     if running.exists() { Ok(running.to_owned()) } else { std::env::current_exe() }
 }

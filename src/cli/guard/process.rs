@@ -4,10 +4,10 @@
 //! Users do not run it. A special first argument selects it before normal argument parsing, so it appears in neither
 //! help nor completions.
 
-use super::protocol::{Channel, MARK, NAME, NEW_GROUP, Order, Report};
+use super::protocol::{Channel, GUARD_ARGUMENT, GUARD_PROCESS_NAME, NEW_GROUP, Order, Report};
 use super::tree;
 use crate::cli::exit::{CliError, USAGE};
-use crate::cli::session::note;
+use crate::cli::session::print_note;
 use crate::cli::signals::Signals;
 use crate::env::host_time;
 use rustix::io::{FdFlags, fcntl_setfd};
@@ -25,33 +25,34 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Returns the guard's arguments if this process was started as a guard.
-pub(in crate::cli) fn arguments() -> Option<Vec<OsString>> {
+pub(in crate::cli) fn arguments_if_guard() -> Option<Vec<OsString>> {
     let mut arguments = std::env::args_os().skip(1);
-    (arguments.next()? == MARK).then(|| arguments.collect())
+    (arguments.next()? == GUARD_ARGUMENT).then(|| arguments.collect())
 }
 
 pub(in crate::cli) fn run(arguments: &[OsString]) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match runtime.and_then(|runtime| runtime.block_on(guard(arguments))) {
+    match runtime.and_then(|runtime| runtime.block_on(run_guard(arguments))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            note(&format!("error: {MARK} is for tenure itself: {error}"));
+            print_note(&format!("error: {GUARD_ARGUMENT} is for tenure itself: {error}"));
             ExitCode::from(USAGE)
         }
     }
 }
 
-async fn guard(arguments: &[OsString]) -> std::io::Result<()> {
-    let (Some(group), Some(grace_ms), Some(program)) = (number(arguments, 0), number(arguments, 1), arguments.get(2))
+async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
+    let (Some(group), Some(grace_ms), Some(program)) =
+        (parse_argument(arguments, 0), parse_argument(arguments, 1), arguments.get(2))
     else {
         return Err(ErrorKind::InvalidInput.into());
     };
     let grace = Duration::from_millis(grace_ms);
     let socket = UnixStream::from(std::io::stdin().as_fd().try_clone_to_owned()?);
-    let stdin = receive(&socket)?;
+    let stdin = receive_stdin_fd(&socket)?;
     #[cfg(target_os = "linux")]
     {
-        let name = std::ffi::CString::new(NAME)?;
+        let name = std::ffi::CString::new(GUARD_PROCESS_NAME)?;
         // If a sandbox denies these calls, the guard has a different name, and orphaned descendants are not stopped.
         rustix::thread::set_name(&name).ok();
         rustix::process::set_child_subreaper(Some(getpid())).ok();
@@ -67,11 +68,11 @@ async fn guard(arguments: &[OsString]) -> std::io::Result<()> {
             Ok(child) => {
                 channel.send(&Report::Started);
                 let (command, leads_group) = (Pid::from_child(&child), group == NEW_GROUP);
-                let guard = Guard { command, leads_group, grace, signals, children, status: None };
-                guard.watch_over(&mut channel, gone_by).await
+                let guard = Guard { command, leads_group, grace, signals, child_signals: children, status: None };
+                guard.supervise(&mut channel, gone_by).await
             }
             Err(error) => {
-                let error = CliError::not_started(program, &error);
+                let error = CliError::from_spawn_error(program, &error);
                 Report::NotStarted { message: error.to_string(), code: error.exit_code() }
             }
         },
@@ -81,12 +82,12 @@ async fn guard(arguments: &[OsString]) -> std::io::Result<()> {
     Ok(())
 }
 
-fn number<T: FromStr>(arguments: &[OsString], at: usize) -> Option<T> {
+fn parse_argument<T: FromStr>(arguments: &[OsString], at: usize) -> Option<T> {
     arguments.get(at)?.to_str()?.parse().ok()
 }
 
 /// Receives the file descriptor for the command's standard input.
-fn receive(socket: &UnixStream) -> std::io::Result<OwnedFd> {
+fn receive_stdin_fd(socket: &UnixStream) -> std::io::Result<OwnedFd> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut beside = RecvAncillaryBuffer::new(&mut space);
     recvmsg(socket, &mut [IoSliceMut::new(&mut [0])], &mut beside, RecvFlags::empty())?;
@@ -104,7 +105,7 @@ struct Guard {
     leads_group: bool,
     grace: Duration,
     signals: Signals,
-    children: tokio::signal::unix::Signal,
+    child_signals: tokio::signal::unix::Signal,
     /// Set once the command has been reaped.
     status: Option<ExitStatus>,
 }
@@ -112,7 +113,7 @@ struct Guard {
 impl Guard {
     /// Returns when the whole process tree has ended. The exception is a command that exits without an interruption:
     /// a daemon that it started runs on.
-    async fn watch_over(mut self, channel: &mut Channel, mut gone_by: Duration) -> Report {
+    async fn supervise(mut self, channel: &mut Channel, mut gone_by: Duration) -> Report {
         let (mut is_interrupted, mut is_wrapper_gone) = (false, false);
         let stop_with = loop {
             if self.status.is_some_and(|status| is_interrupted || status.signal().is_some()) {
@@ -123,11 +124,11 @@ impl Guard {
                 biased;
                 signal = self.signals.next() => {
                     is_interrupted = true;
-                    self.forward(signal);
+                    self.forward_signal(signal);
                 }
-                _ = self.children.recv(), if self.status.is_none() => {
+                _ = self.child_signals.recv(), if self.status.is_none() => {
                     if !self.reap_children() {
-                        return self.report();
+                        return self.final_report();
                     }
                     if self.status.is_some() {
                         channel.send(&Report::LeftProcesses);
@@ -135,9 +136,9 @@ impl Guard {
                 }
                 order = channel.receive() => match order {
                     Some(Order::GoneBy(at)) => gone_by = at,
-                    Some(Order::Signal(signal)) => self.forward(to_signal(signal)),
+                    Some(Order::Signal(signal)) => self.forward_signal(to_signal(signal)),
                     Some(Order::Stop(signal)) => break to_signal(signal),
-                    Some(Order::Detach) => return self.report(),
+                    Some(Order::Detach) => return self.final_report(),
                     None => {
                         is_wrapper_gone = true;
                         break Signal::TERM;
@@ -146,14 +147,15 @@ impl Guard {
                 () = tokio::time::sleep(left) => break Signal::TERM,
             }
         };
-        tree::stop(|signal| self.forward(signal), stop_with, gone_by.min(host_time() + self.grace)).await;
+        tree::stop_descendants(|signal| self.forward_signal(signal), stop_with, gone_by.min(host_time() + self.grace))
+            .await;
         if is_wrapper_gone {
-            note("tenure was killed: the command that it ran was stopped");
+            print_note("tenure was killed: the command that it ran was stopped");
         }
-        self.report()
+        self.final_report()
     }
 
-    fn forward(&self, signal: Signal) {
+    fn forward_signal(&self, signal: Signal) {
         // Once the command is reaped, its id may belong to another process.
         if self.status.is_none() {
             let kill = if self.leads_group { kill_process_group } else { kill_process };
@@ -175,7 +177,7 @@ impl Guard {
         }
     }
 
-    fn report(&self) -> Report {
+    fn final_report(&self) -> Report {
         self.status.map_or(Report::Stopped, |status| Report::Exited(status.into_raw()))
     }
 }

@@ -11,9 +11,9 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 
 /// The guard's name in `ps`. It differs from ours, so that after every `tenure` is killed by name the guard can still
 /// stop the command.
-pub(super) const NAME: &str = "command-guard";
+pub(super) const GUARD_PROCESS_NAME: &str = "command-guard";
 /// The first argument that starts a guard. It is not a command that users would type.
-pub(super) const MARK: &str = "__guard";
+pub(super) const GUARD_ARGUMENT: &str = "__guard";
 /// The process group id that asks for a new group.
 pub(super) const NEW_GROUP: i32 = 0;
 

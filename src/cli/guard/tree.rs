@@ -9,14 +9,14 @@ use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait};
 use std::time::Duration;
 
 /// Interval for polling whether all processes have exited. It backs off for those that survive SIGKILL.
-const LOOK: Duration = Duration::from_millis(10);
-const LOOK_MAX: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// Sends `first` to all descendants, and SIGKILL from `kill_at` on, until this process has no more children.
 /// Falls back to `signal_command` where descendants cannot be listed.
-pub(super) async fn stop(signal_command: impl Fn(Signal), first: Signal, kill_at: Duration) {
+pub(super) async fn stop_descendants(signal_command: impl Fn(Signal), first: Signal, kill_at: Duration) {
     let signal_all = |signal| {
-        let Some(all) = descendants() else { return signal_command(signal) };
+        let Some(all) = list_descendants() else { return signal_command(signal) };
         for pid in all {
             // A process may have just exited, or belong to another user, so errors are ignored.
             kill_process(pid, signal).ok();
@@ -25,7 +25,7 @@ pub(super) async fn stop(signal_command: impl Fn(Signal), first: Signal, kill_at
     signal_all(first);
     // Resume stopped processes, so that they receive the signal too.
     signal_all(Signal::CONT);
-    let mut pause = LOOK;
+    let mut pause = POLL_INTERVAL;
     loop {
         match wait(WaitOptions::NOHANG) {
             Ok(Some(_)) => continue,
@@ -34,14 +34,14 @@ pub(super) async fn stop(signal_command: impl Fn(Signal), first: Signal, kill_at
         }
         if host_time() >= kill_at {
             signal_all(Signal::KILL);
-            pause = (2 * pause).min(LOOK_MAX);
+            pause = (2 * pause).min(POLL_INTERVAL_MAX);
         }
         tokio::time::sleep(pause).await;
     }
 }
 
 /// Returns all descendants of this process, or `None` if processes or their ids cannot be listed here.
-fn descendants() -> Option<Vec<Pid>> {
+fn list_descendants() -> Option<Vec<Pid>> {
     let own = std::fs::read_link("/proc/self").ok()?;
     // A `/proc` mounted from outside a container has different process ids.
     if own.to_str()?.parse().ok() != Some(std::process::id()) {
@@ -52,13 +52,13 @@ fn descendants() -> Option<Vec<Pid>> {
         let pid = entry.file_name().to_str()?.parse().ok()?;
         // The name is truncated to 15 bytes, possibly in the middle of a character.
         let stat = std::fs::read(entry.path().join("stat")).ok()?;
-        Some(Process { pid: Pid::from_raw(pid)?, parent: parent(&String::from_utf8_lossy(&stat))? })
+        Some(Process { pid: Pid::from_raw(pid)?, parent: parse_parent_pid(&String::from_utf8_lossy(&stat))? })
     });
-    Some(below(&all.collect::<Vec<_>>(), getpid()))
+    Some(find_descendants(&all.collect::<Vec<_>>(), getpid()))
 }
 
 /// Parses the parent id from a `/proc/…/stat` line, `pid (name) state parent`. The name may contain anything.
-fn parent(stat: &str) -> Option<Pid> {
+fn parse_parent_pid(stat: &str) -> Option<Pid> {
     Pid::from_raw(stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()?)
 }
 
@@ -68,7 +68,7 @@ struct Process {
 }
 
 /// Returns the descendants of `root`.
-fn below(all: &[Process], root: Pid) -> Vec<Pid> {
+fn find_descendants(all: &[Process], root: Pid) -> Vec<Pid> {
     let mut found = vec![root];
     let mut at = 0;
     while let Some(parent) = found.get(at).copied() {
@@ -87,11 +87,11 @@ mod tests {
     }
 
     #[test]
-    fn names_of_processes_hold_anything() {
-        assert_eq!(parent("12 (sh) S 7 12 12 0"), Some(pid(7)));
-        assert_eq!(parent("12 (a) Z 1 (b) c) R 7 12"), Some(pid(7)));
+    fn parent_pid_is_parsed_whatever_the_process_name() {
+        assert_eq!(parse_parent_pid("12 (sh) S 7 12 12 0"), Some(pid(7)));
+        assert_eq!(parse_parent_pid("12 (a) Z 1 (b) c) R 7 12"), Some(pid(7)));
         for none in ["1 (init) S 0 1 1", "", "12 sh S 7"] {
-            assert_eq!(parent(none), None, "{none}");
+            assert_eq!(parse_parent_pid(none), None, "{none}");
         }
     }
 
@@ -99,7 +99,7 @@ mod tests {
     fn descendants_are_found_in_any_order() {
         let all = [(9, 5), (5, 3), (3, 1), (4, 1), (6, 4), (7, 2), (8, 3)]
             .map(|(child, of)| Process { pid: pid(child), parent: pid(of) });
-        assert_eq!(below(&all, pid(1)), [3, 4, 5, 8, 6, 9].map(pid));
-        assert_eq!(below(&all, pid(9)), []);
+        assert_eq!(find_descendants(&all, pid(1)), [3, 4, 5, 8, 6, 9].map(pid));
+        assert_eq!(find_descendants(&all, pid(9)), []);
     }
 }

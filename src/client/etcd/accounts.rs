@@ -5,7 +5,7 @@ use super::pb::etcdserverpb as etcd;
 use super::{Etcd, EtcdError};
 
 /// Returns true if the object was created, and false if it already existed.
-fn made<T>(answer: Result<T, EtcdError>) -> Result<bool, EtcdError> {
+fn to_was_created<T>(answer: Result<T, EtcdError>) -> Result<bool, EtcdError> {
     match answer {
         Err(EtcdError::Refused { message, .. }) if message.contains("already exists") => Ok(false),
         answer => answer.map(|_| true),
@@ -13,7 +13,7 @@ fn made<T>(answer: Result<T, EtcdError>) -> Result<bool, EtcdError> {
 }
 
 /// Treats an error that contains `nothing` as success, because there was nothing to do.
-fn done<T>(answer: Result<T, EtcdError>, nothing: &str) -> Result<(), EtcdError> {
+fn ignore_error_containing<T>(answer: Result<T, EtcdError>, nothing: &str) -> Result<(), EtcdError> {
     match answer {
         Err(EtcdError::Refused { message, .. }) if message.contains(nothing) => Ok(()),
         answer => answer.map(drop),
@@ -22,7 +22,7 @@ fn done<T>(answer: Result<T, EtcdError>, nothing: &str) -> Result<(), EtcdError>
 
 macro_rules! ask {
     ($self:ident . $method:ident($request:expr)) => {
-        $self.answered(client!($self, auth_client::AuthClient).$method($request)).await
+        $self.call_with_timeout(client!($self, auth_client::AuthClient).$method($request)).await
     };
 }
 
@@ -36,7 +36,7 @@ impl Etcd {
     }
 
     /// Returns a user's roles, or `None` if the user does not exist.
-    pub async fn roles_of(&self, user: &str) -> Result<Option<Vec<String>>, EtcdError> {
+    pub async fn user_roles(&self, user: &str) -> Result<Option<Vec<String>>, EtcdError> {
         match ask!(self.user_get(etcd::AuthUserGetRequest { name: user.to_owned() })) {
             Err(EtcdError::Refused { message, .. }) if message.contains("user name not found") => Ok(None),
             answer => answer.map(|user| Some(user.roles)),
@@ -44,7 +44,7 @@ impl Etcd {
     }
 
     /// Returns a role's permissions, or `None` if the role does not exist.
-    pub async fn permissions(&self, role: &str) -> Result<Option<Vec<Permission>>, EtcdError> {
+    pub async fn role_permissions(&self, role: &str) -> Result<Option<Vec<Permission>>, EtcdError> {
         match ask!(self.role_get(etcd::AuthRoleGetRequest { role: role.to_owned() })) {
             Err(EtcdError::Refused { message, .. }) if message.contains("role name not found") => Ok(None),
             answer => answer.map(|role| Some(role.perm)),
@@ -55,42 +55,42 @@ impl Etcd {
     pub async fn add_user(&self, name: &str, password: String) -> Result<bool, EtcdError> {
         let options = Some(UserAddOptions { no_password: false });
         let request = etcd::AuthUserAddRequest { name: name.to_owned(), password, options, ..Default::default() };
-        made(ask!(self.user_add(request)))
+        to_was_created(ask!(self.user_add(request)))
     }
 
     pub async fn delete_user(&self, name: &str) -> Result<(), EtcdError> {
         let request = etcd::AuthUserDeleteRequest { name: name.to_owned() };
-        done(ask!(self.user_delete(request)), "user name not found")
+        ignore_error_containing(ask!(self.user_delete(request)), "user name not found")
     }
 
-    pub async fn give_role(&self, user: &str, role: &str) -> Result<(), EtcdError> {
+    pub async fn grant_role(&self, user: &str, role: &str) -> Result<(), EtcdError> {
         let request = etcd::AuthUserGrantRoleRequest { user: user.to_owned(), role: role.to_owned() };
         ask!(self.user_grant_role(request)).map(drop)
     }
 
-    pub async fn take_role(&self, user: &str, role: &str) -> Result<(), EtcdError> {
+    pub async fn revoke_role(&self, user: &str, role: &str) -> Result<(), EtcdError> {
         let request = etcd::AuthUserRevokeRoleRequest { name: user.to_owned(), role: role.to_owned() };
-        done(ask!(self.user_revoke_role(request)), "role is not granted")
+        ignore_error_containing(ask!(self.user_revoke_role(request)), "role is not granted")
     }
 
     /// Adds a role. Returns false if it already exists.
     pub async fn add_role(&self, name: &str) -> Result<bool, EtcdError> {
-        made(ask!(self.role_add(etcd::AuthRoleAddRequest { name: name.to_owned() })))
+        to_was_created(ask!(self.role_add(etcd::AuthRoleAddRequest { name: name.to_owned() })))
     }
 
     pub async fn delete_role(&self, name: &str) -> Result<(), EtcdError> {
         let request = etcd::AuthRoleDeleteRequest { role: name.to_owned() };
-        done(ask!(self.role_delete(request)), "role name not found")
+        ignore_error_containing(ask!(self.role_delete(request)), "role name not found")
     }
 
-    pub async fn permit(&self, role: &str, permission: Permission) -> Result<(), EtcdError> {
+    pub async fn grant_permission(&self, role: &str, permission: Permission) -> Result<(), EtcdError> {
         let request = etcd::AuthRoleGrantPermissionRequest { name: role.to_owned(), perm: Some(permission) };
         ask!(self.role_grant_permission(request)).map(drop)
     }
 
-    pub async fn forbid(&self, role: &str, permission: Permission) -> Result<(), EtcdError> {
+    pub async fn revoke_permission(&self, role: &str, permission: Permission) -> Result<(), EtcdError> {
         let Permission { key, range_end, .. } = permission;
         let request = etcd::AuthRoleRevokePermissionRequest { role: role.to_owned(), key, range_end };
-        done(ask!(self.role_revoke_permission(request)), "permission is not granted")
+        ignore_error_containing(ask!(self.role_revoke_permission(request)), "permission is not granted")
     }
 }

@@ -13,11 +13,11 @@ use tokio::sync::mpsc;
 use tonic::Streaming;
 
 /// How many renewals can be queued for the connection.
-const ASKED_MAX: usize = 4;
+const QUEUED_REQUESTS_MAX: usize = 4;
 
 /// A range to read.
 #[derive(Debug, Clone, Default)]
-pub struct Span {
+pub struct RangeQuery {
     pub key: Bytes,
     /// The end of the range. Empty means only `key`.
     pub end: Bytes,
@@ -29,7 +29,7 @@ pub struct Span {
 
 /// The size of a range response, and its revision.
 #[derive(Debug, Clone, Copy)]
-pub struct Counted {
+pub struct RangeSummary {
     pub kvs: usize,
     pub count: u64,
     pub revision: i64,
@@ -38,14 +38,14 @@ pub struct Counted {
 impl Etcd {
     pub async fn put(&self, key: Bytes, value: Bytes) -> Result<(), EtcdError> {
         let request = etcd::PutRequest { key, value, ..Default::default() };
-        self.answered(client!(self, kv_client::KvClient).put(request)).await.map(drop)
+        self.call_with_timeout(client!(self, kv_client::KvClient).put(request)).await.map(drop)
     }
 
-    pub async fn read(&self, span: Span) -> Result<Counted, EtcdError> {
-        let Span { key, end, limit, serializable, count_only } = span;
+    pub async fn read_range_summary(&self, span: RangeQuery) -> Result<RangeSummary, EtcdError> {
+        let RangeQuery { key, end, limit, serializable, count_only } = span;
         let request = etcd::RangeRequest { key, range_end: end, limit, serializable, count_only, ..Default::default() };
-        let answer = self.answered(client!(self, kv_client::KvClient).range(request)).await?;
-        Ok(Counted {
+        let answer = self.call_with_timeout(client!(self, kv_client::KvClient).range(request)).await?;
+        Ok(RangeSummary {
             kvs: answer.kvs.len(),
             count: u64::try_from(answer.count).unwrap_or_default(),
             revision: answer.header.map_or(0, |header| header.revision),
@@ -54,75 +54,77 @@ impl Etcd {
 
     /// Acquires a lock without a timeout, and returns the key that holds it.
     pub async fn lock(&self, name: Bytes, lease: i64) -> Result<Bytes, EtcdError> {
-        let mut client = v3lockpb::lock_client::LockClient::new(self.signed_channel());
+        let mut client = v3lockpb::lock_client::LockClient::new(self.authenticated_channel());
         let answer = client.lock(v3lockpb::LockRequest { name, lease }).await;
-        Ok(answer.map_err(|status| self.failed(&status))?.into_inner().key)
+        Ok(answer.map_err(|status| self.status_to_error(&status))?.into_inner().key)
     }
 
     pub async fn unlock(&self, key: Bytes) -> Result<(), EtcdError> {
-        let mut client = v3lockpb::lock_client::LockClient::new(self.signed_channel());
-        self.answered(client.unlock(v3lockpb::UnlockRequest { key })).await.map(drop)
+        let mut client = v3lockpb::lock_client::LockClient::new(self.authenticated_channel());
+        self.call_with_timeout(client.unlock(v3lockpb::UnlockRequest { key })).await.map(drop)
     }
 
     /// Opens a keep-alive stream by renewing the lease `first`.
-    pub async fn renewals(&self, first: i64) -> Result<Renewals, EtcdError> {
-        Renewals::open(self, first).await
+    pub async fn open_keep_alive_stream(&self, first: i64) -> Result<KeepAliveStream, EtcdError> {
+        KeepAliveStream::open(self, first).await
     }
 
     /// Opens one stream with a watch for each key. They start at revision `from`, or now if that is 0.
-    pub async fn watches(&self, keys: Vec<Bytes>, from: i64) -> Result<Watches, EtcdError> {
-        Watches::open(self, keys.into_iter().map(|key| create_watch(key, Bytes::new(), from)).collect()).await
+    pub async fn watch_keys(&self, keys: Vec<Bytes>, from: i64) -> Result<Watches, EtcdError> {
+        Watches::open(self, keys.into_iter().map(|key| build_create_watch_request(key, Bytes::new(), from)).collect())
+            .await
     }
 
-    /// Like `watches`, but for one range.
+    /// Like `watch_keys`, but for one range.
     pub async fn watch_range(&self, (key, end): (Bytes, Bytes), from: i64) -> Result<Watches, EtcdError> {
-        Watches::open(self, vec![create_watch(key, end, from)]).await
+        Watches::open(self, vec![build_create_watch_request(key, end, from)]).await
     }
 }
 
-fn create_watch(key: Bytes, range_end: Bytes, start_revision: i64) -> etcd::WatchRequest {
+fn build_create_watch_request(key: Bytes, range_end: Bytes, start_revision: i64) -> etcd::WatchRequest {
     let create = etcd::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
     etcd::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
 }
 
 /// Renews leases one at a time on a single stream.
 #[derive(Debug)]
-pub struct Renewals {
+pub struct KeepAliveStream {
     etcd: Etcd,
-    questions: mpsc::Sender<etcd::LeaseKeepAliveRequest>,
-    answers: Streaming<etcd::LeaseKeepAliveResponse>,
+    requests: mpsc::Sender<etcd::LeaseKeepAliveRequest>,
+    responses: Streaming<etcd::LeaseKeepAliveResponse>,
 }
 
-impl Renewals {
+impl KeepAliveStream {
     async fn open(etcd: &Etcd, first: i64) -> Result<Self, EtcdError> {
-        let (questions, mut asked) = mpsc::channel(ASKED_MAX);
+        let (questions, mut asked) = mpsc::channel(QUEUED_REQUESTS_MAX);
         // etcd does not open the stream until its first response, so queue a request first.
         questions.try_send(etcd::LeaseKeepAliveRequest { id: first }).ok();
         let mut client = client!(etcd, lease_client::LeaseClient);
-        let answers = etcd.answered(client.lease_keep_alive(stream::poll_fn(move |cx| asked.poll_recv(cx)))).await?;
-        let mut this = Self { etcd: etcd.clone(), questions, answers };
-        this.answer().await?;
+        let answers =
+            etcd.call_with_timeout(client.lease_keep_alive(stream::poll_fn(move |cx| asked.poll_recv(cx)))).await?;
+        let mut this = Self { etcd: etcd.clone(), requests: questions, responses: answers };
+        this.wait_for_renewal().await?;
         Ok(this)
     }
 
     pub async fn renew(&mut self, id: i64) -> Result<(), EtcdError> {
-        if self.questions.send(etcd::LeaseKeepAliveRequest { id }).await.is_err() {
-            return Err(self.ended());
+        if self.requests.send(etcd::LeaseKeepAliveRequest { id }).await.is_err() {
+            return Err(self.stream_ended_error());
         }
-        self.answer().await
+        self.wait_for_renewal().await
     }
 
-    async fn answer(&mut self) -> Result<(), EtcdError> {
-        let answer = self.answers.message().await.map_err(|status| self.etcd.failed(&status))?;
-        let answer = answer.ok_or_else(|| self.ended())?;
+    async fn wait_for_renewal(&mut self) -> Result<(), EtcdError> {
+        let answer = self.responses.message().await.map_err(|status| self.etcd.status_to_error(&status))?;
+        let answer = answer.ok_or_else(|| self.stream_ended_error())?;
         if answer.ttl > 0 {
             return Ok(());
         }
-        Err(EtcdError::LeaseNotFound { endpoint: self.etcd.name(), id: answer.id })
+        Err(EtcdError::LeaseNotFound { endpoint: self.etcd.current_endpoint_url(), id: answer.id })
     }
 
-    fn ended(&self) -> EtcdError {
-        EtcdError::Unavailable { endpoint: self.etcd.name(), message: "the stream ended".to_owned() }
+    fn stream_ended_error(&self) -> EtcdError {
+        EtcdError::Unavailable { endpoint: self.etcd.current_endpoint_url(), message: "the stream ended".to_owned() }
     }
 }
 
@@ -130,9 +132,9 @@ impl Renewals {
 #[derive(Debug)]
 pub struct Watches {
     etcd: Etcd,
-    answers: Streaming<etcd::WatchResponse>,
+    responses: Streaming<etcd::WatchResponse>,
     /// Events that arrived before the last watch was created.
-    early: VecDeque<Vec<Event>>,
+    buffered_events: VecDeque<Vec<Event>>,
 }
 
 impl Watches {
@@ -141,15 +143,15 @@ impl Watches {
         let count = requests.len();
         let asked = stream::iter(requests).chain(stream::pending());
         let mut client =
-            etcd::watch_client::WatchClient::new(etcd.signed_channel()).max_decoding_message_size(usize::MAX);
-        let answers = etcd.answered(client.watch(asked)).await?;
-        let mut this = Self { etcd: etcd.clone(), answers, early: VecDeque::new() };
+            etcd::watch_client::WatchClient::new(etcd.authenticated_channel()).max_decoding_message_size(usize::MAX);
+        let answers = etcd.call_with_timeout(client.watch(asked)).await?;
+        let mut this = Self { etcd: etcd.clone(), responses: answers, buffered_events: VecDeque::new() };
         let mut made = 0;
         while made < count {
-            let answer = this.answer().await?;
+            let answer = this.next_response().await?;
             made += usize::from(answer.created);
             if !answer.events.is_empty() {
-                this.early.push_back(answer.events);
+                this.buffered_events.push_back(answer.events);
             }
         }
         Ok(this)
@@ -157,23 +159,26 @@ impl Watches {
 
     /// Returns the next events from any of the watches. It is cancel-safe.
     pub async fn next(&mut self) -> Result<Vec<Event>, EtcdError> {
-        if let Some(events) = self.early.pop_front() {
+        if let Some(events) = self.buffered_events.pop_front() {
             return Ok(events);
         }
         loop {
-            let answer = self.answer().await?;
+            let answer = self.next_response().await?;
             if !answer.events.is_empty() {
                 return Ok(answer.events);
             }
         }
     }
 
-    async fn answer(&mut self) -> Result<etcd::WatchResponse, EtcdError> {
-        let answer = self.answers.message().await.map_err(|status| self.etcd.failed(&status))?;
-        let ended = |message: &str| EtcdError::Unavailable { endpoint: self.etcd.name(), message: message.to_owned() };
+    async fn next_response(&mut self) -> Result<etcd::WatchResponse, EtcdError> {
+        let answer = self.responses.message().await.map_err(|status| self.etcd.status_to_error(&status))?;
+        let ended = |message: &str| EtcdError::Unavailable {
+            endpoint: self.etcd.current_endpoint_url(),
+            message: message.to_owned(),
+        };
         let answer = answer.ok_or_else(|| ended("the watch ended"))?;
         if answer.compact_revision > 0 {
-            return Err(EtcdError::Compacted { endpoint: self.etcd.name() });
+            return Err(EtcdError::Compacted { endpoint: self.etcd.current_endpoint_url() });
         }
         if answer.canceled { Err(ended(&answer.cancel_reason)) } else { Ok(answer) }
     }

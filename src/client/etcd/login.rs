@@ -33,13 +33,13 @@ impl fmt::Debug for Login {
 
 /// An interceptor that adds the credentials and the namespace to every request.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Signed {
+pub(super) struct AuthInterceptor {
     pub(super) authorization: Option<MetadataValue<Ascii>>,
     namespace: Option<MetadataValue<Ascii>>,
 }
 
-impl Signed {
-    pub(super) fn with(text: &str) -> Self {
+impl AuthInterceptor {
+    pub(super) fn from_authorization(text: &str) -> Self {
         // Text that was valid as a header is also valid as metadata.
         let authorization = text.parse::<MetadataValue<Ascii>>().ok().map(|mut value| {
             value.set_sensitive(true);
@@ -49,7 +49,7 @@ impl Signed {
     }
 }
 
-impl Interceptor for Signed {
+impl Interceptor for AuthInterceptor {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(value) = &self.authorization {
             request.metadata_mut().insert("authorization", value.clone());
@@ -67,23 +67,23 @@ impl Login {
     }
 
     /// Returns the interceptor to use before any login.
-    pub(super) fn shown(&self) -> Signed {
+    pub(super) fn initial_interceptor(&self) -> AuthInterceptor {
         match self {
-            Self::Shown(credentials) => Signed {
+            Self::Shown(credentials) => AuthInterceptor {
                 namespace: credentials.namespace().and_then(|name| name.parse().ok()),
-                ..credentials.authorization().map_or_else(Signed::default, Signed::with)
+                ..credentials.authorization().map_or_else(AuthInterceptor::default, AuthInterceptor::from_authorization)
             },
-            Self::Nobody | Self::Password { .. } => Signed::default(),
+            Self::Nobody | Self::Password { .. } => AuthInterceptor::default(),
         }
     }
 }
 
 /// Returns true if an error message means that a once valid token has expired or is outdated.
-pub(super) fn has_ended(message: &str) -> bool {
+pub(super) fn is_token_expired_message(message: &str) -> bool {
     message.contains("invalid auth token") || message.contains("revision of auth store is old")
 }
 
-pub(super) fn is_refused(message: &str) -> bool {
+pub(super) fn is_login_rejected_message(message: &str) -> bool {
     message.contains("user name is empty") || message.contains("authentication failed")
 }
 
@@ -92,11 +92,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_secret_is_shown() {
+    fn debug_output_hides_passwords_and_tokens() {
         let login = Login::Password { name: "root".into(), password: "canary".into() };
-        let shown = Login::Shown(Credentials::token("canary").unwrap());
-        assert!(!format!("{login:?} {shown:?} {:?}", Signed::with("canary")).contains("canary"));
-        assert!(Signed::with("canary").call(Request::new(())).unwrap().metadata().contains_key("authorization"));
-        assert!(Signed::default().call(Request::new(())).unwrap().metadata().is_empty());
+        let shown = Login::Shown(Credentials::from_token("canary").unwrap());
+        assert!(!format!("{login:?} {shown:?} {:?}", AuthInterceptor::from_authorization("canary")).contains("canary"));
+        assert!(
+            AuthInterceptor::from_authorization("canary")
+                .call(Request::new(()))
+                .unwrap()
+                .metadata()
+                .contains_key("authorization")
+        );
+        assert!(AuthInterceptor::default().call(Request::new(())).unwrap().metadata().is_empty());
     }
 }

@@ -1,7 +1,7 @@
 //! A client for etcd's gRPC API, covering what is needed to copy or benchmark a store. It works with etcd and with
 //! Tenure members.
 //!
-//! Calls have a timeout, except `lock`, which waits until the lock is free, and `about`, which `connect` calls. For a
+//! Calls have a timeout, except `lock`, which waits until the lock is free, and `fetch_server_info`, which `connect` calls. For a
 //! watch or keep-alive stream that is returned to the caller, the timeout covers only the call that opens it, and not
 //! the responses on it.
 //!
@@ -11,7 +11,7 @@
 /// Creates a client for one gRPC service. The macro must be defined above the modules that use it.
 macro_rules! client {
     ($self:ident, $module:ident :: $client:ident) => {
-        etcd::$module::$client::new($self.signed_channel())
+        etcd::$module::$client::new($self.authenticated_channel())
             .max_decoding_message_size(usize::MAX)
             .max_encoding_message_size(usize::MAX)
     };
@@ -24,8 +24,10 @@ mod load;
 mod login;
 pub mod pb;
 
+#[doc(hidden)]
+pub use crate::client::compat::client_etcd::*;
 pub use changes::{Change, Changes};
-pub use load::{Counted, Renewals, Span, Watches};
+pub use load::{KeepAliveStream, RangeQuery, RangeSummary, Watches};
 pub use login::Login;
 
 use super::Endpoint;
@@ -33,7 +35,7 @@ use crate::net::root_cause;
 use bytes::Bytes;
 use dial::Dialler;
 use futures_util::stream;
-use login::Signed;
+use login::AuthInterceptor;
 use pb::etcdserverpb as etcd;
 use pb::mvccpb::KeyValue;
 use std::future::Future;
@@ -43,19 +45,19 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-const CONNECT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of a call. It is long enough for a page of large values on a slow connection.
-const CALL: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The HTTP/2 flow-control windows of one stream and of the whole connection.
 const STREAM_WINDOW: u32 = 1 << 20;
-const WINDOW: u32 = 8 << 20;
+const CONNECTION_WINDOW: u32 = 8 << 20;
 /// As both key and `range_end`, this means all keys.
-const ALL: &[u8] = b"\0";
+const ALL_KEYS: &[u8] = b"\0";
 
 /// Converts a range's end to etcd's `range_end`. An open end cannot be left empty, because that means a single key.
 #[must_use]
 pub fn range_end(end: Option<Bytes>) -> Bytes {
-    end.unwrap_or(Bytes::from_static(ALL))
+    end.unwrap_or(Bytes::from_static(ALL_KEYS))
 }
 
 #[derive(Debug, Clone, Error)]
@@ -86,12 +88,12 @@ pub struct Etcd {
     current: usize,
     channel: Channel,
     login: Login,
-    signed: Signed,
+    interceptor: AuthInterceptor,
 }
 
 /// The server's cluster id and version, from `Status`.
 #[derive(Debug, Clone)]
-pub struct About {
+pub struct ServerInfo {
     pub cluster_id: u64,
     pub version: String,
 }
@@ -115,7 +117,7 @@ pub enum Write {
 impl EtcdError {
     /// Returns true if a retry may succeed later, on another endpoint, or after logging in again.
     #[must_use]
-    pub fn may_pass(&self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         matches!(self, Self::Unavailable { .. } | Self::LoggedOut { .. })
     }
 }
@@ -129,7 +131,7 @@ impl Write {
     }
 
     #[must_use]
-    pub fn bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         match self {
             Self::Put { key, value, .. } => key.len() + value.len(),
             Self::Delete { key } => key.len(),
@@ -142,15 +144,15 @@ impl Etcd {
     ///
     /// # Errors
     /// No endpoint responds, the server is not an etcd, or the login is refused.
-    pub async fn connect(endpoints: Vec<Endpoint>, login: Login) -> Result<(Self, About), EtcdError> {
+    pub async fn connect(endpoints: Vec<Endpoint>, login: Login) -> Result<(Self, ServerInfo), EtcdError> {
         let mut failure = EtcdError::Usage("there is no endpoint to talk to".to_owned());
         for current in 0..endpoints.len() {
             match Self::dial(&endpoints[current]).await {
                 Ok(channel) => {
-                    let signed = login.shown();
-                    let mut this = Self { endpoints, current, channel, login, signed };
+                    let signed = login.initial_interceptor();
+                    let mut this = Self { endpoints, current, channel, login, interceptor: signed };
                     this.log_in().await?;
-                    let about = this.about().await?;
+                    let about = this.fetch_server_info().await?;
                     return Ok((this, about));
                 }
                 Err(error) => failure = error,
@@ -162,7 +164,7 @@ impl Etcd {
     /// Whether a name and password were exchanged for a token.
     #[must_use]
     pub fn is_logged_in(&self) -> bool {
-        self.login.is_password() && self.signed.authorization.is_some()
+        self.login.is_password() && self.interceptor.authorization.is_some()
     }
 
     /// Exchanges the name and password for a token, if the server requires authentication.
@@ -170,11 +172,11 @@ impl Etcd {
         let Login::Password { name, password } = &self.login else { return Ok(()) };
         let request = etcd::AuthenticateRequest { name: name.clone(), password: password.clone() };
         let mut client = etcd::auth_client::AuthClient::new(self.channel());
-        self.signed = match self.answered(client.authenticate(request)).await {
-            Ok(answer) => Signed::with(&answer.token),
+        self.interceptor = match self.call_with_timeout(client.authenticate(request)).await {
+            Ok(answer) => AuthInterceptor::from_authorization(&answer.token),
             // Authentication is off, so no token is needed.
             Err(EtcdError::Refused { message, .. }) if message.contains("authentication is not enabled") => {
-                Signed::default()
+                AuthInterceptor::default()
             }
             Err(error) => return Err(error),
         };
@@ -190,12 +192,17 @@ impl Etcd {
         let url = format!("http://{}", endpoint.authority());
         let dialled = tonic::transport::Endpoint::from_shared(url).map_err(unavailable)?;
         // Many large responses can be in flight at once, and none should have to wait for another's window.
-        let dialled = dialled.initial_stream_window_size(STREAM_WINDOW).initial_connection_window_size(WINDOW);
-        dialled.connect_timeout(CONNECT).connect_with_connector(Dialler(endpoint.clone())).await.map_err(unavailable)
+        let dialled =
+            dialled.initial_stream_window_size(STREAM_WINDOW).initial_connection_window_size(CONNECTION_WINDOW);
+        dialled
+            .connect_timeout(CONNECT_TIMEOUT)
+            .connect_with_connector(Dialler(endpoint.clone()))
+            .await
+            .map_err(unavailable)
     }
 
     /// Fails over to the next reachable endpoint and logs in there. The current one is tried last.
-    pub async fn look_elsewhere(&mut self) {
+    pub async fn fail_over(&mut self) {
         for step in 1..=self.endpoints.len() {
             let next = (self.current + step) % self.endpoints.len();
             if let Ok(channel) = Self::dial(&self.endpoints[next]).await {
@@ -214,24 +221,29 @@ impl Etcd {
         self.channel.clone()
     }
 
-    fn signed_channel(&self) -> InterceptedService<Channel, Signed> {
-        InterceptedService::new(self.channel(), self.signed.clone())
+    fn authenticated_channel(&self) -> InterceptedService<Channel, AuthInterceptor> {
+        InterceptedService::new(self.channel(), self.interceptor.clone())
     }
 
-    fn name(&self) -> String {
+    fn current_endpoint_url(&self) -> String {
         self.endpoints[self.current].to_string()
     }
 
-    async fn answered<T>(&self, call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, EtcdError> {
-        match tokio::time::timeout(CALL, call).await {
+    async fn call_with_timeout<T>(
+        &self,
+        call: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Result<T, EtcdError> {
+        match tokio::time::timeout(CALL_TIMEOUT, call).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            Ok(Err(status)) => Err(self.failed(&status)),
-            Err(_) => Err(EtcdError::Unavailable { endpoint: self.name(), message: "timed out".to_owned() }),
+            Ok(Err(status)) => Err(self.status_to_error(&status)),
+            Err(_) => {
+                Err(EtcdError::Unavailable { endpoint: self.current_endpoint_url(), message: "timed out".to_owned() })
+            }
         }
     }
 
-    fn failed(&self, status: &Status) -> EtcdError {
-        let (endpoint, message) = (self.name(), status.message().to_owned());
+    fn status_to_error(&self, status: &Status) -> EtcdError {
+        let (endpoint, message) = (self.current_endpoint_url(), status.message().to_owned());
         match status.code() {
             Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Internal | Code::Unknown => {
                 EtcdError::Unavailable { endpoint, message }
@@ -241,17 +253,21 @@ impl Etcd {
             }
             Code::OutOfRange if message.contains("compacted") => EtcdError::Compacted { endpoint },
             Code::NotFound if message.contains("lease") => EtcdError::LeaseNotFound { endpoint, id: 0 },
-            _ if self.login.is_password() && login::has_ended(&message) => EtcdError::LoggedOut { endpoint, message },
+            _ if self.login.is_password() && login::is_token_expired_message(&message) => {
+                EtcdError::LoggedOut { endpoint, message }
+            }
             Code::PermissionDenied | Code::Unauthenticated => EtcdError::Denied { endpoint, message },
-            Code::InvalidArgument if login::is_refused(&message) => EtcdError::Denied { endpoint, message },
+            Code::InvalidArgument if login::is_login_rejected_message(&message) => {
+                EtcdError::Denied { endpoint, message }
+            }
             Code::Unimplemented => EtcdError::NotEtcd { endpoint, message },
             _ => EtcdError::Refused { endpoint, message },
         }
     }
 
-    async fn about(&self) -> Result<About, EtcdError> {
+    async fn fetch_server_info(&self) -> Result<ServerInfo, EtcdError> {
         let status = client!(self, maintenance_client::MaintenanceClient).status(etcd::StatusRequest {}).await;
-        let status = status.map_err(|status| match self.failed(&status) {
+        let status = status.map_err(|status| match self.status_to_error(&status) {
             // The connection worked, so the server is not an etcd.
             EtcdError::Unavailable { endpoint, message } if status.code() != Code::Unavailable => {
                 EtcdError::NotEtcd { endpoint, message }
@@ -260,11 +276,11 @@ impl Etcd {
         })?;
         let status = status.into_inner();
         let cluster_id = status.header.map_or(0, |header| header.cluster_id);
-        Ok(About { cluster_id, version: status.version })
+        Ok(ServerInfo { cluster_id, version: status.version })
     }
 
     /// Reads one page of keys from `start` to `end`, or to the end of the keyspace.
-    pub async fn page(
+    pub async fn read_page(
         &self,
         (start, end): (Bytes, Option<Bytes>),
         revision: i64,
@@ -279,7 +295,7 @@ impl Etcd {
             keys_only,
             ..Default::default()
         };
-        let answer = self.answered(client!(self, kv_client::KvClient).range(request)).await?;
+        let answer = self.call_with_timeout(client!(self, kv_client::KvClient).range(request)).await?;
         Ok(Page {
             kvs: answer.kvs,
             count: u64::try_from(answer.count).unwrap_or_default(),
@@ -289,13 +305,13 @@ impl Etcd {
     }
 
     /// Returns the number of keys, and the revision at which they were counted.
-    pub async fn count(&self) -> Result<(u64, i64), EtcdError> {
-        let page = self.page((Bytes::from_static(ALL), None), 0, 1, true).await?;
+    pub async fn count_keys(&self) -> Result<(u64, i64), EtcdError> {
+        let page = self.read_page((Bytes::from_static(ALL_KEYS), None), 0, 1, true).await?;
         Ok((page.count, page.revision))
     }
 
     /// Applies the writes in one transaction. They must fit its operation limit, and no key may appear twice.
-    pub async fn write(&self, writes: Vec<Write>) -> Result<i64, EtcdError> {
+    pub async fn write_in_txn(&self, writes: Vec<Write>) -> Result<i64, EtcdError> {
         use etcd::request_op::Request;
         let first_lease = writes.iter().find_map(|write| match write {
             Write::Put { lease, .. } if *lease != 0 => Some(*lease),
@@ -313,7 +329,7 @@ impl Etcd {
             etcd::RequestOp { request: Some(request) }
         };
         let request = etcd::TxnRequest { success: writes.into_iter().map(op).collect(), ..Default::default() };
-        let answer = self.answered(client!(self, kv_client::KvClient).txn(request)).await;
+        let answer = self.call_with_timeout(client!(self, kv_client::KvClient).txn(request)).await;
         let answer = answer.map_err(|error| match error {
             EtcdError::LeaseNotFound { endpoint, .. } => {
                 EtcdError::LeaseNotFound { endpoint, id: first_lease.unwrap_or_default() }
@@ -325,30 +341,31 @@ impl Etcd {
 
     pub async fn leases(&self) -> Result<Vec<i64>, EtcdError> {
         let mut client = client!(self, lease_client::LeaseClient);
-        let answer = self.answered(client.lease_leases(etcd::LeaseLeasesRequest {})).await?;
+        let answer = self.call_with_timeout(client.lease_leases(etcd::LeaseLeasesRequest {})).await?;
         Ok(answer.leases.into_iter().map(|lease| lease.id).collect())
     }
 
     /// Returns a lease's granted TTL in seconds, or `None` if the lease has ended.
-    pub async fn granted(&self, id: i64) -> Result<Option<i64>, EtcdError> {
+    pub async fn lease_granted_ttl(&self, id: i64) -> Result<Option<i64>, EtcdError> {
         let request = etcd::LeaseTimeToLiveRequest { id, keys: false };
-        let answer = self.answered(client!(self, lease_client::LeaseClient).lease_time_to_live(request)).await?;
+        let answer =
+            self.call_with_timeout(client!(self, lease_client::LeaseClient).lease_time_to_live(request)).await?;
         Ok(Some(answer.granted_ttl).filter(|_| answer.ttl > 0))
     }
 
     /// Grants a lease with this id, unless it already exists.
-    pub async fn grant(&self, id: i64, ttl: i64) -> Result<(), EtcdError> {
+    pub async fn grant_lease(&self, id: i64, ttl: i64) -> Result<(), EtcdError> {
         let request = etcd::LeaseGrantRequest { ttl, id };
-        match self.answered(client!(self, lease_client::LeaseClient).lease_grant(request)).await {
+        match self.call_with_timeout(client!(self, lease_client::LeaseClient).lease_grant(request)).await {
             Err(EtcdError::Refused { message, .. }) if message.contains("lease already exists") => Ok(()),
             answer => answer.map(drop),
         }
     }
 
     /// Revokes a lease, unless it has already ended.
-    pub async fn revoke(&self, id: i64) -> Result<(), EtcdError> {
+    pub async fn revoke_lease(&self, id: i64) -> Result<(), EtcdError> {
         let request = etcd::LeaseRevokeRequest { id };
-        match self.answered(client!(self, lease_client::LeaseClient).lease_revoke(request)).await {
+        match self.call_with_timeout(client!(self, lease_client::LeaseClient).lease_revoke(request)).await {
             Err(EtcdError::LeaseNotFound { .. }) => Ok(()),
             answer => answer.map(drop),
         }
@@ -373,6 +390,6 @@ impl Etcd {
             }
             Ok(Response::new(ended))
         };
-        self.answered(renewed).await
+        self.call_with_timeout(renewed).await
     }
 }

@@ -3,14 +3,14 @@
 
 use crate::machine::state::leases::owner_hash;
 use crate::machine::state::numbers::{AUTH_FEATURE_LEVEL, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::machine::writer::Machine;
-use crate::model::reserved::name_former_owner;
+use crate::model::reserved::format_deleted_owner;
 use crate::model::{AuthCommand, AuthRefusal, Rejection, Reply};
 use std::sync::Arc;
 
 impl Machine {
-    pub(super) fn change_auth(&mut self, command: &AuthCommand) -> Result<Reply, Stop> {
+    pub(super) fn apply_auth_command(&mut self, command: &AuthCommand) -> Result<Reply, MachineError> {
         let numbers = self.root.numbers;
         let level = match command {
             AuthCommand::All { .. }
@@ -24,30 +24,31 @@ impl Machine {
             return Err(Rejection::Invalid { field: "feature_level".into(), problem }.into());
         }
         let root = &mut self.root;
-        if matches!(command, AuthCommand::TokenIssue { .. }) && !root.auth.enabled() && !self.is_guarded {
+        if matches!(command, AuthCommand::TokenIssue { .. }) && !root.auth.is_enabled() && !self.is_cluster_auth_enabled
+        {
             return Err(Rejection::from(AuthRefusal::NotEnabled).into());
         }
         let before = root.auth.clone();
-        root.auth.change(command, numbers, &mut root.sum).map_err(Rejection::from)?;
+        root.auth.apply_command(command, numbers, &mut root.sum).map_err(Rejection::from)?;
         for change in command.list_changes() {
             // Adding a user counts too: a user of the same name may have been deleted before this feature level.
             if let AuthCommand::UserAdd { name, .. } | AuthCommand::UserDelete { name } = change
                 && numbers.feature_level >= FEATURE_LEVEL_0_3
                 && before.user(name).is_some() != self.root.auth.user(name).is_some()
             {
-                self.disown_leases(name);
+                self.orphan_user_leases(name);
             }
         }
         Ok(Reply::Auth { auth_revision: self.root.auth.revision(), revision: numbers.revision })
     }
 
-    fn disown_leases(&mut self, user: &str) {
-        let (root, former): (_, Arc<str>) = (&mut self.root, name_former_owner(user).into());
+    fn orphan_user_leases(&mut self, user: &str) {
+        let (root, former): (_, Arc<str>) = (&mut self.root, format_deleted_owner(user).into());
         let owned: Vec<_> = root.leases.owners().filter(|(_, owner)| ***owner == *user).map(|(id, _)| id).collect();
         for id in owned {
             root.sum.remove(owner_hash(id, user));
             root.sum.add(owner_hash(id, &former));
-            root.leases.own(id, Arc::clone(&former));
+            root.leases.set_owner(id, Arc::clone(&former));
         }
     }
 }

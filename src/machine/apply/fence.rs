@@ -2,22 +2,22 @@
 //!
 //! Invariant: a claim is held only while it exists, no claim with an earlier token blocks it, and its lease is alive.
 
-use crate::machine::read::{Live, Source, live_in};
+use crate::machine::read::{LiveKey, ReadSource, iter_live_keys};
 use crate::machine::state::index::Direction;
-use crate::machine::stop::Stop;
-use crate::model::claim::holders;
+use crate::machine::stop::MachineError;
+use crate::model::claim::count_holders;
 use crate::model::failure::Holder;
 use crate::model::{ClaimKind, ClaimName, Fence, KeyValue, Rejection};
 
-impl Source<'_> {
+impl ReadSource<'_> {
     /// Checks that every fence holds.
     ///
     /// # Errors
     /// `Fenced`, with the actual holder, for the first fence that does not hold.
-    pub(super) fn check(&self, fences: &[Fence]) -> Result<(), Stop> {
+    pub(super) fn check_fences(&self, fences: &[Fence]) -> Result<(), MachineError> {
         for fence in fences {
-            let holding = self.holding(&fence.of)?;
-            if !holding.iter().any(|claim| self.is(claim, fence)) {
+            let holding = self.list_holders(&fence.of)?;
+            if !holding.iter().any(|claim| self.claim_matches_fence(claim, fence)) {
                 let holder = holding.first();
                 return Err(Rejection::Fenced {
                     of: fence.of.clone(),
@@ -30,33 +30,33 @@ impl Source<'_> {
         Ok(())
     }
 
-    pub(super) fn fence_holds(&self, fence: &Fence) -> Result<bool, Stop> {
-        Ok(self.holding(&fence.of)?.iter().any(|claim| self.is(claim, fence)))
+    pub(super) fn is_fence_held(&self, fence: &Fence) -> Result<bool, MachineError> {
+        Ok(self.list_holders(&fence.of)?.iter().any(|claim| self.claim_matches_fence(claim, fence)))
     }
 
-    fn is(&self, claim: &KeyValue, fence: &Fence) -> bool {
+    fn claim_matches_fence(&self, claim: &KeyValue, fence: &Fence) -> bool {
         claim.create_revision == fence.token && self.root.leases.contains(claim.lease)
     }
 
     /// Returns the current holders' claims, ordered by token.
-    fn holding(&self, of: &ClaimName) -> Result<Vec<KeyValue>, Stop> {
-        let claims = live_in(self.root, &of.claims(), Direction::Forward, self.root.numbers.revision, 0);
-        let key_value = |live: Live<'_>| self.key_value(live.key, live.place, of.kind != ClaimKind::Semaphore);
+    fn list_holders(&self, of: &ClaimName) -> Result<Vec<KeyValue>, MachineError> {
+        let claims = iter_live_keys(self.root, &of.claims_range(), Direction::Forward, self.root.numbers.revision, 0);
+        let key_value = |live: LiveKey<'_>| self.read_key_value(live.key, live.place, of.kind != ClaimKind::Semaphore);
         if of.kind != ClaimKind::Semaphore {
             let first = claims.min_by_key(|live| live.key.head.create);
             return Ok(first.map(key_value).transpose()?.into_iter().collect());
         }
-        let mut sorted = claims.map(key_value).collect::<Result<Vec<_>, Stop>>()?;
+        let mut sorted = claims.map(key_value).collect::<Result<Vec<_>, MachineError>>()?;
         sorted.sort_by_key(|claim| claim.create_revision);
-        sorted.truncate(holders(of, self.limit(of)?, &sorted));
+        sorted.truncate(count_holders(of, self.read_semaphore_limit(of)?, &sorted));
         Ok(sorted)
     }
 
     /// Returns a semaphore's limit, which is stored as decimal text under its base key. Without one, the limit is 0.
-    fn limit(&self, of: &ClaimName) -> Result<u64, Stop> {
-        let key = self.root.index.get(&of.base()).filter(|key| key.head.is_live());
+    fn read_semaphore_limit(&self, of: &ClaimName) -> Result<u64, MachineError> {
+        let key = self.root.index.get(&of.base_key()).filter(|key| key.head.is_live());
         let Some(key) = key else { return Ok(0) };
-        let stored = self.value(key)?;
+        let stored = self.read_current_value(key)?;
         Ok(std::str::from_utf8(&stored).ok().and_then(|text| text.parse().ok()).unwrap_or(0))
     }
 }

@@ -1,13 +1,13 @@
 //! Leases in the replicated state: grant, restart, checkpoint, revoke and expire.
 //!
-//! Invariants: every change to a lease goes through `start_lease`, `end_lease` or `checkpoint`, which keep the table,
+//! Invariants: every change to a lease goes through `start_lease`, `remove_lease` or `checkpoint_leases`, which keep the table,
 //! its hash, its size and the batch's list of changes consistent. Each start gets a new generation, so a decision about
 //! an earlier start never affects a later one. No timers run here.
 
 use super::LeaseChange;
-use super::work::Work;
+use super::work::OpenTxn;
 use crate::machine::state::leases::{self, LEASE_BYTES, Lease, label_bytes};
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::machine::writer::Machine;
 use crate::model::failure::TooMany;
 use crate::model::{
@@ -18,45 +18,55 @@ use crate::storage::mutant::{self, Mutant};
 use bytes::Bytes;
 use std::sync::Arc;
 
-impl Work<'_> {
+impl OpenTxn<'_> {
     /// Grants a lease inside a transaction. The quota is checked when the transaction ends.
-    pub(super) fn session(&mut self, id: LeaseId, ttl_ms: u64, label: &LeaseLabel) -> Result<OpReply, Stop> {
+    pub(super) fn grant_session_lease(
+        &mut self,
+        id: LeaseId,
+        ttl_ms: u64,
+        label: &LeaseLabel,
+    ) -> Result<OpReply, MachineError> {
         if self.machine.root.leases.contains(id) {
             return Err(Rejection::LeaseExists(id).into());
         }
         let label = Some(label).filter(|label| **label != LeaseLabel::default()).cloned().map(Arc::new);
         self.machine.start_lease(id, ttl_ms, label, true);
-        self.grew = true;
+        self.has_grown = true;
         Ok(OpReply::Session { lease: id })
     }
 }
 
 impl Machine {
-    pub(super) fn grant(&mut self, id: LeaseId, ttl_ms: u64, label: Option<&LeaseLabel>) -> Result<Reply, Stop> {
+    pub(super) fn grant_lease(
+        &mut self,
+        id: LeaseId,
+        ttl_ms: u64,
+        label: Option<&LeaseLabel>,
+    ) -> Result<Reply, MachineError> {
         if self.root.leases.contains(id) {
             return Err(Rejection::LeaseExists(id).into());
         }
-        self.ensure_room_for_lease(label.map_or(0, label_bytes))?;
+        self.check_room_for_lease(label.map_or(0, label_bytes))?;
         let label = label.filter(|label| **label != LeaseLabel::default()).cloned().map(Arc::new);
         self.start_lease(id, ttl_ms, label, false);
         Ok(Reply::LeaseGranted { id, ttl_ms, revision: self.root.numbers.revision })
     }
 
-    fn ensure_room_for_lease(&mut self, label_bytes: u64) -> Result<(), Rejection> {
+    fn check_room_for_lease(&mut self, label_bytes: u64) -> Result<(), Rejection> {
         let leases = u64::try_from(self.root.leases.len()).unwrap_or(u64::MAX);
         if let Some(limit) = self.root.limits.leases.filter(|limit| leases >= *limit) {
             return Err(Rejection::LimitReached { what: TooMany::Leases, limit });
         }
-        self.within_quota(self.root.used_bytes() + LEASE_BYTES + label_bytes)
+        self.check_quota(self.root.used_bytes() + LEASE_BYTES + label_bytes)
     }
 
     /// Checks that a total usage of `used_bytes` fits the quota.
-    pub(super) fn within_quota(&mut self, used_bytes: u64) -> Result<(), Rejection> {
+    pub(super) fn check_quota(&mut self, used_bytes: u64) -> Result<(), Rejection> {
         let quota_bytes = self.root.numbers.quota_bytes;
         if used_bytes <= quota_bytes {
             return Ok(());
         }
-        self.wanted_bytes = used_bytes;
+        self.rejected_usage_bytes = used_bytes;
         Err(Rejection::QuotaExceeded { quota_bytes })
     }
 
@@ -67,7 +77,7 @@ impl Machine {
         let generation = self.root.lease_starts;
         if let Some(user) = self.author.clone().filter(|_| !self.root.leases.contains(id)) {
             self.root.sum.add(leases::owner_hash(id, &user));
-            self.root.leases.own(id, user);
+            self.root.leases.set_owner(id, user);
         }
         self.put_lease(id, Lease { ttl_ms, remaining_ms: None, generation, label, implicit });
         self.lease_changes.push(LeaseChange::Started { id, ttl_ms });
@@ -76,26 +86,26 @@ impl Machine {
     fn put_lease(&mut self, id: LeaseId, lease: Lease) {
         let root = &mut self.root;
         root.sum.add(leases::lease_hash(id, &lease));
-        root.lease_bytes += lease.bytes();
+        root.lease_bytes += lease.quota_bytes();
         if let Some(old) = root.leases.insert(id, lease) {
             root.sum.remove(leases::lease_hash(id, &old));
-            root.lease_bytes -= old.bytes();
+            root.lease_bytes -= old.quota_bytes();
         }
     }
 
-    pub(super) fn end_lease(&mut self, id: LeaseId) {
+    pub(super) fn remove_lease(&mut self, id: LeaseId) {
         let root = &mut self.root;
         if let Some((old, owner)) = root.leases.remove(id) {
             if let Some(user) = owner {
                 root.sum.remove(leases::owner_hash(id, &user));
             }
             root.sum.remove(leases::lease_hash(id, &old));
-            root.lease_bytes -= old.bytes();
+            root.lease_bytes -= old.quota_bytes();
             self.lease_changes.push(LeaseChange::Ended { id });
         }
     }
 
-    pub(super) fn renew_lease(&mut self, id: LeaseId) -> Result<Reply, Stop> {
+    pub(super) fn renew_lease(&mut self, id: LeaseId) -> Result<Reply, MachineError> {
         let Some(Lease { ttl_ms, label, implicit, .. }) = self.root.leases.get(id) else {
             return Err(Rejection::LeaseNotFound(id).into());
         };
@@ -103,27 +113,27 @@ impl Machine {
         Ok(Reply::LeaseRenewed { id, ttl_ms, revision: self.root.numbers.revision })
     }
 
-    pub(super) fn revoke(
+    pub(super) fn revoke_lease(
         &mut self,
         id: LeaseId,
         reason: DeleteReason,
         events: &mut Vec<RevisionEvents>,
-    ) -> Result<Reply, Stop> {
+    ) -> Result<Reply, MachineError> {
         if !self.root.leases.contains(id) {
             return Err(Rejection::LeaseNotFound(id).into());
         }
-        let deleted = self.end_with_keys(id, reason, events)?;
+        let deleted = self.delete_lease_and_keys(id, reason, events)?;
         Ok(Reply::LeaseRevoked { deleted, revision: self.root.numbers.revision })
     }
 
-    fn end_with_keys(
+    fn delete_lease_and_keys(
         &mut self,
         id: LeaseId,
         reason: DeleteReason,
         events: &mut Vec<RevisionEvents>,
-    ) -> Result<u64, Stop> {
-        let mut work = Work::begin(self);
-        match work.revoke(id, reason) {
+    ) -> Result<u64, MachineError> {
+        let mut work = OpenTxn::begin(self);
+        match work.revoke_lease(id, reason) {
             Ok(deleted) => {
                 events.extend(work.commit());
                 Ok(deleted)
@@ -136,7 +146,7 @@ impl Machine {
     }
 
     /// Rejects a proposal from another term. Only the leader of the entry's own term tracked these leases' time.
-    fn ensure_term(&self, proposed: u64) -> Result<(), Rejection> {
+    fn require_current_term(&self, proposed: u64) -> Result<(), Rejection> {
         let current = self.term;
         if proposed == current || mutant::is_active(Mutant::FormerLeaderExpires) {
             Ok(())
@@ -145,33 +155,33 @@ impl Machine {
         }
     }
 
-    fn is_started_as(&self, start: LeaseStart) -> bool {
+    fn is_current_lease_generation(&self, start: LeaseStart) -> bool {
         self.root.leases.get(start.id).is_some_and(|lease| lease.generation == start.generation)
     }
 
     /// Expires the leases that were not restarted meanwhile. Each lease's keys are deleted at a separate revision.
-    pub(super) fn expire(
+    pub(super) fn expire_leases(
         &mut self,
         term: u64,
         leases: &[LeaseStart],
         events: &mut Vec<RevisionEvents>,
-    ) -> Result<Reply, Stop> {
-        self.ensure_term(term)?;
+    ) -> Result<Reply, MachineError> {
+        self.require_current_term(term)?;
         let (mut ended, mut deleted) = (0, 0);
         for start in leases {
-            if self.is_started_as(*start) {
-                deleted += self.end_with_keys(start.id, DeleteReason::Expired, events)?;
+            if self.is_current_lease_generation(*start) {
+                deleted += self.delete_lease_and_keys(start.id, DeleteReason::Expired, events)?;
                 ended += 1;
             }
         }
         Ok(Reply::LeasesExpired { leases: ended, deleted, revision: self.root.numbers.revision })
     }
 
-    pub(super) fn checkpoint(&mut self, term: u64, leases: &[LeaseRemaining]) -> Result<Reply, Stop> {
-        self.ensure_term(term)?;
+    pub(super) fn checkpoint_leases(&mut self, term: u64, leases: &[LeaseRemaining]) -> Result<Reply, MachineError> {
+        self.require_current_term(term)?;
         let mut noted = 0;
         for LeaseRemaining { start, remaining_ms } in leases {
-            if !self.is_started_as(*start) {
+            if !self.is_current_lease_generation(*start) {
                 continue;
             }
             if let Some(lease) = self.root.leases.get(start.id) {
@@ -182,9 +192,9 @@ impl Machine {
         Ok(Reply::LeasesCheckpointed { leases: noted })
     }
 
-    pub(super) fn set_ttl(&mut self, key: &Bytes, id: LeaseId, ttl_ms: u64) -> Result<Reply, Stop> {
+    pub(super) fn set_key_ttl(&mut self, key: &Bytes, id: LeaseId, ttl_ms: u64) -> Result<Reply, MachineError> {
         let revision = self.root.numbers.revision;
-        let current = self.lease_of(key)?;
+        let current = self.get_key_lease(key)?;
         match self.root.leases.get(current) {
             Some(lease) if lease.implicit => {
                 self.start_lease(current, ttl_ms, None, true);
@@ -192,28 +202,28 @@ impl Machine {
             }
             Some(_) => Err(Rejection::SharedLease { key: key.clone(), lease: current }.into()),
             None => {
-                self.ensure_room_for_lease(0)?;
-                self.hang(key, LeaseChoice::Implicit { id, ttl_ms })?;
+                self.check_room_for_lease(0)?;
+                self.attach_lease(key, LeaseChoice::Implicit { id, ttl_ms })?;
                 Ok(Reply::Ttl { lease: id, ttl_ms, revision })
             }
         }
     }
 
-    pub(super) fn clear_ttl(&mut self, key: &Bytes) -> Result<Reply, Stop> {
-        self.lease_of(key)?;
-        self.hang(key, LeaseChoice::Detach)?;
+    pub(super) fn clear_key_ttl(&mut self, key: &Bytes) -> Result<Reply, MachineError> {
+        self.get_key_lease(key)?;
+        self.attach_lease(key, LeaseChoice::Detach)?;
         Ok(Reply::Ttl { lease: 0, ttl_ms: 0, revision: self.root.numbers.revision })
     }
 
     /// Returns the lease of an existing key, or 0 if it has none.
-    fn lease_of(&self, key: &Bytes) -> Result<LeaseId, Rejection> {
+    fn get_key_lease(&self, key: &Bytes) -> Result<LeaseId, Rejection> {
         let live = self.root.index.get(key).filter(|key| key.head.is_live());
         live.map(|key| key.head.lease).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })
     }
 
-    fn hang(&mut self, key: &Bytes, choice: LeaseChoice) -> Result<(), Stop> {
-        let mut work = Work::begin(self);
-        match work.hang(key, choice) {
+    fn attach_lease(&mut self, key: &Bytes, choice: LeaseChoice) -> Result<(), MachineError> {
+        let mut work = OpenTxn::begin(self);
+        match work.attach_lease(key, choice) {
             Ok(()) => {
                 work.commit();
                 Ok(())

@@ -7,10 +7,10 @@
 mod auth;
 mod compare;
 mod fence;
-mod foresee;
 mod lease;
 mod ops;
 mod patch;
+mod precheck;
 mod rate;
 mod reading;
 mod revert;
@@ -20,21 +20,21 @@ mod write;
 
 pub use validate::validate;
 
-use crate::machine::read::Source;
-use crate::machine::read::authority::{Authorized, Tables};
-use crate::machine::state::cluster::Scope;
-use crate::machine::state::idempotency::Found;
+use crate::machine::read::ReadSource;
+use crate::machine::read::authority::{Authorized, Authorizer};
+use crate::machine::state::cluster::NamespaceScope;
+use crate::machine::state::idempotency::Lookup;
 use crate::machine::state::numbers::{FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
-use crate::machine::state::root::{Limits, Refused, Root};
-use crate::machine::stop::Stop;
+use crate::machine::state::root::{Limits, QuotaRejection, Root};
+use crate::machine::stop::MachineError;
 use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::{
     Batch, Command, Fault, LogPosition, NamespaceCommand, NamespaceLimits, Proposal, Rejection, Reply, Revision,
     RevisionEvents,
 };
 use serde::{Deserialize, Serialize};
-use validate::of_one_namespace;
-use work::Work;
+use validate::reject_cluster_command;
+use work::OpenTxn;
 
 /// The result of applying a batch.
 #[derive(Debug)]
@@ -62,101 +62,105 @@ impl Machine {
     /// # Errors
     /// Only faults. A rejected proposal is reported in its outcome.
     pub fn apply(&mut self, at: LogPosition, batch: &Batch) -> Result<Applied, Fault> {
-        self.begin(at, batch);
+        self.begin_entry(at, batch);
         let mut events = Vec::new();
         let mut outcomes = Vec::with_capacity(batch.proposals.len());
         for proposal in &batch.proposals {
             outcomes.push(self.apply_proposal(None, proposal, &mut events)?);
         }
-        let leases = self.end(at)?;
+        let leases = self.finish_entry(at)?;
         Ok(Applied { outcomes, events, leases, revision: self.root.numbers.revision })
     }
 
     /// Starts a log entry by advancing log time and the term. Call it before the first proposal.
-    pub(super) fn begin(&mut self, at: LogPosition, batch: &Batch) {
+    pub(super) fn begin_entry(&mut self, at: LogPosition, batch: &Batch) {
         let root = &mut self.root;
         let passed_ms = batch.proposed_at_ms.saturating_sub(root.numbers.now_ms);
         root.numbers.now_ms += passed_ms;
-        root.idempotency.pass(at.term, passed_ms, &mut root.sum);
+        root.idempotency.skip_time_jump_on_new_term(at.term, passed_ms, &mut root.sum);
         self.term = at.term;
     }
 
     /// Finishes a log entry: stores its writes and publishes them to readers. Returns its lease changes.
-    pub(super) fn end(&mut self, at: LogPosition) -> Result<Vec<LeaseChange>, Fault> {
-        self.values.store.append(std::mem::take(&mut self.pending))?;
-        self.hand.sweep(&self.values, &self.root.index);
-        self.advance(at)?;
+    pub(super) fn finish_entry(&mut self, at: LogPosition) -> Result<Vec<LeaseChange>, Fault> {
+        self.values.store.append(std::mem::take(&mut self.pending_records))?;
+        self.eviction_cursor.evict_to_budget(&self.values, &self.root.index);
+        self.set_applied_and_publish(at)?;
         Ok(std::mem::take(&mut self.lease_changes))
     }
 
     pub(super) fn apply_proposal(
         &mut self,
-        scope: Option<&Scope>,
+        scope: Option<&NamespaceScope>,
         Proposal { caller, idempotency, command }: &Proposal,
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Outcome, Fault> {
-        let tables = Tables::new(&self.root, scope);
-        let author = tables.author(caller);
+        let tables = Authorizer::new(&self.root, scope);
+        let author = tables.resolve_author_name(caller);
         let command = match (scope, command) {
             (None, _) => tables.authorize(caller, command),
             (Some(_), command) => {
                 let command = if let Command::In { command, .. } = command { command } else { command };
-                tables.authorize(caller, command).and_then(|allowed| of_one_namespace(command).map(|()| allowed))
+                tables.authorize(caller, command).and_then(|allowed| reject_cluster_command(command).map(|()| allowed))
             }
         };
-        self.is_guarded = scope.is_some_and(|scope| scope.cluster.auth.enabled());
+        self.is_cluster_auth_enabled = scope.is_some_and(|scope| scope.cluster.auth.is_enabled());
         let now_ms = self.root.numbers.now_ms;
-        self.root.idempotency.expire(now_ms, &mut self.root.sum);
+        self.root.idempotency.remove_expired(now_ms, &mut self.root.sum);
         let fresh = |result| Outcome { result, replayed: false };
         let command = match command {
             Ok(command) => command,
             Err(rejection) => return Ok(fresh(Err(rejection))),
         };
         if let Some(asked) = idempotency {
-            match self.root.idempotency.find(caller, asked, now_ms)? {
-                Found::Outcome(result) => return Ok(Outcome { result, replayed: true }),
-                Found::OtherRequest => return Ok(fresh(Err(Rejection::IdempotencyKeyReused))),
-                Found::Nothing if self.root.idempotency.is_full() => {
+            match self.root.idempotency.find_outcome(caller, asked, now_ms)? {
+                Lookup::Outcome(result) => return Ok(Outcome { result, replayed: true }),
+                Lookup::OtherRequest => return Ok(fresh(Err(Rejection::IdempotencyKeyReused))),
+                Lookup::Nothing if self.root.idempotency.is_full() => {
                     return Ok(fresh(Err(Rejection::IdempotencyTableFull)));
                 }
-                Found::Nothing => {}
+                Lookup::Nothing => {}
             }
         }
         self.author = author;
-        let result = match self.execute(command, events) {
+        let result = match self.validate_and_execute(command, events) {
             Ok(reply) => Ok(reply),
-            Err(Stop::Rejected(rejection)) => Err(rejection),
-            Err(Stop::Fault(fault)) => return Err(fault),
+            Err(MachineError::Rejected(rejection)) => Err(rejection),
+            Err(MachineError::Fault(fault)) => return Err(fault),
         };
         if let Err(Rejection::QuotaExceeded { .. }) = result {
-            let bytes = self.wanted_bytes.saturating_sub(self.root.used_bytes());
-            self.root.refused = Some(Refused { bytes, at_ms: now_ms });
+            let bytes = self.rejected_usage_bytes.saturating_sub(self.root.used_bytes());
+            self.root.last_quota_rejection = Some(QuotaRejection { bytes, at_ms: now_ms });
         }
         if let Some(asked) = idempotency {
             let root = &mut self.root;
-            root.idempotency.record(caller, asked, &result, root.numbers.revision, now_ms, &mut root.sum)?;
+            root.idempotency.store_outcome(caller, asked, &result, root.numbers.revision, now_ms, &mut root.sum)?;
         }
         Ok(fresh(result))
     }
 
-    fn execute(&mut self, command: Authorized<&Command>, events: &mut Vec<RevisionEvents>) -> Result<Reply, Stop> {
-        validate(command.get())?;
-        self.execute_valid(command, events)
-    }
-
-    fn execute_valid(
+    fn validate_and_execute(
         &mut self,
         command: Authorized<&Command>,
         events: &mut Vec<RevisionEvents>,
-    ) -> Result<Reply, Stop> {
-        if let Some((fences, inner)) = command.fenced() {
+    ) -> Result<Reply, MachineError> {
+        validate(command.get())?;
+        self.execute_command(command, events)
+    }
+
+    fn execute_command(
+        &mut self,
+        command: Authorized<&Command>,
+        events: &mut Vec<RevisionEvents>,
+    ) -> Result<Reply, MachineError> {
+        if let Some((fences, inner)) = command.as_fenced() {
             let newest = self.root.numbers.revision;
-            Source { root: &self.root, pending: &self.pending, newest }.check(fences)?;
-            return self.execute_valid(inner, events);
+            ReadSource { root: &self.root, pending: &self.pending_records, newest }.check_fences(fences)?;
+            return self.execute_command(inner, events);
         }
-        if let Some(txn) = command.txn() {
-            let mut work = Work::begin(self);
-            return match work.txn(txn) {
+        if let Some(txn) = command.as_txn() {
+            let mut work = OpenTxn::begin(self);
+            return match work.run_txn(txn) {
                 Ok(reply) => {
                     events.extend(work.commit());
                     Ok(Reply::Txn(reply))
@@ -168,21 +172,21 @@ impl Machine {
             };
         }
         match command.get() {
-            Command::Txn(_) | Command::Fenced { .. } => Err(Stop::invariant("not a command of its own")),
-            Command::In { .. } => Err(Stop::invariant("a command of another namespace")),
-            Command::Namespace(command) => self.change_namespaces(command),
+            Command::Txn(_) | Command::Fenced { .. } => Err(MachineError::invariant("not a command of its own")),
+            Command::In { .. } => Err(MachineError::invariant("a command of another namespace")),
+            Command::Namespace(command) => self.apply_namespace_command(command),
             Command::SetLimits(limits) => Ok(self.set_limits(*limits)),
-            Command::Restore { .. } => Err(Stop::invariant("a restore stands alone in its entry")),
-            Command::LeaseRevoke { id, reason } => self.revoke(*id, *reason, events),
-            Command::LeaseGrant { id, ttl_ms } => self.grant(*id, *ttl_ms, None),
-            Command::LeaseGrantLabelled { id, ttl_ms, label } => self.grant(*id, *ttl_ms, Some(label)),
-            Command::LeaseExpire { term, leases } => self.expire(*term, leases, events),
-            Command::LeaseCheckpoint { term, leases } => self.checkpoint(*term, leases),
+            Command::Restore { .. } => Err(MachineError::invariant("a restore stands alone in its entry")),
+            Command::LeaseRevoke { id, reason } => self.revoke_lease(*id, *reason, events),
+            Command::LeaseGrant { id, ttl_ms } => self.grant_lease(*id, *ttl_ms, None),
+            Command::LeaseGrantLabelled { id, ttl_ms, label } => self.grant_lease(*id, *ttl_ms, Some(label)),
+            Command::LeaseExpire { term, leases } => self.expire_leases(*term, leases, events),
+            Command::LeaseCheckpoint { term, leases } => self.checkpoint_leases(*term, leases),
             Command::LeaseRenew { id } => self.renew_lease(*id),
-            Command::TtlSet { key, id, ttl_ms } => self.set_ttl(key, *id, *ttl_ms),
-            Command::TtlClear { key } => self.clear_ttl(key),
-            Command::Auth(command) => self.change_auth(command),
-            Command::Revert(revert) => self.revert(revert, events),
+            Command::TtlSet { key, id, ttl_ms } => self.set_key_ttl(key, *id, *ttl_ms),
+            Command::TtlClear { key } => self.clear_key_ttl(key),
+            Command::Auth(command) => self.apply_auth_command(command),
+            Command::Revert(revert) => self.apply_revert(revert, events),
             Command::Compact { revision } => self.compact(*revision),
             Command::RaiseFeatureLevel { level } => self.raise_feature_level(*level),
             Command::SetQuota { bytes } => {
@@ -190,14 +194,14 @@ impl Machine {
                 Ok(Reply::Quota { bytes: *bytes })
             }
             Command::SetValueLimit { bytes } => {
-                self.root.limit_values(Some(*bytes));
+                self.root.set_max_value_size(Some(*bytes));
                 Ok(Reply::ValueLimit { bytes: *bytes })
             }
         }
     }
 
     /// Compacts to `revision`. Reads below it fail immediately, and the data is trimmed later in steps.
-    fn compact(&mut self, revision: Revision) -> Result<Reply, Stop> {
+    fn compact(&mut self, revision: Revision) -> Result<Reply, MachineError> {
         let numbers = &mut self.root.numbers;
         let current = numbers.revision;
         if revision <= numbers.compacted {
@@ -207,12 +211,12 @@ impl Machine {
             return Err(Rejection::FutureRevision { requested: revision, current }.into());
         }
         numbers.compacted = revision;
-        self.root.timeline.release(revision, current);
+        self.root.timeline.release_compacted(revision, current);
         Ok(Reply::Compact { compacted_revision: revision, revision: current })
     }
 
     /// Updates the table of namespaces. `Machines` creates, changes and deletes the stores themselves.
-    fn change_namespaces(&mut self, command: &NamespaceCommand) -> Result<Reply, Stop> {
+    fn apply_namespace_command(&mut self, command: &NamespaceCommand) -> Result<Reply, MachineError> {
         let Root { numbers, namespaces, sum, .. } = &mut self.root;
         if numbers.feature_level < OWNERS_FEATURE_LEVEL {
             let problem = "there are no namespaces until all members are of a release that knows them".to_owned();
@@ -220,7 +224,7 @@ impl Machine {
         }
         let id = match command {
             NamespaceCommand::Create { name, hosts, .. } => namespaces.create(name, hosts, sum)?,
-            NamespaceCommand::Set { id, hosts, .. } if namespaces.name_of(*id).is_some() => {
+            NamespaceCommand::Set { id, hosts, .. } if namespaces.find_name(*id).is_some() => {
                 namespaces.set_hosts(*id, hosts, sum)?;
                 *id
             }
@@ -244,7 +248,7 @@ impl Machine {
 
     /// Raises the feature level, which never falls. A level that this release does not know is a fault, because this
     /// member cannot follow the log.
-    fn raise_feature_level(&mut self, level: u32) -> Result<Reply, Stop> {
+    fn raise_feature_level(&mut self, level: u32) -> Result<Reply, MachineError> {
         if level > FEATURE_LEVEL_MAX {
             return Err(Fault::Invariant(format!(
                 "the log asks for feature level {level}, this release knows {FEATURE_LEVEL_MAX}"

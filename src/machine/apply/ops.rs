@@ -1,12 +1,12 @@
 //! Executes the individual write operations of a transaction.
 
 use super::patch::{self, PatchError};
-use super::work::Work;
-use super::write::Write;
+use super::work::OpenTxn;
+use super::write::KeyWrite;
 use crate::machine::read::authority::Authorized;
 use crate::machine::state::index::KeyRecord;
 use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::key::REVISION_KEY;
 use crate::model::limits::REVISION_JUMP_MAX;
 use crate::model::{DeleteReason, KeyValue, LeaseChoice, Op, OpReply, PutOp, Rejection};
@@ -15,39 +15,39 @@ use std::sync::Arc;
 
 const JSON: &str = "application/json";
 
-impl Work<'_> {
-    pub(super) fn write_op(&mut self, op: Authorized<&Op>, operation: u32) -> Result<OpReply, Stop> {
+impl OpenTxn<'_> {
+    pub(super) fn apply_write_op(&mut self, op: Authorized<&Op>, operation: u32) -> Result<OpReply, MachineError> {
         match op.get() {
-            Op::Put(put) => self.put(put),
+            Op::Put(put) => self.apply_put(put),
             Op::Delete { range, prev_kv } => {
                 let prev = self.delete_range(range, DeleteReason::Deleted, *prev_kv)?;
                 Ok(OpReply::Delete { deleted: prev.deleted, prev: prev.kvs })
             }
-            Op::MergePatch { key, patch, prev_kv, lease } => self.merge_patch(key, patch, *prev_kv, *lease),
+            Op::MergePatch { key, patch, prev_kv, lease } => self.apply_merge_patch(key, patch, *prev_kv, *lease),
             Op::Add { key, by, initial, min, max, clamp, lease } => {
-                let bounds = Bounds { min: *min, max: *max, clamp: *clamp };
-                self.add(key, *by, *initial, &bounds, *lease, operation)
+                let bounds = CounterBounds { min: *min, max: *max, clamp: *clamp };
+                self.add_to_counter(key, *by, *initial, &bounds, *lease, operation)
             }
-            Op::RateTake { key, rate, cost, lease } => self.rate_take(key, *rate, *cost, *lease),
-            Op::Session { id, ttl_ms, label } => self.session(*id, *ttl_ms, label),
-            Op::Txn(_) | Op::Range(_) => Err(Stop::invariant("not a write")),
+            Op::RateTake { key, rate, cost, lease } => self.take_rate_permits(key, *rate, *cost, *lease),
+            Op::Session { id, ttl_ms, label } => self.grant_session_lease(*id, *ttl_ms, label),
+            Op::Txn(_) | Op::Range(_) => Err(MachineError::invariant("not a write")),
         }
     }
 
     /// Returns a key's index entry, even if the key is deleted.
-    pub(super) fn indexed(&self, key: &[u8]) -> Option<Arc<KeyRecord>> {
+    pub(super) fn find_index_entry(&self, key: &[u8]) -> Option<Arc<KeyRecord>> {
         self.machine.root.index.get(key).cloned()
     }
 
-    fn former(&self, old: Option<&KeyRecord>, wanted: bool) -> Result<Option<KeyValue>, Stop> {
+    fn read_prev_kv(&self, old: Option<&KeyRecord>, wanted: bool) -> Result<Option<KeyValue>, MachineError> {
         let old = old.filter(|_| wanted);
-        old.map(|old| self.source().key_value(old, old.head.place(), false)).transpose()
+        old.map(|old| self.read_source().read_key_value(old, old.head.place(), false)).transpose()
     }
 
     /// Moves this transaction ahead to the revision that `value` names, unless it has written something already.
     fn jump_to_revision(&mut self, value: &[u8]) -> Result<(), Rejection> {
         let numbers = &mut self.machine.root.numbers;
-        let can_jump = numbers.feature_level >= FEATURE_LEVEL_0_3 && self.former.is_empty();
+        let can_jump = numbers.feature_level >= FEATURE_LEVEL_0_3 && self.superseded.is_empty();
         let wanted = str::from_utf8(value).ok().and_then(|text| text.parse().ok());
         let Some(wanted) = wanted.filter(|wanted| can_jump && *wanted > self.main) else { return Ok(()) };
         if wanted > REVISION_JUMP_MAX {
@@ -63,26 +63,26 @@ impl Work<'_> {
         Ok(())
     }
 
-    fn put(&mut self, put: &PutOp) -> Result<OpReply, Stop> {
+    fn apply_put(&mut self, put: &PutOp) -> Result<OpReply, MachineError> {
         if put.key == REVISION_KEY {
             self.jump_to_revision(&put.value)?;
         }
-        let indexed = self.indexed(&put.key);
-        let old = live(indexed.as_ref());
+        let indexed = self.find_index_entry(&put.key);
+        let old = filter_live(indexed.as_ref());
         if put.lease == LeaseChoice::KeepOfExisting && old.is_none() {
             return Err(Rejection::KeyNotFound { key: put.key.clone() }.into());
         }
-        let prev = self.former(old, put.prev_kv)?;
+        let prev = self.read_prev_kv(old, put.prev_kv)?;
         let (value, content_type) = if put.ignore_value {
             let old = old.ok_or_else(|| Rejection::KeyNotFound { key: put.key.clone() })?;
-            (self.source().value(old)?, old.head.content_type.clone())
+            (self.read_source().read_current_value(old)?, old.head.content_type.clone())
         } else {
-            self.within_value_limit(put.value.len(), 0)?;
-            let declared = put.content_type.as_deref().map(|declared| self.machine.content_types.shared(declared));
+            self.check_value_size(put.value.len(), 0)?;
+            let declared = put.content_type.as_deref().map(|declared| self.machine.content_types.intern(declared));
             (put.value.clone(), declared)
         };
         let written =
-            self.write(Write { key: &put.key, old: indexed.as_deref(), value, content_type, lease: put.lease })?;
+            self.write_key(KeyWrite { key: &put.key, old: indexed.as_deref(), value, content_type, lease: put.lease })?;
         Ok(OpReply::Put {
             key: written.key,
             version: written.version,
@@ -93,7 +93,7 @@ impl Work<'_> {
     }
 
     /// Checks a value against the size limit. A value that is already over the limit is accepted if it does not grow.
-    pub(super) fn within_value_limit(&self, bytes: usize, before: usize) -> Result<(), Rejection> {
+    pub(super) fn check_value_size(&self, bytes: usize, before: usize) -> Result<(), Rejection> {
         let number = |count| u64::try_from(count).unwrap_or(u64::MAX);
         match self.machine.root.value_bytes_max {
             Some(limit) if number(bytes) > limit && bytes > before => {
@@ -103,26 +103,26 @@ impl Work<'_> {
         }
     }
 
-    fn add(
+    fn add_to_counter(
         &mut self,
         key: &Bytes,
         by: i64,
         initial: i64,
-        bounds: &Bounds,
+        bounds: &CounterBounds,
         lease: LeaseChoice,
         operation: u32,
-    ) -> Result<OpReply, Stop> {
-        let indexed = self.indexed(key);
-        let old = live(indexed.as_ref());
+    ) -> Result<OpReply, MachineError> {
+        let indexed = self.find_index_entry(key);
+        let old = filter_live(indexed.as_ref());
         let (previous, content_type) = match old {
             None => (initial, None),
             Some(old) => {
-                let stored = self.source().value(old)?;
-                let previous = counter(&stored).ok_or_else(|| Rejection::NotACounter { key: key.clone() })?;
+                let stored = self.read_source().read_current_value(old)?;
+                let previous = parse_counter(&stored).ok_or_else(|| Rejection::NotACounter { key: key.clone() })?;
                 (previous, old.head.content_type.clone())
             }
         };
-        let (value, clamped) = bounds.apply(previous, by).map_err(|error| match error {
+        let (value, clamped) = bounds.add_within_bounds(previous, by).map_err(|error| match error {
             AddError::Overflow => Rejection::Overflow { key: key.clone() },
             AddError::OutOfRange => Rejection::OutOfRange {
                 key: key.clone(),
@@ -132,8 +132,13 @@ impl Work<'_> {
                 operation,
             },
         })?;
-        let written =
-            self.write(Write { key, old: indexed.as_deref(), value: value.to_string().into(), content_type, lease })?;
+        let written = self.write_key(KeyWrite {
+            key,
+            old: indexed.as_deref(),
+            value: value.to_string().into(),
+            content_type,
+            lease,
+        })?;
         Ok(OpReply::Add {
             key: written.key,
             value,
@@ -145,20 +150,26 @@ impl Work<'_> {
         })
     }
 
-    fn merge_patch(&mut self, key: &Bytes, patch: &Bytes, prev_kv: bool, lease: LeaseChoice) -> Result<OpReply, Stop> {
-        let indexed = self.indexed(key);
-        let old = live(indexed.as_ref()).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })?;
-        let prev = self.former(Some(old), prev_kv)?;
-        let stored = self.source().value(old)?;
+    fn apply_merge_patch(
+        &mut self,
+        key: &Bytes,
+        patch: &Bytes,
+        prev_kv: bool,
+        lease: LeaseChoice,
+    ) -> Result<OpReply, MachineError> {
+        let indexed = self.find_index_entry(key);
+        let old = filter_live(indexed.as_ref()).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })?;
+        let prev = self.read_prev_kv(Some(old), prev_kv)?;
+        let stored = self.read_source().read_current_value(old)?;
         let value = patch::merge(&stored, patch).map_err(|error| match error {
             PatchError::Target => Rejection::NotJson { key: key.clone() },
             PatchError::Patch => {
                 Rejection::Invalid { field: "patch".into(), problem: "not JSON, or nested too deep".into() }
             }
         })?;
-        self.within_value_limit(value.len(), stored.len())?;
-        let content_type = old.head.content_type.clone().unwrap_or_else(|| self.machine.content_types.shared(JSON));
-        let written = self.write(Write {
+        self.check_value_size(value.len(), stored.len())?;
+        let content_type = old.head.content_type.clone().unwrap_or_else(|| self.machine.content_types.intern(JSON));
+        let written = self.write_key(KeyWrite {
             key,
             old: indexed.as_deref(),
             value: value.into(),
@@ -170,12 +181,12 @@ impl Work<'_> {
 }
 
 /// The key, if it exists.
-fn live(indexed: Option<&Arc<KeyRecord>>) -> Option<&KeyRecord> {
+fn filter_live(indexed: Option<&Arc<KeyRecord>>) -> Option<&KeyRecord> {
     indexed.map(|key| &**key).filter(|key| key.head.is_live())
 }
 
 /// Parses a counter: an optional minus sign and digits, within int64.
-fn counter(value: &[u8]) -> Option<i64> {
+fn parse_counter(value: &[u8]) -> Option<i64> {
     if value.starts_with(b"+") {
         return None;
     }
@@ -183,7 +194,7 @@ fn counter(value: &[u8]) -> Option<i64> {
 }
 
 #[derive(Debug)]
-struct Bounds {
+struct CounterBounds {
     min: Option<i64>,
     max: Option<i64>,
     clamp: bool,
@@ -195,9 +206,9 @@ enum AddError {
     OutOfRange,
 }
 
-impl Bounds {
+impl CounterBounds {
     /// Returns the sum and whether it was clamped. With clamping, a bound also catches a sum that would overflow.
-    fn apply(&self, previous: i64, by: i64) -> Result<(i64, bool), AddError> {
+    fn add_within_bounds(&self, previous: i64, by: i64) -> Result<(i64, bool), AddError> {
         let sum = i128::from(previous) + i128::from(by);
         let above_min = self.min.map_or(sum, |min| sum.max(min.into()));
         let within = self.max.map_or(above_min, |max| above_min.min(max.into()));
@@ -213,29 +224,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sums_overflow_clamp_or_fail() {
-        let free = Bounds { min: None, max: None, clamp: false };
-        assert_eq!(free.apply(i64::MAX, 1), Err(AddError::Overflow));
-        assert_eq!(free.apply(i64::MIN, -1), Err(AddError::Overflow));
-        assert_eq!(free.apply(-3, 5), Ok((2, false)));
-        let bounded = |clamp| Bounds { min: Some(0), max: Some(10), clamp };
-        assert_eq!(bounded(false).apply(9, 2), Err(AddError::OutOfRange));
-        assert_eq!(bounded(false).apply(1, -2), Err(AddError::OutOfRange));
-        assert_eq!(bounded(false).apply(9, 1), Ok((10, false)));
-        assert_eq!(bounded(true).apply(9, 2), Ok((10, true)));
-        assert_eq!(bounded(true).apply(1, -2), Ok((0, true)));
-        assert_eq!(bounded(true).apply(i64::MAX, i64::MAX), Ok((10, true)));
-        let only_max = Bounds { min: None, max: Some(0), clamp: true };
-        assert_eq!(only_max.apply(i64::MIN, -1), Err(AddError::Overflow));
+    fn bounded_add_reports_overflow_and_clamps_or_rejects() {
+        let free = CounterBounds { min: None, max: None, clamp: false };
+        assert_eq!(free.add_within_bounds(i64::MAX, 1), Err(AddError::Overflow));
+        assert_eq!(free.add_within_bounds(i64::MIN, -1), Err(AddError::Overflow));
+        assert_eq!(free.add_within_bounds(-3, 5), Ok((2, false)));
+        let bounded = |clamp| CounterBounds { min: Some(0), max: Some(10), clamp };
+        assert_eq!(bounded(false).add_within_bounds(9, 2), Err(AddError::OutOfRange));
+        assert_eq!(bounded(false).add_within_bounds(1, -2), Err(AddError::OutOfRange));
+        assert_eq!(bounded(false).add_within_bounds(9, 1), Ok((10, false)));
+        assert_eq!(bounded(true).add_within_bounds(9, 2), Ok((10, true)));
+        assert_eq!(bounded(true).add_within_bounds(1, -2), Ok((0, true)));
+        assert_eq!(bounded(true).add_within_bounds(i64::MAX, i64::MAX), Ok((10, true)));
+        let only_max = CounterBounds { min: None, max: Some(0), clamp: true };
+        assert_eq!(only_max.add_within_bounds(i64::MIN, -1), Err(AddError::Overflow));
     }
 
     #[test]
-    fn a_counter_is_plain_decimal_text() {
+    fn counter_must_be_plain_decimal_text() {
         for (text, value) in [("0", 0), ("-7", -7), ("9223372036854775807", i64::MAX), ("007", 7)] {
-            assert_eq!(counter(text.as_bytes()), Some(value));
+            assert_eq!(parse_counter(text.as_bytes()), Some(value));
         }
         for text in ["", "+1", " 1", "1 ", "1.0", "1e3", "9223372036854775808", "\u{661}"] {
-            assert_eq!(counter(text.as_bytes()), None, "{text:?}");
+            assert_eq!(parse_counter(text.as_bytes()), None, "{text:?}");
         }
     }
 }

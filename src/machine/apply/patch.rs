@@ -18,14 +18,14 @@ pub(crate) enum PatchError {
 
 /// `target` with `patch` merged into it.
 pub(crate) fn merge(target: &[u8], patch: &[u8]) -> Result<Vec<u8>, PatchError> {
-    let target = parse(target).ok_or(PatchError::Target)?;
-    let patch = parse(patch).ok_or(PatchError::Patch)?;
+    let target = parse_json(target).ok_or(PatchError::Target)?;
+    let patch = parse_json(patch).ok_or(PatchError::Patch)?;
     let mut out = String::with_capacity(target.get().len() + patch.get().len());
     merge_into(&mut out, Some(target), patch, 0)?;
     Ok(out.into_bytes())
 }
 
-fn parse(bytes: &[u8]) -> Option<&RawValue> {
+fn parse_json(bytes: &[u8]) -> Option<&RawValue> {
     serde_json::from_str(std::str::from_utf8(bytes).ok()?).ok()
 }
 
@@ -34,13 +34,13 @@ fn merge_into(out: &mut String, target: Option<&RawValue>, patch: &RawValue, dep
         return Err(PatchError::Patch);
     }
     if !is_object(patch) {
-        write_compact(out, patch);
+        write_compact_json(out, patch);
         return Ok(());
     }
-    let mut members: BTreeMap<String, Member<'_>> = BTreeMap::new();
+    let mut members: BTreeMap<String, ObjectMember<'_>> = BTreeMap::new();
     if let Some(target) = target.filter(|target| is_object(target)) {
         let old: BTreeMap<String, &RawValue> = serde_json::from_str(target.get()).map_err(|_| PatchError::Target)?;
-        members.extend(old.into_iter().map(|(name, value)| (name, Member { old: Some(value), change: None })));
+        members.extend(old.into_iter().map(|(name, value)| (name, ObjectMember { old: Some(value), change: None })));
     }
     let changes: BTreeMap<String, &RawValue> = serde_json::from_str(patch.get()).map_err(|_| PatchError::Patch)?;
     for (name, change) in changes {
@@ -58,7 +58,7 @@ fn merge_into(out: &mut String, target: Option<&RawValue>, patch: &RawValue, dep
         out.push(':');
         match (member.old, member.change) {
             (old, Some(change)) => merge_into(out, old, change, depth + 1)?,
-            (Some(old), None) => write_compact(out, old),
+            (Some(old), None) => write_compact_json(out, old),
             (None, None) => unreachable!("a member comes from one of the two"),
         }
     }
@@ -67,7 +67,7 @@ fn merge_into(out: &mut String, target: Option<&RawValue>, patch: &RawValue, dep
 }
 
 #[derive(Default)]
-struct Member<'a> {
+struct ObjectMember<'a> {
     old: Option<&'a RawValue>,
     change: Option<&'a RawValue>,
 }
@@ -76,7 +76,7 @@ fn is_object(value: &RawValue) -> bool {
     value.get().trim_ascii_start().starts_with('{')
 }
 
-fn write_compact(out: &mut String, value: &RawValue) {
+fn write_compact_json(out: &mut String, value: &RawValue) {
     let mut in_string = false;
     let mut escaped = false;
     for character in value.get().chars() {
@@ -98,12 +98,12 @@ mod tests {
     use proptest::prelude::*;
     use serde_json::{Value, json};
 
-    fn merged(target: &str, patch: &str) -> String {
+    fn merge_strings(target: &str, patch: &str) -> String {
         String::from_utf8(merge(target.as_bytes(), patch.as_bytes()).unwrap()).unwrap()
     }
 
     #[test]
-    fn the_cases_of_the_rfc() {
+    fn merge_matches_the_rfc_7396_examples() {
         for (target, patch, result) in [
             (r#"{"a":"b"}"#, r#"{"a":"c"}"#, r#"{"a":"c"}"#),
             (r#"{"a":"b"}"#, r#"{"b":"c"}"#, r#"{"a":"b","b":"c"}"#),
@@ -121,7 +121,7 @@ mod tests {
             (r"[1,2]", r#"{"a":"b","c":null}"#, r#"{"a":"b"}"#),
             (r"{}", r#"{"a":{"bb":{"ccc":null}}}"#, r#"{"a":{"bb":{}}}"#),
         ] {
-            assert_eq!(merged(target, patch), result, "{target} + {patch}");
+            assert_eq!(merge_strings(target, patch), result, "{target} + {patch}");
         }
     }
 
@@ -129,7 +129,7 @@ mod tests {
     fn untouched_numbers_keep_their_text() {
         let odd = "1.10,1e400,0.1e-7,123456789012345678901234567890.5,-0,1E+2";
         assert_eq!(
-            merged(&format!(r#"{{ "n" : [ {odd} ], "x": 1 }}"#), r#"{"x": 2.50}"#),
+            merge_strings(&format!(r#"{{ "n" : [ {odd} ], "x": 1 }}"#), r#"{"x": 2.50}"#),
             format!(r#"{{"n":[{odd}],"x":2.50}}"#)
         );
     }
@@ -137,13 +137,13 @@ mod tests {
     #[test]
     fn strings_keep_white_space_quotes_and_escapes() {
         assert_eq!(
-            merged(r#" {"k \" \\" : "a \" b\\" , "z": [ "  ", {"q" : 1} ] } "#, r#"{"y":"\u0041 b"}"#),
+            merge_strings(r#" {"k \" \\" : "a \" b\\" , "z": [ "  ", {"q" : 1} ] } "#, r#"{"y":"\u0041 b"}"#),
             r#"{"k \" \\":"a \" b\\","y":"\u0041 b","z":["  ",{"q":1}]}"#
         );
     }
 
     #[test]
-    fn what_is_not_json_is_told_apart() {
+    fn invalid_target_and_invalid_patch_give_different_errors() {
         assert_eq!(merge(b"nope", b"{}"), Err(PatchError::Target));
         assert_eq!(merge(b"{} trailing", b"{}"), Err(PatchError::Target));
         assert_eq!(merge(b"\xff", b"{}"), Err(PatchError::Target));
@@ -152,7 +152,7 @@ mod tests {
         assert_eq!(merge(b"{}", deep.as_bytes()), Err(PatchError::Patch));
     }
 
-    fn documents() -> impl Strategy<Value = Value> {
+    fn arbitrary_json() -> impl Strategy<Value = Value> {
         let leaf = prop_oneof![
             Just(json!(null)),
             any::<i32>().prop_map(|n| json!(n)),
@@ -168,11 +168,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn agrees_with_the_library(target in documents(), patch in documents()) {
+        fn merge_agrees_with_the_json_patch_crate(target in arbitrary_json(), patch in arbitrary_json()) {
             let mut expected = target.clone();
             json_patch::merge(&mut expected, &patch);
             let spaced = serde_json::to_string_pretty(&target).unwrap();
-            prop_assert_eq!(merged(&spaced, &patch.to_string()), expected.to_string());
+            prop_assert_eq!(merge_strings(&spaced, &patch.to_string()), expected.to_string());
         }
     }
 }

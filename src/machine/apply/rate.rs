@@ -6,17 +6,17 @@
 //! writes nothing. The decision depends only on log time, never on when the stored value's lease expires. A client that
 //! waits as long as a refusal says gets its permit, unless another client takes it.
 
-use super::work::Work;
-use super::write::Write;
+use super::work::OpenTxn;
+use super::write::KeyWrite;
 use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::{LeaseChoice, LeaseId, OpReply, Rate, limits};
 use bytes::Bytes;
 
 const NS_PER_MS: u64 = 1_000_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Verdict {
+struct RateDecision {
     /// When the bucket is full again after this take. It is stored if the take was allowed.
     full_at_ns: u64,
     allowed: bool,
@@ -26,7 +26,7 @@ struct Verdict {
 }
 
 /// Decides whether `cost` permits can be taken. `full_at_ns` is the stored time, or any past time if none is stored.
-fn take(full_at_ns: u64, now_ns: u64, rate: Rate, cost: u64) -> Verdict {
+fn try_take_permits(full_at_ns: u64, now_ns: u64, rate: Rate, cost: u64) -> RateDecision {
     let refill_ns = rate.refill_ns().unwrap_or(u64::MAX);
     // A stricter policy must not inherit more debt than it could have allowed itself.
     let debt_ns = full_at_ns.saturating_sub(now_ns).min(refill_ns);
@@ -34,7 +34,7 @@ fn take(full_at_ns: u64, now_ns: u64, rate: Rate, cost: u64) -> Verdict {
     let cost_ns = rate.interval_ns.saturating_mul(cost.max(1));
     let allowed = cost_ns <= free_ns;
     let taken_ns = if allowed && cost > 0 { cost_ns } else { 0 };
-    Verdict {
+    RateDecision {
         full_at_ns: now_ns.saturating_add(debt_ns + taken_ns),
         allowed,
         remaining: (free_ns - taken_ns) / rate.interval_ns.max(1),
@@ -52,7 +52,7 @@ fn encode_state(full_at_ns: u64, now_ns: u64, rate: Rate) -> String {
 ///
 /// The permits that were missing after the last take refill at the new rate, but never later than at the old one,
 /// because the stored value expires then.
-fn full_at_under(rate: Rate, stored: &str, now_ns: u64) -> u64 {
+fn compute_bucket_full_time(rate: Rate, stored: &str, now_ns: u64) -> u64 {
     let refill_ns = rate.refill_ns().unwrap_or(u64::MAX);
     let numbers: Option<Vec<u64>> = stored.splitn(3, ' ').map(|number| number.parse().ok()).collect();
     match numbers.unwrap_or_default()[..] {
@@ -69,17 +69,24 @@ fn full_at_under(rate: Rate, stored: &str, now_ns: u64) -> u64 {
     }
 }
 
-impl Work<'_> {
-    pub(super) fn rate_take(&mut self, key: &Bytes, rate: Rate, cost: u64, lease: LeaseId) -> Result<OpReply, Stop> {
-        let indexed = self.indexed(key);
+impl OpenTxn<'_> {
+    pub(super) fn take_rate_permits(
+        &mut self,
+        key: &Bytes,
+        rate: Rate,
+        cost: u64,
+        lease: LeaseId,
+    ) -> Result<OpReply, MachineError> {
+        let indexed = self.find_index_entry(key);
         let live = indexed.as_deref().filter(|key| key.head.is_live());
-        let stored = live.map(|key| self.source().value(key)).transpose()?.unwrap_or_default();
+        let stored = live.map(|key| self.read_source().read_current_value(key)).transpose()?.unwrap_or_default();
         // Any other value under this key counts as a full bucket.
         let stored = std::str::from_utf8(&stored).unwrap_or_default();
         let now_ns = self.machine.root.numbers.now_ms.saturating_mul(NS_PER_MS);
         let stores_rate = self.machine.root.numbers.feature_level >= FEATURE_LEVEL_0_3;
-        let full_at_ns = if stores_rate { full_at_under(rate, stored, now_ns) } else { stored.parse().unwrap_or(0) };
-        let verdict = take(full_at_ns, now_ns, rate, cost);
+        let full_at_ns =
+            if stores_rate { compute_bucket_full_time(rate, stored, now_ns) } else { stored.parse().unwrap_or(0) };
+        let verdict = try_take_permits(full_at_ns, now_ns, rate, cost);
         if verdict.allowed && cost > 0 {
             let ttl_ms = verdict.reset_ns.div_ceil(NS_PER_MS).max(limits::LEASE_TTL_MIN_MS);
             let value = if stores_rate {
@@ -87,7 +94,7 @@ impl Work<'_> {
             } else {
                 verdict.full_at_ns.to_string()
             };
-            self.write(Write {
+            self.write_key(KeyWrite {
                 key,
                 old: indexed.as_deref(),
                 value: value.into(),
@@ -110,13 +117,13 @@ mod tests {
     use proptest::prelude::*;
 
     /// A reference token bucket. `level_ns` is its content, in nanoseconds of refill.
-    struct Bucket {
+    struct ReferenceBucket {
         level_ns: u128,
         at_ns: u128,
     }
 
-    impl Bucket {
-        fn take(&mut self, now_ns: u64, rate: Rate, cost: u64) -> bool {
+    impl ReferenceBucket {
+        fn try_take(&mut self, now_ns: u64, rate: Rate, cost: u64) -> bool {
             let full = u128::from(rate.interval_ns) * u128::from(rate.burst);
             self.level_ns = (self.level_ns + u128::from(now_ns) - self.at_ns).min(full);
             self.at_ns = u128::from(now_ns);
@@ -131,21 +138,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_decides_as_a_dripping_bucket_does(
+        fn rate_limit_agrees_with_a_reference_token_bucket(
             interval_ns in 1_u64..5_000_000_000,
             burst in 1_u64..20,
             steps in prop::collection::vec((0_u64..8_000, 1_u64..20), 1..60),
         ) {
             let rate = Rate { interval_ns, burst };
             let (mut now_ns, mut stored) = (1_700_000_000_000 * NS_PER_MS, 0);
-            let mut bucket = Bucket { level_ns: u128::from(interval_ns) * u128::from(burst), at_ns: u128::from(now_ns) };
+            let mut bucket = ReferenceBucket { level_ns: u128::from(interval_ns) * u128::from(burst), at_ns: u128::from(now_ns) };
             for (pause_ms, cost) in steps {
                 let cost = cost.min(burst);
                 now_ns += pause_ms * NS_PER_MS;
-                let looked = take(stored, now_ns, rate, 0);
+                let looked = try_take_permits(stored, now_ns, rate, 0);
                 prop_assert_eq!(looked.full_at_ns.max(now_ns), stored.max(now_ns));
-                let verdict = take(stored, now_ns, rate, cost);
-                prop_assert_eq!(verdict.allowed, bucket.take(now_ns, rate, cost));
+                let verdict = try_take_permits(stored, now_ns, rate, cost);
+                prop_assert_eq!(verdict.allowed, bucket.try_take(now_ns, rate, cost));
                 prop_assert_eq!(u128::from(verdict.remaining), bucket.level_ns / u128::from(interval_ns));
                 if verdict.allowed {
                     stored = verdict.full_at_ns;
@@ -153,12 +160,12 @@ mod tests {
                 } else {
                     // The retry time is exact: the take succeeds then, and not one nanosecond earlier.
                     let then = now_ns + verdict.retry_after_ns;
-                    prop_assert!(take(stored, then, rate, cost).allowed);
-                    prop_assert!(!take(stored, then - 1, rate, cost).allowed);
+                    prop_assert!(try_take_permits(stored, then, rate, cost).allowed);
+                    prop_assert!(!try_take_permits(stored, then - 1, rate, cost).allowed);
                 }
                 // A refilled bucket behaves like one without a stored value.
                 let later = now_ns + verdict.reset_ns;
-                prop_assert_eq!(take(stored, later, rate, cost), take(0, later, rate, cost));
+                prop_assert_eq!(try_take_permits(stored, later, rate, cost), try_take_permits(0, later, rate, cost));
             }
         }
     }
@@ -166,9 +173,9 @@ mod tests {
     #[test]
     fn a_stricter_policy_does_not_inherit_an_impossible_debt() {
         let hourly = Rate { interval_ns: 3_600_000_000_000, burst: 10 };
-        let stored = take(0, 0, hourly, 10).full_at_ns;
+        let stored = try_take_permits(0, 0, hourly, 10).full_at_ns;
         let strict = Rate { interval_ns: 1_000_000_000, burst: 1 };
-        let verdict = take(stored, 0, strict, 1);
+        let verdict = try_take_permits(stored, 0, strict, 1);
         assert_eq!((verdict.allowed, verdict.retry_after_ns), (false, 1_000_000_000));
     }
 }

@@ -1,11 +1,11 @@
 //! Writes one version of a key, a put or a tombstone, and updates its lease attachment, the hash and the byte counts.
 
-use super::work::{Former, Work};
-use crate::machine::read::live_in;
-use crate::machine::state::index::{Direction, Head, History, KeyRecord, Slot};
+use super::work::{OpenTxn, SupersededVersion};
+use crate::machine::read::iter_live_keys;
+use crate::machine::state::index::{Direction, Head, History, KeyRecord, ValueSlot};
 use crate::machine::state::numbers::logical_bytes;
 use crate::machine::state::{hash, leases};
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::{DeleteReason, KeyRange, KeyValue, LeaseChoice, LeaseId, Rejection};
 use crate::storage::record::{Record, RecordKind};
 use bytes::Bytes;
@@ -13,9 +13,9 @@ use std::sync::Arc;
 
 /// Values up to this size are copied, not shared. A shared buffer needs its own header: 32 bytes after allocator
 /// rounding.
-const OWN_BYTES_MAX: usize = 1024;
+const COPIED_VALUE_BYTES_MAX: usize = 1024;
 
-pub(super) struct Write<'a> {
+pub(super) struct KeyWrite<'a> {
     pub(super) key: &'a Bytes,
     /// The key's current index entry.
     pub(super) old: Option<&'a KeyRecord>,
@@ -24,7 +24,7 @@ pub(super) struct Write<'a> {
     pub(super) lease: LeaseChoice,
 }
 
-pub(super) struct Written {
+pub(super) struct WriteResult {
     /// The index's copy of the key, if it already had one.
     pub(super) key: Bytes,
     pub(super) version: i64,
@@ -32,18 +32,18 @@ pub(super) struct Written {
 }
 
 #[derive(Default)]
-pub(super) struct Deleted {
+pub(super) struct DeleteResult {
     pub(super) deleted: u64,
     pub(super) kvs: Vec<KeyValue>,
 }
 
-impl Work<'_> {
-    pub(super) fn write(&mut self, write: Write<'_>) -> Result<Written, Stop> {
-        let (main, sub) = (self.main, self.sub()?);
+impl OpenTxn<'_> {
+    pub(super) fn write_key(&mut self, write: KeyWrite<'_>) -> Result<WriteResult, MachineError> {
+        let (main, sub) = (self.main, self.next_sub_revision()?);
         let old = write.old;
         let live = old.map(|old| &old.head).filter(|head| head.is_live());
         let key = old.map_or_else(|| write.key.clone(), |old| old.key.clone());
-        let lease = self.attach(&key, live.map_or(0, |head| head.lease), write.lease)?;
+        let lease = self.update_lease_attachment(&key, live.map_or(0, |head| head.lease), write.lease)?;
         let record = Record {
             main,
             sub,
@@ -54,42 +54,44 @@ impl Work<'_> {
             content_type: write.content_type,
             key,
             value: write.value,
-            stamp: self.stamp(),
+            stamp: self.build_stamp(),
         };
-        let hash = hash::record(&record);
+        let hash = hash::hash_record(&record);
         let head = Head {
             main,
             create: record.create_revision,
             version: record.version,
             lease,
             content_type: record.content_type.clone(),
-            hash: hash::split(hash),
-            value_size: u32::try_from(record.value.len()).map_err(|_| Stop::invariant("a value above 4 GiB"))?,
+            hash: hash::split_into_halves(hash),
+            value_size: u32::try_from(record.value.len())
+                .map_err(|_| MachineError::invariant("a value above 4 GiB"))?,
             sub,
         };
         self.machine.root.sum.add(hash);
         self.machine.root.numbers.live_bytes +=
             logical_bytes(record.key.len(), record.value.len(), record.content_type.as_deref());
-        self.grew = true;
-        let written = Written { key: record.key.clone(), version: record.version, lease };
-        self.supersede(old, head, record);
+        self.has_grown = true;
+        let written = WriteResult { key: record.key.clone(), version: record.version, lease };
+        self.push_new_version(old, head, record);
         Ok(written)
     }
 
     /// Makes `head` the newest version of its key; the one before goes into the history.
-    fn supersede(&mut self, old: Option<&KeyRecord>, head: Head, record: Record) {
-        let history = old.map_or(History::None, |old| self.continued(old));
+    fn push_new_version(&mut self, old: Option<&KeyRecord>, head: Head, record: Record) {
+        let history = old.map_or(History::None, |old| self.build_next_history(old));
         let root = &mut self.machine.root;
-        let mut former = Former { place: old.map(|old| old.head.place()), bytes: 0 };
+        let mut former = SupersededVersion { place: old.map(|old| old.head.place()), bytes: 0 };
         if let Some(old) = old.filter(|old| old.head.is_live()) {
-            let bytes = head_bytes(old);
+            let bytes = current_version_bytes(old);
             root.numbers.live_bytes -= bytes;
-            root.sum.remove(hash::join(old.head.hash));
+            root.sum.remove(hash::join_halves(old.head.hash));
             former.bytes = bytes;
         }
-        let slot = if head.is_live() { Slot::full(own(&record.value)) } else { Slot::default() };
-        let key = old.map_or_else(|| own(&record.key), |old| old.key.clone());
-        self.replace(KeyRecord { key, head, history, slot }, record, former);
+        let slot =
+            if head.is_live() { ValueSlot::with_value(copy_if_small(&record.value)) } else { ValueSlot::default() };
+        let key = old.map_or_else(|| copy_if_small(&record.key), |old| old.key.clone());
+        self.record_write(KeyRecord { key, head, history, slot }, record, former);
     }
 
     pub(super) fn delete_range(
@@ -97,24 +99,25 @@ impl Work<'_> {
         range: &KeyRange,
         reason: DeleteReason,
         prev_kv: bool,
-    ) -> Result<Deleted, Stop> {
+    ) -> Result<DeleteResult, MachineError> {
         // Until this transaction commits, its writes are at a revision above the store's.
-        let found: Vec<Arc<KeyRecord>> =
-            live_in(&self.machine.root, range, Direction::Forward, self.main, 0).map(|live| live.key.clone()).collect();
-        let mut deleted = Deleted::default();
+        let found: Vec<Arc<KeyRecord>> = iter_live_keys(&self.machine.root, range, Direction::Forward, self.main, 0)
+            .map(|live| live.key.clone())
+            .collect();
+        let mut deleted = DeleteResult::default();
         for key in found {
             if prev_kv {
-                deleted.kvs.push(self.source().key_value(&key, key.head.place(), false)?);
+                deleted.kvs.push(self.read_source().read_key_value(&key, key.head.place(), false)?);
             }
-            self.delete(&key, reason)?;
+            self.delete_key(&key, reason)?;
             deleted.deleted += 1;
         }
         Ok(deleted)
     }
 
-    pub(super) fn delete(&mut self, old: &KeyRecord, reason: DeleteReason) -> Result<(), Stop> {
-        let (main, sub) = (self.main, self.sub()?);
-        self.attach(&old.key, old.head.lease, LeaseChoice::Detach)?;
+    pub(super) fn delete_key(&mut self, old: &KeyRecord, reason: DeleteReason) -> Result<(), MachineError> {
+        let (main, sub) = (self.main, self.next_sub_revision()?);
+        self.update_lease_attachment(&old.key, old.head.lease, LeaseChoice::Detach)?;
         let record = Record {
             main,
             sub,
@@ -125,31 +128,38 @@ impl Work<'_> {
             content_type: None,
             key: old.key.clone(),
             value: Bytes::new(),
-            stamp: self.stamp(),
+            stamp: self.build_stamp(),
         };
         let head = Head { main, create: 0, version: 0, lease: 0, content_type: None, hash: [0; 2], value_size: 0, sub };
         // A tombstone counts as history from the start. It outlives its own compaction by one revision, which is not
         // counted.
         self.superseded_bytes += logical_bytes(old.key.len(), 0, None);
-        self.supersede(Some(old), head, record);
+        self.push_new_version(Some(old), head, record);
         Ok(())
     }
 
     /// Ends a lease and deletes its keys in key order.
-    pub(super) fn revoke(&mut self, id: LeaseId, reason: DeleteReason) -> Result<u64, Stop> {
+    pub(super) fn revoke_lease(&mut self, id: LeaseId, reason: DeleteReason) -> Result<u64, MachineError> {
         let keys: Vec<Bytes> = self.machine.root.attached.keys(id).cloned().collect();
         let mut deleted = 0;
         for key in keys {
-            let old = self.indexed(&key).ok_or_else(|| Stop::invariant("a key is attached that does not exist"))?;
-            self.delete(&old, reason)?;
+            let old = self
+                .find_index_entry(&key)
+                .ok_or_else(|| MachineError::invariant("a key is attached that does not exist"))?;
+            self.delete_key(&old, reason)?;
             deleted += 1;
         }
-        self.machine.end_lease(id);
+        self.machine.remove_lease(id);
         Ok(deleted)
     }
 
     /// Moves a key from its current lease to the chosen one, and returns the new lease's id.
-    pub(super) fn attach(&mut self, key: &Bytes, current: LeaseId, choice: LeaseChoice) -> Result<LeaseId, Stop> {
+    pub(super) fn update_lease_attachment(
+        &mut self,
+        key: &Bytes,
+        current: LeaseId,
+        choice: LeaseChoice,
+    ) -> Result<LeaseId, MachineError> {
         let wanted = match choice {
             LeaseChoice::Detach => 0,
             LeaseChoice::Keep | LeaseChoice::KeepOfExisting => current,
@@ -172,7 +182,7 @@ impl Work<'_> {
             root.sum.remove(leases::attachment_hash(current, key));
             let is_used = root.attached.keys(current).next().is_some();
             if !is_used && root.leases.get(current).is_some_and(|lease| lease.implicit) {
-                self.machine.end_lease(current);
+                self.machine.remove_lease(current);
             }
         }
         if wanted != 0 {
@@ -184,13 +194,13 @@ impl Work<'_> {
     }
 }
 
-fn head_bytes(key: &KeyRecord) -> u64 {
+fn current_version_bytes(key: &KeyRecord) -> u64 {
     let value = usize::try_from(key.head.value_size).unwrap_or(usize::MAX);
     logical_bytes(key.key.len(), value, key.head.content_type.as_deref())
 }
 
 /// Copies a small value and shares a large one. For small values, a copy is cheaper than the lasting overhead of
 /// sharing.
-fn own(value: &Bytes) -> Bytes {
-    if value.len() <= OWN_BYTES_MAX { Bytes::copy_from_slice(value) } else { value.clone() }
+fn copy_if_small(value: &Bytes) -> Bytes {
+    if value.len() <= COPIED_VALUE_BYTES_MAX { Bytes::copy_from_slice(value) } else { value.clone() }
 }

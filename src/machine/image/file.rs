@@ -19,44 +19,45 @@ struct ImageFile(SnapshotBytes);
 
 /// Tracks the file offset of the image's next block.
 #[derive(Debug)]
-pub(super) struct Places {
+pub(super) struct BlockOffsets {
     next: u64,
-    between: u64,
+    gap_bytes: u64,
 }
 
-impl Places {
+impl BlockOffsets {
     /// Returns a tracker at the first block, and the engine that reads from the file.
-    pub(super) fn begin(file: SnapshotBytes) -> (Self, Arc<dyn Engine>) {
-        let places = Self { next: file.first_block(), between: file.between_blocks() };
+    pub(super) fn open(file: SnapshotBytes) -> (Self, Arc<dyn Engine>) {
+        let places = Self { next: file.first_block_offset(), gap_bytes: file.block_frame_bytes() };
         (places, Arc::new(ImageFile(file)))
     }
 
     /// Returns the file offset of `block` and advances to the next block.
-    pub(super) fn pass(&mut self, block: &[u8]) -> u64 {
+    pub(super) fn advance_past(&mut self, block: &[u8]) -> u64 {
         let at = self.next;
         let length = u64::try_from(block.len()).unwrap_or(u64::MAX);
-        self.next = at.saturating_add(length).saturating_add(self.between);
+        self.next = at.saturating_add(length).saturating_add(self.gap_bytes);
         at
     }
 }
 
 impl ImageFile {
-    fn corrupt(&self, place: u64) -> Fault {
-        Fault::corrupt(self.0.what(), format!("there is no block of history at byte {place}"))
+    fn missing_block_error(&self, place: u64) -> Fault {
+        Fault::corrupt(self.0.display_name(), format!("there is no block of history at byte {place}"))
     }
 }
 
 impl Engine for ImageFile {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        let place = u64::from_be_bytes(key.try_into().map_err(|_| self.corrupt(u64::MAX))?);
-        let left = usize::try_from(self.0.bytes().saturating_sub(place)).unwrap_or(usize::MAX);
+        let place = u64::from_be_bytes(key.try_into().map_err(|_| self.missing_block_error(u64::MAX))?);
+        let left = usize::try_from(self.0.file_bytes().saturating_sub(place)).unwrap_or(usize::MAX);
         let mut bytes = vec![0; READ_BYTES.min(left)];
         self.0.read(&mut bytes, place)?;
         let length = bytes.first_chunk().map(|length: &[u8; BLOCK_LENGTH_BYTES]| u32::from_le_bytes(*length));
-        let length = length.and_then(|length| usize::try_from(length).ok()).ok_or_else(|| self.corrupt(place))?;
+        let length =
+            length.and_then(|length| usize::try_from(length).ok()).ok_or_else(|| self.missing_block_error(place))?;
         let end = BLOCK_LENGTH_BYTES + length;
         if end > left.min(limits::SNAPSHOT_BLOCK_BYTES_MAX) {
-            return Err(self.corrupt(place));
+            return Err(self.missing_block_error(place));
         }
         let fetched = bytes.len().min(end);
         bytes.resize(end, 0);
@@ -71,6 +72,6 @@ impl Engine for ImageFile {
     }
 
     fn disk_bytes(&self) -> Result<u64, Fault> {
-        Ok(self.0.bytes())
+        Ok(self.0.file_bytes())
     }
 }

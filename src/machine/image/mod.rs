@@ -20,7 +20,7 @@ use crate::machine::state::root::{Limits, Root};
 use crate::machine::state::timeline::Timeline;
 use crate::machine::writer::Machine;
 use crate::model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec, limits};
-use crate::storage::blocks::{Pin, WalkedBlock, WalkedContent, after};
+use crate::storage::blocks::{Pin, WalkedBlock, WalkedContent, next_place};
 #[cfg(debug_assertions)]
 use crate::storage::mutant::{self, Mutant};
 use crate::storage::record::{Block, Record, encode_block};
@@ -42,7 +42,7 @@ pub(super) const LEASES: u8 = 8;
 /// The auth tables. Omitted if unused, so that images without users match those of releases without them.
 pub(super) const AUTH: u8 = 9;
 /// The offset of the idempotency records' clock. Absent in images from builds that aged records by log time.
-pub(super) const STEPS: u8 = 10;
+pub(super) const CLOCK_OFFSET: u8 = 10;
 /// The block kinds for lease owners and the value size limit. Written only if set, at a feature level that supports
 /// them.
 pub(super) const OWNERS: u8 = 11;
@@ -87,7 +87,7 @@ impl PortableLease {
         Self { id, ttl_ms, remaining_ms, generation, label: label.as_deref().cloned(), implicit }
     }
 
-    fn size(&self) -> usize {
+    fn estimate_bytes(&self) -> usize {
         self.label.as_ref().map_or(0, |label| usize::try_from(label_bytes(label)).unwrap_or(0))
     }
 }
@@ -125,11 +125,11 @@ impl Machine {
 impl Image {
     /// Converts this to the image of a standalone store: without limits, the read-only flag or the table of namespaces.
     #[must_use]
-    pub(in crate::machine) fn alone(self) -> Self {
+    pub(in crate::machine) fn into_standalone(self) -> Self {
         let mut root = Root::clone(&self.root);
         root.set_limits(Limits::default());
         root.set_stopped(false);
-        root.forget_namespaces();
+        root.clear_namespaces();
         Self { root: Arc::new(root), ..self }
     }
 
@@ -165,7 +165,7 @@ impl Image {
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
         #[cfg(debug_assertions)]
-        let forgetful = forgetful(&self.root);
+        let forgetful = apply_snapshot_mutants(&self.root);
         #[cfg(debug_assertions)]
         let root = &forgetful;
         #[cfg(not(debug_assertions))]
@@ -178,40 +178,45 @@ impl Image {
             idempotency_next: root.idempotency.next_sequence(),
             lease_starts: root.lease_starts,
         };
-        emit(&block(HEADER, &header)?)?;
+        emit(&encode_image_block(HEADER, &header)?)?;
         let leases = root.leases.iter().map(|(id, lease)| PortableLease::new(id, lease));
         let attachments = root.attached.iter().map(|(id, key)| (id, key.clone()));
         // The end block has no counts for these tables. Its state hash covers them.
-        if let Some(steps) = root.idempotency.steps() {
-            emit(&block(STEPS, &steps)?)?;
+        if let Some(steps) = root.idempotency.clock_offset() {
+            emit(&encode_image_block(CLOCK_OFFSET, &steps)?)?;
         }
-        table(AUTH, root.auth.portable(), PortableAuth::size, emit)?;
+        write_table(AUTH, root.auth.to_image_entries(), PortableAuth::estimate_bytes, emit)?;
         if let Some(bytes) = root.value_bytes_max {
-            emit(&block(VALUE_LIMIT, &bytes)?)?;
+            emit(&encode_image_block(VALUE_LIMIT, &bytes)?)?;
         }
         if root.limits != Limits::default() {
-            emit(&block(LIMITS, &root.limits)?)?;
+            emit(&encode_image_block(LIMITS, &root.limits)?)?;
         }
         if root.is_stopped {
             emit(&[STOPPED])?;
         }
-        if let Some(namespaces) = root.namespaces.portable() {
-            emit(&block(NAMESPACES, &namespaces)?)?;
+        if let Some(namespaces) = root.namespaces.to_portable() {
+            emit(&encode_image_block(NAMESPACES, &namespaces)?)?;
         }
         if root.namespaces.revision_floor() != 0 {
-            emit(&block(REVISION_FLOOR, &root.namespaces.revision_floor())?)?;
+            emit(&encode_image_block(REVISION_FLOOR, &root.namespaces.revision_floor())?)?;
         }
-        let leases = table(LEASES, leases, PortableLease::size, emit)?;
+        let leases = write_table(LEASES, leases, PortableLease::estimate_bytes, emit)?;
         let owners = root.leases.owners().map(|(id, user)| (id, user.to_string()));
-        table(OWNERS, owners, |(_, user)| user.len(), emit)?;
+        write_table(OWNERS, owners, |(_, user)| user.len(), emit)?;
         let end = End {
             leases,
-            attachments: table(ATTACHMENTS, attachments, |(_, key): &(LeaseId, Bytes)| key.len(), emit)?,
-            idempotency: table(IDEMPOTENCY, root.idempotency.iter(), idempotency::Portable::size, emit)?,
+            attachments: write_table(ATTACHMENTS, attachments, |(_, key): &(LeaseId, Bytes)| key.len(), emit)?,
+            idempotency: write_table(
+                IDEMPOTENCY,
+                root.idempotency.iter(),
+                idempotency::Portable::estimate_bytes,
+                emit,
+            )?,
             records: self.write_records(go_on, emit)?,
             state_hash: root.state_hash(),
         };
-        emit(&block(END, &end)?)
+        emit(&encode_image_block(END, &end)?)
     }
 
     /// Copies the block store's blocks into the image unchanged, except that unreadable records at or below the
@@ -222,19 +227,21 @@ impl Image {
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<u64, Fault> {
         let Numbers { revision, compacted, .. } = self.root.numbers;
-        let mut out = Packer { block: vec![RECORDS], readable: Vec::new(), readable_bytes: 0, count: 0, emit };
+        let mut out = BlockPacker { block: vec![RECORDS], readable: Vec::new(), readable_bytes: 0, count: 0, emit };
         let mut next = (0, 0);
-        while let Some(WalkedBlock { first, last, content }) = self.root.values.store.block_at(next)? {
+        while let Some(WalkedBlock { first, last, content }) = self.root.values.store.first_block_from(next)? {
             if first.0 > revision {
                 break;
             }
             go_on()?;
-            next = after(last);
+            next = next_place(last);
             match content {
                 // Everything written after the compacted revision is still readable.
-                WalkedContent::Encoded(block) if first.0 > compacted && last.0 <= revision => out.whole(&block)?,
-                WalkedContent::Encoded(block) => out.some(self, &block.records_from(first)?)?,
-                WalkedContent::Records(records) => out.some(self, &records)?,
+                WalkedContent::Encoded(block) if first.0 > compacted && last.0 <= revision => {
+                    out.add_whole_block(&block)?
+                }
+                WalkedContent::Encoded(block) => out.add_readable_records(self, &block.records_from(first)?)?,
+                WalkedContent::Records(records) => out.add_readable_records(self, &records)?,
             }
         }
         out.finish()
@@ -244,12 +251,13 @@ impl Image {
         let Numbers { revision, compacted, .. } = self.root.numbers;
         let key = || self.root.index.get(&record.key);
         record.main <= revision
-            && (record.main > compacted || key().is_some_and(|key| key.retains(record.main, record.sub, compacted)))
+            && (record.main > compacted
+                || key().is_some_and(|key| key.is_version_retained(record.main, record.sub, compacted)))
     }
 }
 
 /// Gathers blocks of records into larger ones of the image.
-struct Packer<'a> {
+struct BlockPacker<'a> {
     block: Vec<u8>,
     readable: Vec<Arc<Record>>,
     readable_bytes: usize,
@@ -257,36 +265,36 @@ struct Packer<'a> {
     emit: &'a mut dyn FnMut(&[u8]) -> Result<(), Fault>,
 }
 
-impl Packer<'_> {
-    fn whole(&mut self, block: &Block) -> Result<(), Fault> {
-        self.encode()?;
+impl BlockPacker<'_> {
+    fn add_whole_block(&mut self, block: &Block) -> Result<(), Fault> {
+        self.encode_buffered_records()?;
         self.count += u64::from(block.count());
-        self.push(block.bytes())
+        self.append_block(block.bytes())
     }
 
-    fn some(&mut self, image: &Image, records: &[Arc<Record>]) -> Result<(), Fault> {
+    fn add_readable_records(&mut self, image: &Image, records: &[Arc<Record>]) -> Result<(), Fault> {
         for record in records.iter().filter(|record| image.is_readable(record)) {
-            self.readable_bytes += record.weight();
+            self.readable_bytes += record.approximate_size();
             self.count += 1;
             self.readable.push(record.clone());
             if self.readable_bytes >= limits::BLOCK_BYTES_TARGET {
-                self.encode()?;
+                self.encode_buffered_records()?;
             }
         }
         Ok(())
     }
 
-    fn encode(&mut self) -> Result<(), Fault> {
+    fn encode_buffered_records(&mut self) -> Result<(), Fault> {
         if self.readable.is_empty() {
             return Ok(());
         }
         let block = encode_block(&self.readable)?;
         self.readable.clear();
         self.readable_bytes = 0;
-        self.push(&block)
+        self.append_block(&block)
     }
 
-    fn push(&mut self, block: &[u8]) -> Result<(), Fault> {
+    fn append_block(&mut self, block: &[u8]) -> Result<(), Fault> {
         let length = u32::try_from(block.len()).map_err(|_| Fault::Invariant("a block above 4 GiB".into()))?;
         self.block.extend_from_slice(&length.to_le_bytes());
         self.block.extend_from_slice(block);
@@ -300,7 +308,7 @@ impl Packer<'_> {
     }
 
     fn finish(mut self) -> Result<u64, Fault> {
-        self.encode()?;
+        self.encode_buffered_records()?;
         if self.block.len() > 1 {
             self.flush()?;
         }
@@ -310,7 +318,7 @@ impl Packer<'_> {
 
 /// Injected bugs for tests: drops a part of the state and adjusts the hash to match.
 #[cfg(debug_assertions)]
-fn forgetful(root: &Root) -> Root {
+fn apply_snapshot_mutants(root: &Root) -> Root {
     let mut root = root.clone();
     if mutant::is_active(Mutant::SnapshotForgetsRequests) {
         root.idempotency.clear(&mut root.sum);
@@ -324,14 +332,14 @@ fn forgetful(root: &Root) -> Root {
     root
 }
 
-pub(in crate::machine) fn block<T: Serialize>(kind: u8, content: &T) -> Result<Vec<u8>, Fault> {
+pub(in crate::machine) fn encode_image_block<T: Serialize>(kind: u8, content: &T) -> Result<Vec<u8>, Fault> {
     let mut bytes = vec![kind];
     bytes.extend(codec::encode(content)?);
     Ok(bytes)
 }
 
 /// Emits a table in blocks of bounded size, and returns its number of entries.
-fn table<T: Serialize>(
+fn write_table<T: Serialize>(
     kind: u8,
     entries: impl Iterator<Item = T>,
     size: impl Fn(&T) -> usize,
@@ -345,13 +353,13 @@ fn table<T: Serialize>(
         count += 1;
         gathered.push(entry);
         if bytes >= BLOCK_BYTES {
-            emit(&block(kind, &gathered)?)?;
+            emit(&encode_image_block(kind, &gathered)?)?;
             gathered.clear();
             bytes = 0;
         }
     }
     if !gathered.is_empty() {
-        emit(&block(kind, &gathered)?)?;
+        emit(&encode_image_block(kind, &gathered)?)?;
     }
     Ok(count)
 }

@@ -1,10 +1,10 @@
 //! Restores a backup into running stores: into all of them, or into one namespace.
 
-use super::entry::reject;
-use super::{AppliedEntry, Changes, Machines, default_is_away};
+use super::entry::rejected_outcome;
+use super::{AppliedEntry, Changes, Machines, default_detached_error};
 use crate::machine::apply::Outcome;
 use crate::machine::image::Image;
-use crate::machine::image::restore::Restored;
+use crate::machine::image::restore::RestoredMachines;
 use crate::machine::read::Reader;
 use crate::machine::renew::{LeasePolicy, LeftOut};
 use crate::machine::state::root::{Limits, Root};
@@ -20,29 +20,29 @@ impl Machines {
     ///
     /// # Errors
     /// As `restore`.
-    pub fn restore_beside(
+    pub fn restore_with_shared_storage(
         served: &Reader,
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
-        let values = Arc::new(served.view().root.values.beside());
-        Self::from_restored(Restored::over(None, values, options, blocks)?)
+        let values = Arc::new(served.view().root.values.new_sibling());
+        Self::from_restored(RestoredMachines::load_with_cache(None, values, options, blocks)?)
     }
 
     /// Returns one namespace's state after the last applied entry, as the image of a standalone store.
     #[must_use]
-    pub fn image_of(&self, namespace: NamespaceId) -> Option<Image> {
-        self.get(namespace).map(|machine| machine.image().alone())
+    pub fn export_namespace(&self, namespace: NamespaceId) -> Option<Image> {
+        self.get(namespace).map(|machine| machine.image().into_standalone())
     }
 
-    /// Applies a log entry that restores a backup, with `Machine::succeed`. No namespace may be detached.
+    /// Applies a log entry that restores a backup, with `Machine::replace_with_backup`. No namespace may be detached.
     ///
-    /// With `only`, that namespace gets the backup's only store, or the store of the same name. Without it, all
+    /// With `extract_namespace`, that namespace gets the backup's only store, or the store of the same name. Without it, all
     /// namespaces are replaced, and those that the backup lacks are deleted. Either way, a namespace that exists keeps
     /// its id, limits and host names.
     ///
     /// # Errors
-    /// As `Machine::succeed`.
+    /// As `Machine::replace_with_backup`.
     pub fn apply_restore(
         &mut self,
         only: Option<NamespaceId>,
@@ -52,14 +52,16 @@ impl Machines {
     ) -> Result<AppliedEntry, Fault> {
         let mut applied = AppliedEntry::default();
         let replacements = match only {
-            None => self.match_all(&mut backup)?,
+            None => self.map_backup_namespaces(&mut backup)?,
             Some(id) => {
-                self.pass_over(at, batch)?;
-                let name = self.cluster.namespaces.name_of(id);
+                self.skip_entry(at, batch)?;
+                let name = self.cluster.namespaces.find_name(id);
                 let name = name.ok_or_else(|| Rejection::NamespaceNotFound(id.to_string()));
                 let machine = match name.and_then(|name| backup.into_store(name)) {
                     Ok(machine) => machine,
-                    Err(rejection) => return Ok(AppliedEntry { outcomes: vec![reject(rejection)], ..applied }),
+                    Err(rejection) => {
+                        return Ok(AppliedEntry { outcomes: vec![rejected_outcome(rejection)], ..applied });
+                    }
                 };
                 applied.retired.extend(self.get(id).map(|former| (id, Machine::from_root(former.root.clone()))));
                 vec![(id, machine)]
@@ -70,8 +72,8 @@ impl Machines {
         }
         applied.changes.sort_by_key(|changes| changes.namespace);
         for id in self.readers.ids() {
-            if id != DEFAULT_ID && self.cluster.namespaces.name_of(id).is_none() {
-                applied.retired.extend(self.take(id).map(|machine| (id, machine)));
+            if id != DEFAULT_ID && self.cluster.namespaces.find_name(id).is_none() {
+                applied.retired.extend(self.remove_store(id).map(|machine| (id, machine)));
             }
         }
         self.publish_readers();
@@ -81,20 +83,21 @@ impl Machines {
     }
 
     /// Takes all stores out of a backup, `default` first, and gives each the id that it will have here.
-    fn match_all(&mut self, backup: &mut Self) -> Result<Vec<(NamespaceId, Machine)>, Fault> {
-        let mut default = backup.take(DEFAULT_ID).ok_or_else(default_is_away)?;
+    fn map_backup_namespaces(&mut self, backup: &mut Self) -> Result<Vec<(NamespaceId, Machine)>, Fault> {
+        let mut default = backup.remove_store(DEFAULT_ID).ok_or_else(default_detached_error)?;
         let theirs = Arc::clone(&backup.cluster);
-        let dropped = self.cluster.namespaces.iter().filter(|(name, _)| theirs.namespaces.find(name).is_none());
+        let dropped = self.cluster.namespaces.iter().filter(|(name, _)| theirs.namespaces.find_id(name).is_none());
         let revisions = dropped.filter_map(|(_, id)| Some(self.get(id)?.root.numbers.revision));
-        self.retire_revisions(revisions.fold(theirs.namespaces.revision_floor(), Ord::max));
+        self.raise_revision_floor(revisions.fold(theirs.namespaces.revision_floor(), Ord::max));
         // Replace the table before any reader can see it: the backup's ids may mean other namespaces here.
         let Root { namespaces, sum, .. } = &mut default.root;
         sum.remove(namespaces.hash());
         namespaces.clone_from(&self.cluster.namespaces);
         sum.add(namespaces.hash());
-        namespaces.succeed(&theirs.namespaces, sum);
-        let matched =
-            namespaces.iter().filter_map(|(name, id)| Some((id, backup.take(theirs.namespaces.find(name)?)?)));
+        namespaces.replace_with_backup(&theirs.namespaces, sum);
+        let matched = namespaces
+            .iter()
+            .filter_map(|(name, id)| Some((id, backup.remove_store(theirs.namespaces.find_id(name)?)?)));
         let mut stores: Vec<_> = matched.collect();
         stores.insert(0, (DEFAULT_ID, default));
         Ok(stores)
@@ -107,26 +110,26 @@ impl Machines {
         at: LogPosition,
         batch: &Batch,
     ) -> Result<Changes, Fault> {
-        let limits = self.get(namespace).unwrap_or(&backup).root.limited_to();
-        let mut machine = self.take(namespace).map_or_else(|| self.create_store(), Ok)?;
-        let applied = machine.succeed(backup, at, batch)?;
+        let limits = self.get(namespace).unwrap_or(&backup).root.limits_with_quota();
+        let mut machine = self.remove_store(namespace).map_or_else(|| self.create_store(), Ok)?;
+        let applied = machine.replace_with_backup(backup, at, batch)?;
         // `default` is where the cluster's settings come from.
         if namespace != DEFAULT_ID {
-            machine.follow(&self.cluster);
+            machine.copy_cluster_settings(&self.cluster);
             machine.set_limits(limits);
             machine.publish();
         }
-        self.put(namespace, machine);
-        self.publish_cluster();
-        Ok(Changes { leases: applied.leases, replaced_at: Some(applied.revision), ..Changes::none(namespace) })
+        self.insert_store(namespace, machine);
+        self.publish_cluster_state();
+        Ok(Changes { leases: applied.leases, replaced_at: Some(applied.revision), ..Changes::empty(namespace) })
     }
 
     /// Counts what a restore of this backup leaves out: in all namespaces, or in the one that is restored.
-    pub(crate) fn count_left_out(&self, policy: LeasePolicy, namespace: Option<&str>) -> LeftOut {
-        let only = namespace.and_then(|name| self.cluster.namespaces.find(name));
+    pub(crate) fn count_dropped_by_restore(&self, policy: LeasePolicy, namespace: Option<&str>) -> LeftOut {
+        let only = namespace.and_then(|name| self.cluster.namespaces.find_id(name));
         let mut total = LeftOut::default();
         for (_, store) in self.stores.iter().filter(|(id, _)| only.is_none_or(|only| only == **id)) {
-            store.machine.add_left_out(policy, &mut total);
+            store.machine.count_dropped_by_restore(policy, &mut total);
         }
         total
     }
@@ -140,20 +143,20 @@ impl Machines {
     ///
     /// # Errors
     /// `BadSnapshot`: it has several stores, and none of that name.
-    pub fn has_for(&self, name: &str) -> Result<(), Rejection> {
+    pub fn require_namespace(&self, name: &str) -> Result<(), Rejection> {
         self.find_store(name).map(drop)
     }
 
     fn find_store(&self, name: &str) -> Result<NamespaceId, Rejection> {
-        let found = self.cluster.namespaces.find(name).or((self.stores.len() == 1).then_some(DEFAULT_ID));
+        let found = self.cluster.namespaces.find_id(name).or((self.stores.len() == 1).then_some(DEFAULT_ID));
         found.ok_or_else(|| Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}")))
     }
 
     /// Makes a standalone store from the named namespace, or from the backup's only store.
     ///
     /// # Errors
-    /// As `has_for`.
-    pub fn only(self, name: &str) -> Result<Self, Rejection> {
+    /// As `require_namespace`.
+    pub fn extract_namespace(self, name: &str) -> Result<Self, Rejection> {
         let mut machine = self.into_store(name)?;
         machine.root.set_limits(Limits::default());
         machine.publish();
@@ -162,8 +165,8 @@ impl Machines {
 
     fn into_store(mut self, name: &str) -> Result<Machine, Rejection> {
         let id = self.find_store(name)?;
-        let mut machine = self.take(id).ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()))?;
-        machine.root.forget_namespaces();
+        let mut machine = self.remove_store(id).ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()))?;
+        machine.root.clear_namespaces();
         machine.root.set_stopped(false);
         Ok(machine)
     }

@@ -5,9 +5,9 @@
 
 use super::{Machines, TermStart};
 use crate::machine::apply::Outcome;
-use crate::machine::state::cluster::Scope;
+use crate::machine::state::cluster::NamespaceScope;
 use crate::machine::state::root::Root;
-use crate::machine::writer::{LeaseChange, Machine, ensure_in_order};
+use crate::machine::writer::{LeaseChange, Machine, require_increasing_index};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
     Batch, Command, Fault, LogPosition, NamespaceCommand, NamespaceId, Proposal, Rejection, Reply, Revision,
@@ -29,7 +29,7 @@ pub struct Changes {
 }
 
 impl Changes {
-    pub(crate) fn none(namespace: NamespaceId) -> Self {
+    pub(crate) fn empty(namespace: NamespaceId) -> Self {
         Self { namespace, events: Vec::new(), leases: Vec::new(), replaced_at: None }
     }
 }
@@ -50,13 +50,13 @@ pub struct AppliedEntry {
 struct Entry<'a> {
     at: LogPosition,
     batch: &'a Batch,
-    touched: BTreeMap<NamespaceId, Touched>,
+    touched: BTreeMap<NamespaceId, TouchedNamespace>,
     retired: Vec<(NamespaceId, Machine)>,
     /// The namespaces in which the entry caused a fault.
     stopped: Vec<NamespaceId>,
 }
 
-struct Touched {
+struct TouchedNamespace {
     events: Vec<RevisionEvents>,
     accounts_before: AccountsVersion,
 }
@@ -69,29 +69,29 @@ struct AccountsVersion {
 
 impl AccountsVersion {
     fn new(Machine { root, .. }: &Machine) -> Self {
-        Self { is_enabled: root.auth.enabled(), revision: root.auth.revision() }
+        Self { is_enabled: root.auth.is_enabled(), revision: root.auth.revision() }
     }
 }
 
 impl Entry<'_> {
     /// Begins the entry in a store, unless that was done before. Returns the list of the store's events.
-    fn touch(&mut self, namespace: NamespaceId, machine: &mut Machine) -> &mut Vec<RevisionEvents> {
+    fn begin_in_namespace(&mut self, namespace: NamespaceId, machine: &mut Machine) -> &mut Vec<RevisionEvents> {
         let begin = || {
-            machine.begin(self.at, self.batch);
-            Touched { events: Vec::new(), accounts_before: AccountsVersion::new(machine) }
+            machine.begin_entry(self.at, self.batch);
+            TouchedNamespace { events: Vec::new(), accounts_before: AccountsVersion::new(machine) }
         };
         &mut self.touched.entry(namespace).or_insert_with(begin).events
     }
 }
 
-pub(super) fn reject(rejection: Rejection) -> Outcome {
+pub(super) fn rejected_outcome(rejection: Rejection) -> Outcome {
     Outcome { result: Err(rejection), replayed: false }
 }
 
 /// Whether a command can change what `Cluster` holds, apart from log time and position.
-pub(super) fn changes_cluster(command: &Command) -> bool {
+pub(super) fn modifies_cluster_state(command: &Command) -> bool {
     match command {
-        Command::Fenced { command, .. } => changes_cluster(command),
+        Command::Fenced { command, .. } => modifies_cluster_state(command),
         Command::Auth(_) | Command::Namespace(_) => true,
         Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. } => true,
         _ => false,
@@ -105,10 +105,10 @@ impl Machines {
     /// Only faults. A rejected proposal is reported in its outcome.
     pub fn apply_entry(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedEntry, Fault> {
         let applied = self.apply_to_stores(at, batch)?;
-        self.publish_cluster();
+        self.publish_cluster_state();
         // Streams check their rights again when the count moves, so every namespace must see the change by then.
         if applied.has_changed_accounts {
-            self.readers.count_account_change();
+            self.readers.record_account_change();
         }
         Ok(applied)
     }
@@ -117,55 +117,57 @@ impl Machines {
     ///
     /// # Errors
     /// A fault if the log went backwards.
-    pub fn note(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
-        ensure_in_order(self.cluster.applied, at)?;
+    pub fn apply_empty_entry(&mut self, at: LogPosition, membership: Option<Bytes>) -> Result<(), Fault> {
+        require_increasing_index(self.cluster.applied, at)?;
         let cluster = Arc::make_mut(&mut self.cluster);
         cluster.applied = Some(at);
         if let Some(membership) = membership {
             cluster.membership = Some((Some(at), membership));
         }
-        self.record_progress();
+        self.copy_progress_to_default();
         Ok(())
     }
 
     /// Advances log time and position past this entry without applying its proposals.
-    pub(super) fn pass_over(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
+    pub(super) fn skip_entry(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
         self.apply_entry(at, &Batch { proposals: Vec::new(), ..*batch }).map(drop)
     }
 
     /// Writes the cluster's log time, position and membership to `default`, unless it is detached.
-    pub(super) fn record_progress(&mut self) {
+    pub(super) fn copy_progress_to_default(&mut self) {
         if self.get(DEFAULT_ID).is_some() {
             let (cluster, missed) = (Arc::clone(&self.cluster), std::mem::take(&mut self.missed_terms));
-            self.update(DEFAULT_ID, |default| {
+            self.update_store(DEFAULT_ID, |default| {
                 let root = &mut default.root;
-                missed.iter().for_each(|start| root.idempotency.pass(start.term, start.passed_ms, &mut root.sum));
+                missed.iter().for_each(|start| {
+                    root.idempotency.skip_time_jump_on_new_term(start.term, start.passed_ms, &mut root.sum)
+                });
                 root.numbers.now_ms = cluster.now_ms;
                 root.applied = cluster.applied;
                 root.membership.clone_from(&cluster.membership);
                 default.publish();
             });
         }
-        self.publish_cluster();
+        self.publish_cluster_state();
     }
 
     pub(super) fn apply_to_stores(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedEntry, Fault> {
         let mut entry = Entry { at, batch, touched: BTreeMap::new(), retired: Vec::new(), stopped: Vec::new() };
         match self.stores.get_mut(&DEFAULT_ID) {
-            Some(default) => drop(entry.touch(DEFAULT_ID, &mut default.machine)),
+            Some(default) => drop(entry.begin_in_namespace(DEFAULT_ID, &mut default.machine)),
             None => self.advance_without_default(at, batch)?,
         }
         let outcomes = batch.proposals.iter().map(|proposal| self.apply_proposal(proposal, &mut entry));
         let mut outcomes = outcomes.collect::<Result<Vec<_>, _>>()?;
         let (mut changes, mut has_changed_accounts) = (Vec::with_capacity(entry.touched.len()), false);
         // `default` finishes last, so that its position never runs ahead of another store's state.
-        while let Some((namespace, Touched { events, accounts_before })) = entry.touched.pop_last() {
-            match self.update(namespace, |machine| (machine.end(at), AccountsVersion::new(machine))) {
+        while let Some((namespace, TouchedNamespace { events, accounts_before })) = entry.touched.pop_last() {
+            match self.update_store(namespace, |machine| (machine.finish_entry(at), AccountsVersion::new(machine))) {
                 Some((Ok(leases), accounts)) => {
                     has_changed_accounts |= accounts != accounts_before;
                     changes.push(Changes { namespace, events, leases, replaced_at: None });
                 }
-                Some((Err(fault), _)) => self.stop(namespace, fault, &mut entry)?,
+                Some((Err(fault), _)) => self.make_namespace_read_only(namespace, fault, &mut entry)?,
                 // A later proposal of this entry deleted the namespace.
                 None => {}
             }
@@ -173,14 +175,14 @@ impl Machines {
         changes.reverse();
         for (proposal, outcome) in batch.proposals.iter().zip(&mut outcomes) {
             if entry.stopped.contains(&proposal.command.namespace()) {
-                *outcome = reject(Rejection::NamespaceStopped);
+                *outcome = rejected_outcome(Rejection::NamespaceStopped);
             }
         }
         Ok(AppliedEntry { outcomes, changes, retired: entry.retired, has_changed_accounts })
     }
 
     fn advance_without_default(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
-        ensure_in_order(self.cluster.applied, at)?;
+        require_increasing_index(self.cluster.applied, at)?;
         let cluster = Arc::make_mut(&mut self.cluster);
         let passed_ms = batch.proposed_at_ms.saturating_sub(cluster.now_ms);
         cluster.now_ms += passed_ms;
@@ -199,55 +201,64 @@ impl Machines {
         // The log never wraps a command for `default`, so `In` cannot name it.
         let is_misaddressed = matches!(proposal.command, Command::In { namespace: DEFAULT_ID, .. });
         let Some(store) = self.stores.get_mut(&namespace).filter(|_| !is_misaddressed) else {
-            return Ok(reject(self.cluster.refuse_missing_namespace(&proposal.caller, namespace)));
+            return Ok(rejected_outcome(self.cluster.missing_namespace_error(&proposal.caller, namespace)));
         };
         if store.machine.root.is_stopped {
-            return Ok(reject(Rejection::NamespaceStopped));
+            return Ok(rejected_outcome(Rejection::NamespaceStopped));
         }
-        let scope = (namespace != DEFAULT_ID).then(|| Scope { namespace, cluster: Arc::clone(&self.cluster) });
-        let events = entry.touch(namespace, &mut store.machine);
+        let scope = (namespace != DEFAULT_ID).then(|| NamespaceScope { namespace, cluster: Arc::clone(&self.cluster) });
+        let events = entry.begin_in_namespace(namespace, &mut store.machine);
         let outcome = match store.machine.apply_proposal(scope.as_ref(), proposal, events) {
             Ok(outcome) => outcome,
-            Err(fault) => return self.stop(namespace, fault, entry).map(|()| reject(Rejection::NamespaceStopped)),
+            Err(fault) => {
+                return self
+                    .make_namespace_read_only(namespace, fault, entry)
+                    .map(|()| rejected_outcome(Rejection::NamespaceStopped));
+            }
         };
-        if changes_cluster(&proposal.command) {
-            self.reload_cluster();
+        if modifies_cluster_state(&proposal.command) {
+            self.reload_cluster_state();
             if let Outcome { result: Ok(reply), replayed: false } = &outcome {
-                self.update_stores(&proposal.command, reply, entry)?;
+                self.propagate_cluster_change(&proposal.command, reply, entry)?;
             }
         }
         Ok(outcome)
     }
 
     /// Brings the stores in line with a change of the cluster's state.
-    fn update_stores(&mut self, command: &Command, reply: &Reply, entry: &mut Entry<'_>) -> Result<(), Fault> {
+    fn propagate_cluster_change(
+        &mut self,
+        command: &Command,
+        reply: &Reply,
+        entry: &mut Entry<'_>,
+    ) -> Result<(), Fault> {
         let cluster = Arc::clone(&self.cluster);
         match (command, reply) {
             (Command::Namespace(NamespaceCommand::Create { limits, .. }), Reply::Namespace { id }) => {
                 let mut machine = self.create_store()?;
-                machine.follow(&cluster);
+                machine.copy_cluster_settings(&cluster);
                 machine.set_limits(*limits);
                 machine.publish();
                 self.readers.insert(*id, machine.reader());
-                self.put(*id, machine);
+                self.insert_store(*id, machine);
             }
             (Command::Namespace(NamespaceCommand::Set { id, limits, .. }), _) => {
-                self.update(*id, |machine| {
+                self.update_store(*id, |machine| {
                     machine.set_limits(*limits);
                     machine.publish();
                 });
             }
             (Command::Namespace(NamespaceCommand::Delete { id }), _) => {
-                if let Some(machine) = self.take(*id) {
-                    self.retire_revisions(machine.root.numbers.revision);
+                if let Some(machine) = self.remove_store(*id) {
+                    self.raise_revision_floor(machine.root.numbers.revision);
                     entry.retired.push((*id, machine));
                     self.readers.remove(*id);
                 }
             }
             (Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. }, _) => {
                 for (_, id) in cluster.namespaces.iter() {
-                    self.update(id, |machine| {
-                        machine.follow(&cluster);
+                    self.update_store(id, |machine| {
+                        machine.copy_cluster_settings(&cluster);
                         machine.publish();
                     });
                 }
@@ -258,16 +269,21 @@ impl Machines {
     }
 
     /// Rolls a store back to what its readers see, and makes it read-only.
-    fn stop(&mut self, namespace: NamespaceId, fault: Fault, entry: &mut Entry<'_>) -> Result<(), Fault> {
+    fn make_namespace_read_only(
+        &mut self,
+        namespace: NamespaceId,
+        fault: Fault,
+        entry: &mut Entry<'_>,
+    ) -> Result<(), Fault> {
         if namespace == DEFAULT_ID || matches!(fault, Fault::Io { .. }) {
             return Err(fault);
         }
         tracing::error!(namespace, %fault, "a fault made this namespace read-only: restore it from a backup");
-        self.update(namespace, |machine| {
+        self.update_store(namespace, |machine| {
             machine.root = Root::clone(&machine.published.newest());
-            machine.pending.clear();
+            machine.pending_records.clear();
             machine.lease_changes.clear();
-            machine.outlived.clear();
+            machine.dead_versions.clear();
             machine.root.set_stopped(true);
             machine.publish();
         });

@@ -1,7 +1,7 @@
 //! The readers of all namespaces. They outlive the machines behind them, which a snapshot can replace.
 
 use crate::machine::read::Reader;
-use crate::machine::state::cluster::Cluster;
+use crate::machine::state::cluster::ClusterState;
 use crate::model::NamespaceId;
 use crate::model::namespace::DEFAULT_ID;
 use arc_swap::ArcSwap;
@@ -15,25 +15,25 @@ pub struct Readers {
     all: Arc<ArcSwap<OrdMap<NamespaceId, Reader>>>,
     /// The reader of `default`, which is also in `all`. It is never removed, so it can be borrowed.
     default: Reader,
-    cluster: Arc<ArcSwap<Cluster>>,
+    cluster: Arc<ArcSwap<ClusterState>>,
     account_changes: Arc<AtomicU64>,
 }
 
 impl Readers {
-    pub(super) fn new(default: Reader, cluster: Arc<Cluster>) -> Self {
+    pub(super) fn new(default: Reader, cluster: Arc<ClusterState>) -> Self {
         let all = Arc::new(ArcSwap::from_pointee(OrdMap::unit(DEFAULT_ID, default.clone())));
         Self { all, default, cluster: Arc::new(ArcSwap::new(cluster)), account_changes: Arc::default() }
     }
 
     /// The reader of `default`.
     #[must_use]
-    pub fn root(&self) -> &Reader {
+    pub fn default_reader(&self) -> &Reader {
         &self.default
     }
 
     /// Returns a namespace's reader, or `None` if the namespace does not exist.
     #[must_use]
-    pub fn of(&self, namespace: NamespaceId) -> Option<Reader> {
+    pub fn get(&self, namespace: NamespaceId) -> Option<Reader> {
         self.all.load().get(&namespace).cloned()
     }
 
@@ -53,30 +53,30 @@ impl Readers {
 
     /// Whether there is more than one namespace.
     #[must_use]
-    pub fn are_several(&self) -> bool {
+    pub fn has_multiple_namespaces(&self) -> bool {
         self.all.load().len() > 1
     }
 
     /// Increases whenever a command changes the users or roles of a namespace.
     #[must_use]
-    pub fn changed_accounts(&self) -> u64 {
+    pub fn account_change_count(&self) -> u64 {
         self.account_changes.load(Ordering::Acquire)
     }
 
-    pub(super) fn count_account_change(&self) {
+    pub(super) fn record_account_change(&self) {
         self.account_changes.fetch_add(1, Ordering::Release);
     }
 
-    pub(super) fn set_cluster(&self, cluster: Arc<Cluster>) {
+    pub(super) fn set_cluster(&self, cluster: Arc<ClusterState>) {
         self.cluster.store(cluster);
     }
 
-    pub(super) fn set_all(&self, readers: impl Iterator<Item = (NamespaceId, Reader)>) {
-        self.all.store(Arc::new(readers.map(|(id, reader)| (id, reader.within(id, &self.cluster))).collect()));
+    pub(super) fn replace_all(&self, readers: impl Iterator<Item = (NamespaceId, Reader)>) {
+        self.all.store(Arc::new(readers.map(|(id, reader)| (id, reader.with_namespace(id, &self.cluster))).collect()));
     }
 
     pub(super) fn insert(&self, id: NamespaceId, reader: Reader) {
-        self.all.store(Arc::new(self.all.load().update(id, reader.within(id, &self.cluster))));
+        self.all.store(Arc::new(self.all.load().update(id, reader.with_namespace(id, &self.cluster))));
     }
 
     pub(super) fn remove(&self, id: NamespaceId) {

@@ -1,17 +1,17 @@
 //! Answers questions about accounts: what may a caller do, who has a right, what does a user hold, and what would a
 //! command change.
 //!
-//! Invariant: `Rights` decides every answer about a right, as it does for real requests. Nothing here checks that the
+//! Invariant: `UserRights` decides every answer about a right, as it does for real requests. Nothing here checks that the
 //! caller may ask: `service` must do that first.
 
-use super::authority::{Demand, Request, Standing};
-use super::rights::Rights;
-use super::{KeyInfo, View};
+use super::authority::{AccessLevel, Request, RequiredRights};
+use super::rights::UserRights;
+use super::{NamedTokenInfo, View};
 use crate::machine::state::auth::{AuthState, User};
 use crate::model::auth::ON_CALL;
-use crate::model::reserved::{SEPARATOR, name_former_owner};
+use crate::model::reserved::{SEPARATOR, format_deleted_owner};
 use crate::model::rule::{Action, CLAIM_KINDS, Rule, Target, list_rules};
-use crate::model::{Access, AuthCommand, Caller, ClaimName, KeyRange, LeaseId, Need, ROOT, ReadyRole, TokenHash};
+use crate::model::{Access, AuthCommand, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, Need, ROOT, TokenHash};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,8 +35,8 @@ pub(crate) struct RoleCoverage {
 
 /// What belongs to a user, or to former users of that name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Holdings {
-    pub(crate) tokens: Vec<KeyInfo>,
+pub(crate) struct UserResources {
+    pub(crate) tokens: Vec<NamedTokenInfo>,
     pub(crate) leases: Vec<LeaseId>,
     /// The claims on those leases.
     pub(crate) claims: Vec<ClaimName>,
@@ -47,33 +47,35 @@ pub(crate) struct Holdings {
 pub(crate) enum AccountChange {
     Role { name: String, before: Option<Vec<Rule>>, after: Option<Vec<Rule>> },
     User { name: String, before: Option<Vec<Arc<str>>>, after: Option<Vec<Arc<str>>>, has_new_password: bool },
-    TokenCreated(KeyInfo),
-    TokenRevoked(KeyInfo),
+    TokenCreated(NamedTokenInfo),
+    TokenRevoked(NamedTokenInfo),
 }
 
 impl View {
     pub(crate) fn list_user_names(&self) -> impl Iterator<Item = &str> {
-        self.root.auth.users().map(|name| &**name)
+        self.root.auth.user_names().map(|name| &**name)
     }
 
     /// Returns the user-defined roles, followed by the built-in ones.
     pub(crate) fn list_role_names(&self) -> impl Iterator<Item = &str> {
-        let ready = ReadyRole::ALL.iter().map(|role| role.name()).chain([ROOT, ON_CALL]);
+        let ready = BuiltinRole::ALL.iter().map(|role| role.name()).chain([ROOT, ON_CALL]);
         let ready = ready.filter(|name| self.root.auth.role(name).is_none() && self.is_builtin_role(name));
-        self.root.auth.roles().map(|name| &**name).chain(ready.collect::<Vec<_>>())
+        self.root.auth.role_names().map(|name| &**name).chain(ready.collect::<Vec<_>>())
     }
 
     pub(crate) fn is_builtin_role(&self, name: &str) -> bool {
-        name == ROOT || self.ready_role(name).is_some() || self.root.auth.is_ready_on_call(name, self.feature_level())
+        name == ROOT
+            || self.builtin_role(name).is_some()
+            || self.root.auth.is_builtin_on_call_role(name, self.feature_level())
     }
 
     pub(crate) fn find_role_rules(&self, name: &str) -> Option<Vec<Rule>> {
-        let rule = match self.ready_role(name) {
-            Some(ReadyRole::Reader) => {
+        let rule = match self.builtin_role(name) {
+            Some(BuiltinRole::Reader) => {
                 Rule::On { action: Action::Access(Access::Read), target: Target::Keys(KeyRange::all()) }
             }
-            Some(ReadyRole::Backup) => Rule::Global("backup"),
-            Some(ReadyRole::Operator) => Rule::Global("operate"),
+            Some(BuiltinRole::Backup) => Rule::Global("backup"),
+            Some(BuiltinRole::Operator) => Rule::Global("operate"),
             None if name == ROOT => Rule::Global("admin"),
             None if self.is_builtin_role(name) => Rule::Global(ON_CALL),
             None => return self.root.auth.role(name).map(|role| list_rules(&role.permissions)),
@@ -82,22 +84,25 @@ impl View {
     }
 
     pub(crate) fn list_role_holders(&self, role: &str) -> Vec<String> {
-        self.root.auth.list_holders(role).map(ToString::to_string).collect()
+        self.root.auth.list_users_with_role(role).map(ToString::to_string).collect()
     }
 
     /// Returns the roles that apply to a caller in this namespace.
     pub(crate) fn list_caller_roles(&self, caller: &Caller) -> Vec<String> {
-        match self.tables().find_standing(caller) {
-            Ok(Standing::Everything) => vec![ROOT.to_owned()],
-            Ok(Standing::Limited(rights)) => rights.user.roles.iter().map(ToString::to_string).collect(),
-            Ok(Standing::Nothing) | Err(_) => Vec::new(),
+        match self.authorizer().find_access_level(caller) {
+            Ok(AccessLevel::Everything) => vec![ROOT.to_owned()],
+            Ok(AccessLevel::Limited(rights)) => rights.user.roles.iter().map(ToString::to_string).collect(),
+            Ok(AccessLevel::Nothing) | Err(_) => Vec::new(),
         }
     }
 
     fn is_allowed_by_role(&self, user: &str, role: &str, request: &dyn Request) -> bool {
-        let rights =
-            Rights { root: &self.root, name: user.into(), user: Cow::Owned(User::external(&[role.to_owned()])) };
-        role == ROOT || Standing::Limited(rights).find_missing(request).is_none()
+        let rights = UserRights {
+            root: &self.root,
+            name: user.into(),
+            user: Cow::Owned(User::from_external_roles(&[role.to_owned()])),
+        };
+        role == ROOT || AccessLevel::Limited(rights).find_missing_right(request).is_none()
     }
 
     /// Finds a role of the caller that allows a request by itself.
@@ -105,14 +110,14 @@ impl View {
         let name = caller.name()?;
         let roles = match caller {
             Caller::External { roles, .. } if self.scope.is_none() => roles.clone(),
-            _ if self.tables().find_own_account(caller).is_some() => self.user(&Caller::System, name).ok()?,
+            _ if self.authorizer().find_own_account(caller).is_some() => self.user_roles(&Caller::System, name).ok()?,
             _ => self.list_caller_roles(caller),
         };
         roles.into_iter().find(|role| !role.contains(SEPARATOR) && self.is_allowed_by_role(name, role, request))
     }
 
     /// The roles that give all or part of a right, sorted by name.
-    pub(crate) fn list_covering_roles(&self, demand: &Demand) -> Vec<RoleCoverage> {
+    pub(crate) fn list_covering_roles(&self, demand: &RequiredRights) -> Vec<RoleCoverage> {
         let describe = |role: &str| {
             Some(RoleCoverage { coverage: self.find_coverage(role, demand)?, role: role.to_owned(), users: Vec::new() })
         };
@@ -128,13 +133,13 @@ impl View {
         roles.into_values().collect()
     }
 
-    fn find_coverage(&self, role: &str, demand: &Demand) -> Option<Coverage> {
+    fn find_coverage(&self, role: &str, demand: &RequiredRights) -> Option<Coverage> {
         if self.is_allowed_by_role("", role, demand) {
             return Some(Coverage::All);
         }
-        match self.ready_role(role) {
-            Some(ReadyRole::Operator) if self.scope.is_none() => return Some(Coverage::Indirect),
-            Some(ReadyRole::Backup) if demand.needs.iter().all(|need| matches!(need, Need::Read(_))) => {
+        match self.builtin_role(role) {
+            Some(BuiltinRole::Operator) if self.scope.is_none() => return Some(Coverage::Indirect),
+            Some(BuiltinRole::Backup) if demand.needs.iter().all(|need| matches!(need, Need::Read(_))) => {
                 return Some(Coverage::Indirect);
             }
             _ => {}
@@ -150,11 +155,13 @@ impl View {
         let granted: Vec<KeyRange> = granted.flat_map(|range| range.visible_parts()).collect();
         let is_partly_met = |need: &Need| {
             let (Need::Read(asked) | Need::Write(asked)) = need else { return false };
-            granted.iter().chain(&asked.visible_parts()).filter(|part| asked.shows(&part.start)).any(|part| {
-                let key = KeyRange::key(part.start.clone());
-                let needs = vec![if matches!(need, Need::Read(_)) { Need::Read(key) } else { Need::Write(key) }];
-                self.is_allowed_by_role("", role, &Demand { needs, narrow_right: demand.narrow_right })
-            })
+            granted.iter().chain(&asked.visible_parts()).filter(|part| asked.contains_visible(&part.start)).any(
+                |part| {
+                    let key = KeyRange::key(part.start.clone());
+                    let needs = vec![if matches!(need, Need::Read(_)) { Need::Read(key) } else { Need::Write(key) }];
+                    self.is_allowed_by_role("", role, &RequiredRights { needs, narrow_right: demand.narrow_right })
+                },
+            )
         };
         demand.needs.iter().all(is_partly_met).then_some(Coverage::Part)
     }
@@ -163,49 +170,54 @@ impl View {
         self.root.auth.last_login_ms(user)
     }
 
-    pub(crate) fn find_named_token(&self, hash: &TokenHash) -> Option<KeyInfo> {
-        self.root.auth.key(hash, 0).map(|key| KeyInfo::new(hash.id(), key))
+    pub(crate) fn find_named_token(&self, hash: &TokenHash) -> Option<NamedTokenInfo> {
+        self.root.auth.find_named_token(hash, 0).map(|key| NamedTokenInfo::new(hash.id(), key))
     }
 
     pub(crate) fn is_lease_owner(&self, caller: &Caller, id: LeaseId) -> bool {
-        self.tables().author(caller).is_some_and(|author| self.root.leases.owner(id) == Some(&author))
+        self.authorizer().resolve_author_name(caller).is_some_and(|author| self.root.leases.owner(id) == Some(&author))
     }
 
-    pub(crate) fn list_holdings(&self, user: &str) -> Holdings {
-        let former = name_former_owner(user);
+    pub(crate) fn list_user_resources(&self, user: &str) -> UserResources {
+        let former = format_deleted_owner(user);
         let owned = self.root.leases.owners().filter(|(_, owner)| [user, &former].contains(&&***owner));
         let leases: Vec<LeaseId> = owned.map(|(id, _)| id).collect();
         let keys = leases.iter().flat_map(|id| self.root.attached.keys(*id));
-        let claims = keys.filter_map(|key| CLAIM_KINDS.into_iter().find_map(|kind| ClaimName::of_key(kind, key)));
-        let tokens = self.root.auth.keys().filter(|(_, key)| *key.user == *user).map(|(id, key)| KeyInfo::new(id, key));
-        Holdings { tokens: tokens.collect(), claims: claims.map(|(name, _)| name).collect(), leases }
+        let claims = keys.filter_map(|key| CLAIM_KINDS.into_iter().find_map(|kind| ClaimName::parse_key(kind, key)));
+        let tokens = self
+            .root
+            .auth
+            .named_tokens()
+            .filter(|(_, key)| *key.user == *user)
+            .map(|(id, key)| NamedTokenInfo::new(id, key));
+        UserResources { tokens: tokens.collect(), claims: claims.map(|(name, _)| name).collect(), leases }
     }
 
     /// Returns what a command would change in this state, and the revision of users and roles after it.
-    pub(crate) fn preview_auth(&self, command: &AuthCommand) -> Option<(Vec<AccountChange>, i64)> {
+    pub(crate) fn preview_auth_change(&self, command: &AuthCommand) -> Option<(Vec<AccountChange>, i64)> {
         let (old, mut new, mut sum) = (&self.root.auth, self.root.auth.clone(), self.root.sum);
-        new.change(command, self.root.numbers, &mut sum).ok()?;
+        new.apply_command(command, self.root.numbers, &mut sum).ok()?;
         let mut changes = Vec::new();
-        let roles = old.roles().chain(new.roles()).filter(|name| old.role(name) != new.role(name));
+        let roles = old.role_names().chain(new.role_names()).filter(|name| old.role(name) != new.role(name));
         for name in roles.collect::<BTreeSet<_>>() {
             let [before, after] = [old, &new].map(|auth| auth.role(name).map(|role| list_rules(&role.permissions)));
             changes.push(AccountChange::Role { name: name.to_string(), before, after });
         }
-        let users = old.users().chain(new.users()).filter(|name| old.user(name) != new.user(name));
+        let users = old.user_names().chain(new.user_names()).filter(|name| old.user(name) != new.user(name));
         for name in users.collect::<BTreeSet<_>>() {
             let [before, after] = [old, &new].map(|auth| auth.user(name).map(|user| user.roles.clone()));
             let has_new_password =
                 old.user(name).zip(new.user(name)).is_some_and(|(old, new)| old.password != new.password);
             changes.push(AccountChange::User { name: name.to_string(), before, after, has_new_password });
         }
-        changes.extend(list_extra_tokens(&new, old).map(AccountChange::TokenCreated));
-        changes.extend(list_extra_tokens(old, &new).map(AccountChange::TokenRevoked));
+        changes.extend(list_tokens_missing_from(&new, old).map(AccountChange::TokenCreated));
+        changes.extend(list_tokens_missing_from(old, &new).map(AccountChange::TokenRevoked));
         Some((changes, new.revision()))
     }
 }
 
 /// The named tokens that `tables` has and `other` lacks.
-fn list_extra_tokens(tables: &AuthState, other: &AuthState) -> impl Iterator<Item = KeyInfo> {
-    let known: BTreeSet<_> = other.keys().map(|(id, _)| id).collect();
-    tables.keys().filter(move |(id, _)| !known.contains(id)).map(|(id, key)| KeyInfo::new(id, key))
+fn list_tokens_missing_from(tables: &AuthState, other: &AuthState) -> impl Iterator<Item = NamedTokenInfo> {
+    let known: BTreeSet<_> = other.named_tokens().map(|(id, _)| id).collect();
+    tables.named_tokens().filter(move |(id, _)| !known.contains(id)).map(|(id, key)| NamedTokenInfo::new(id, key))
 }

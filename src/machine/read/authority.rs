@@ -4,9 +4,9 @@
 //! one, so no API can forget a nested transaction, a `prev_kv`, a compare or a lease. A request lists all the rights
 //! that it needs. They are checked against the tables as they are at that moment, so no right outlives its revocation.
 
-use super::rights::{NarrowRight, Rights};
+use super::rights::{NarrowRight, UserRights};
 use crate::machine::state::auth::{AuthState, User};
-use crate::machine::state::cluster::{Cluster, Scope};
+use crate::machine::state::cluster::{ClusterState, NamespaceScope};
 use crate::machine::state::numbers::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::Root;
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
@@ -31,11 +31,11 @@ impl<T: Copy> Authorized<T> {
 /// The parts of an authorised request are authorised too.
 impl<'a> Authorized<&'a Command> {
     /// Splits a fenced command into its fences and the inner command.
-    pub(crate) fn fenced(self) -> Option<(&'a [Fence], Authorized<&'a Command>)> {
+    pub(crate) fn as_fenced(self) -> Option<(&'a [Fence], Authorized<&'a Command>)> {
         if let Command::Fenced { fences, command } = self.0 { Some((fences, Authorized(command))) } else { None }
     }
 
-    pub(crate) fn txn(self) -> Option<Authorized<&'a Txn>> {
+    pub(crate) fn as_txn(self) -> Option<Authorized<&'a Txn>> {
         if let Command::Txn(txn) = self.0 { Some(Authorized(txn)) } else { None }
     }
 }
@@ -45,30 +45,30 @@ impl<'a> Authorized<&'a Txn> {
         self.0.compares.iter().map(Authorized)
     }
 
-    pub(crate) fn branch(self, succeeded: bool) -> impl ExactSizeIterator<Item = Authorized<&'a Op>> {
+    pub(crate) fn branch_ops(self, succeeded: bool) -> impl ExactSizeIterator<Item = Authorized<&'a Op>> {
         let branch = if succeeded { &self.0.success } else { &self.0.failure };
         branch.iter().map(Authorized)
     }
 }
 
 impl<'a> Authorized<&'a Op> {
-    pub(crate) fn opened(self) -> Opened<'a> {
+    pub(crate) fn classify(self) -> AuthorizedOp<'a> {
         match self.0 {
-            Op::Txn(txn) => Opened::Txn(Authorized(txn)),
-            Op::Range(range) => Opened::Range(Authorized(range)),
+            Op::Txn(txn) => AuthorizedOp::Txn(Authorized(txn)),
+            Op::Range(range) => AuthorizedOp::Range(Authorized(range)),
             Op::Put(_)
             | Op::Delete { .. }
             | Op::Add { .. }
             | Op::MergePatch { .. }
             | Op::RateTake { .. }
-            | Op::Session { .. } => Opened::Write(self),
+            | Op::Session { .. } => AuthorizedOp::Write(self),
         }
     }
 }
 
 /// An authorised operation, classified by how it is executed.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Opened<'a> {
+pub(crate) enum AuthorizedOp<'a> {
     Txn(Authorized<&'a Txn>),
     Range(Authorized<&'a RangeOp>),
     Write(Authorized<&'a Op>),
@@ -84,32 +84,32 @@ pub trait Request {
     }
 
     /// As `needs`, but leaves out the operations that `is_waived` accepts.
-    fn needs_except(&self, _is_waived: Waiver<'_>, need: &mut dyn FnMut(Need)) {
+    fn needs_except(&self, _is_waived: ExemptionCheck<'_>, need: &mut dyn FnMut(Need)) {
         self.needs(need);
     }
 }
 
 /// Decides whether an operation is exempt from the usual check, given the compares that hold whenever it runs.
-type Waiver<'a> = &'a dyn Fn(&Op, &[Compare]) -> bool;
+type ExemptionCheck<'a> = &'a dyn Fn(&Op, &[Compare]) -> bool;
 
 /// A list of rights to check without a command.
 #[derive(Debug, Clone)]
-pub(crate) struct Demand {
+pub(crate) struct RequiredRights {
     pub(crate) needs: Vec<Need>,
     pub(crate) narrow_right: Option<NarrowRight<'static>>,
 }
 
-impl Demand {
+impl RequiredRights {
     pub(crate) fn new(needs: Vec<Need>) -> Self {
         Self { needs, narrow_right: None }
     }
 
-    pub(crate) fn on_call() -> Self {
+    pub(crate) fn for_on_call_role() -> Self {
         Self { needs: vec![Need::Operate], narrow_right: Some(NarrowRight::OnCall) }
     }
 }
 
-impl Request for Demand {
+impl Request for RequiredRights {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         self.needs.iter().cloned().for_each(need);
     }
@@ -120,15 +120,15 @@ impl Request for Demand {
 }
 
 /// What a caller may do in one namespace.
-pub(super) enum Standing<'a> {
+pub(super) enum AccessLevel<'a> {
     Everything,
     Nothing,
-    Limited(Rights<'a>),
+    Limited(UserRights<'a>),
 }
 
-impl Standing<'_> {
+impl AccessLevel<'_> {
     /// Returns the first right that a request needs and the caller lacks.
-    pub(super) fn find_missing<T: Request + ?Sized>(&self, request: &T) -> Option<Need> {
+    pub(super) fn find_missing_right<T: Request + ?Sized>(&self, request: &T) -> Option<Need> {
         let rights = match self {
             Self::Everything => return None,
             Self::Nothing => None,
@@ -151,21 +151,21 @@ fn find_user<'a>(auth: &'a AuthState, account: Account<'_>) -> Result<&'a User, 
     if account.auth_revision < user.since { Err(AuthRefusal::OldRevision) } else { Ok(user) }
 }
 
-impl Cluster {
+impl ClusterState {
     /// Checks whether the caller may do anything in every namespace when the cluster has authentication enabled.
     fn is_root(&self, caller: &Caller) -> Result<bool, AuthRefusal> {
         match (caller, caller.account()) {
             (Caller::System, _) => Ok(true),
             (Caller::Anonymous, _) => Err(AuthRefusal::NobodyGiven),
-            (Caller::External { roles, .. }, _) => Ok(User::external(roles).is_root()),
+            (Caller::External { roles, .. }, _) => Ok(User::from_external_roles(roles).is_root()),
             (_, Some(account)) if account.namespace == DEFAULT_ID => Ok(find_user(&self.auth, account)?.is_root()),
             _ => Ok(false),
         }
     }
 
     /// Only root learns that a namespace does not exist, so that others cannot probe which do.
-    pub(in crate::machine) fn refuse_missing_namespace(&self, caller: &Caller, namespace: NamespaceId) -> Rejection {
-        match if self.auth.enabled() { self.is_root(caller) } else { Ok(true) } {
+    pub(in crate::machine) fn missing_namespace_error(&self, caller: &Caller, namespace: NamespaceId) -> Rejection {
+        match if self.auth.is_enabled() { self.is_root(caller) } else { Ok(true) } {
             Ok(true) => Rejection::NamespaceNotFound(namespace.to_string()),
             Ok(false) => Rejection::PermissionDenied(Need::Namespace(namespace)),
             Err(refusal) => refusal.into(),
@@ -175,13 +175,13 @@ impl Cluster {
 
 /// The users and roles that decide a request: those of its namespace, and the cluster's.
 #[derive(Clone, Copy)]
-pub(crate) struct Tables<'a> {
+pub(crate) struct Authorizer<'a> {
     own: &'a Root,
-    scope: Option<&'a Scope>,
+    scope: Option<&'a NamespaceScope>,
 }
 
-impl<'a> Tables<'a> {
-    pub(crate) fn new(own: &'a Root, scope: Option<&'a Scope>) -> Self {
+impl<'a> Authorizer<'a> {
+    pub(crate) fn new(own: &'a Root, scope: Option<&'a NamespaceScope>) -> Self {
         Self { own, scope }
     }
 
@@ -190,8 +190,8 @@ impl<'a> Tables<'a> {
     }
 
     /// Whether callers must authenticate. If the cluster requires that, every namespace does.
-    pub(crate) fn enabled(self) -> bool {
-        self.own.auth.enabled() || self.scope.is_some_and(|scope| scope.cluster.auth.enabled())
+    pub(crate) fn is_auth_enabled(self) -> bool {
+        self.own.auth.is_enabled() || self.scope.is_some_and(|scope| scope.cluster.auth.is_enabled())
     }
 
     /// Returns the caller's account if it belongs to this namespace.
@@ -209,62 +209,70 @@ impl<'a> Tables<'a> {
         caller: &Caller,
         request: &'r T,
     ) -> Result<Authorized<&'r T>, Rejection> {
-        match self.find_standing(caller)?.find_missing(request) {
+        match self.find_access_level(caller)?.find_missing_right(request) {
             Some(need) => Err(Rejection::PermissionDenied(need)),
             None => Ok(Authorized(request)),
         }
     }
 
-    pub(super) fn find_standing<'c>(self, caller: &'c Caller) -> Result<Standing<'c>, Rejection>
+    pub(super) fn find_access_level<'c>(self, caller: &'c Caller) -> Result<AccessLevel<'c>, Rejection>
     where
         'a: 'c,
     {
-        if !self.enabled() {
-            return Ok(Standing::Everything);
+        if !self.is_auth_enabled() {
+            return Ok(AccessLevel::Everything);
         }
         let (name, user) = match (self.find_own_account(caller), caller, self.scope) {
             (Some(account), ..) => (account.name.into(), Cow::Borrowed(find_user(&self.own.auth, account)?)),
-            (_, Caller::System, _) => return Ok(Standing::Everything),
+            (_, Caller::System, _) => return Ok(AccessLevel::Everything),
             (_, Caller::Anonymous, _) => return Err(AuthRefusal::NobodyGiven.into()),
-            (_, Caller::External { name, roles }, None) => (name.into(), Cow::Owned(User::external(roles))),
-            (_, _, None) => return Ok(Standing::Nothing),
+            (_, Caller::External { name, roles }, None) => (name.into(), Cow::Owned(User::from_external_roles(roles))),
+            (_, _, None) => return Ok(AccessLevel::Nothing),
             (_, Caller::Tenant { .. }, Some(scope)) => {
                 return Err(Rejection::PermissionDenied(Need::Namespace(scope.namespace)));
             }
-            (_, Caller::User { name, .. } | Caller::External { name, .. }, Some(Scope { namespace, cluster })) => {
-                if !cluster.auth.enabled() {
+            (
+                _,
+                Caller::User { name, .. } | Caller::External { name, .. },
+                Some(NamespaceScope { namespace, cluster }),
+            ) => {
+                if !cluster.auth.is_enabled() {
                     return Err(AuthRefusal::NobodyGiven.into());
                 }
                 if cluster.is_root(caller)? {
-                    return Ok(Standing::Everything);
+                    return Ok(AccessLevel::Everything);
                 }
                 let roles = self.list_provider_roles(caller);
                 if roles.is_empty() {
                     return Err(Rejection::PermissionDenied(Need::Namespace(*namespace)));
                 }
-                (qualify_name(name, DEFAULT_NAME).into(), Cow::Owned(User::external(&roles)))
+                (qualify_name(name, DEFAULT_NAME).into(), Cow::Owned(User::from_external_roles(&roles)))
             }
         };
-        Ok(if user.is_root() { Standing::Everything } else { Standing::Limited(Rights { root: self.own, name, user }) })
+        Ok(if user.is_root() {
+            AccessLevel::Everything
+        } else {
+            AccessLevel::Limited(UserRights { root: self.own, name, user })
+        })
     }
 
     /// The roles that the identity provider gives a caller in this namespace, unless that is `default`.
     fn list_provider_roles(self, caller: &Caller) -> Vec<String> {
-        let (Caller::External { roles, .. }, Some(Scope { namespace, cluster })) = (caller, self.scope) else {
+        let (Caller::External { roles, .. }, Some(NamespaceScope { namespace, cluster })) = (caller, self.scope) else {
             return Vec::new();
         };
-        let here = cluster.namespaces.name_of(*namespace).filter(|_| cluster.feature_level >= FEATURE_LEVEL_0_3);
+        let here = cluster.namespaces.find_name(*namespace).filter(|_| cluster.feature_level >= FEATURE_LEVEL_0_3);
         let roles = roles.iter().filter_map(|role| role.strip_suffix(&**here?)?.strip_suffix(SEPARATOR));
         roles.map(str::to_owned).collect()
     }
 
     /// Returns the name to record as the owner of the caller's leases and the author of its writes.
-    pub(crate) fn author(self, caller: &Caller) -> Option<Arc<str>> {
-        if self.own.numbers.feature_level < OWNERS_FEATURE_LEVEL || !self.enabled() {
+    pub(crate) fn resolve_author_name(self, caller: &Caller) -> Option<Arc<str>> {
+        if self.own.numbers.feature_level < OWNERS_FEATURE_LEVEL || !self.is_auth_enabled() {
             return None;
         }
         if let Some(account) = self.find_own_account(caller) {
-            return self.own.auth.name_of(account.name);
+            return self.own.auth.shared_user_name(account.name);
         }
         let is_visitor = self.scope.is_some() && self.own.numbers.feature_level >= FEATURE_LEVEL_0_3;
         caller.name().map(|name| if is_visitor { qualify_name(name, DEFAULT_NAME).into() } else { name.into() })
@@ -285,7 +293,7 @@ impl Request for Command {
         self.needs_except(&|_, _| false, need);
     }
 
-    fn needs_except(&self, is_waived: Waiver<'_>, need: &mut dyn FnMut(Need)) {
+    fn needs_except(&self, is_waived: ExemptionCheck<'_>, need: &mut dyn FnMut(Need)) {
         match self {
             Self::Txn(txn) => txn.needs_except(is_waived, need),
             Self::Compact { .. }
@@ -301,14 +309,19 @@ impl Request for Command {
             Self::LeaseGrant { .. } | Self::LeaseGrantLabelled { .. } => need(Need::Grant),
             Self::LeaseRenew { id } => need(Need::Lease(*id)),
             Self::TtlSet { key, id, ttl_ms } => {
-                write(KeyRange::key(key.clone()), false, LeaseChoice::Implicit { id: *id, ttl_ms: *ttl_ms }, need);
+                list_write_needs(
+                    KeyRange::key(key.clone()),
+                    false,
+                    LeaseChoice::Implicit { id: *id, ttl_ms: *ttl_ms },
+                    need,
+                );
             }
-            Self::TtlClear { key } => write(KeyRange::key(key.clone()), false, LeaseChoice::Detach, need),
+            Self::TtlClear { key } => list_write_needs(KeyRange::key(key.clone()), false, LeaseChoice::Detach, need),
             Self::LeaseRevoke { id, .. } => need(Need::Lease(*id)),
-            Self::Revert(revert) => write(revert.range.clone(), true, LeaseChoice::Keep, need),
+            Self::Revert(revert) => list_write_needs(revert.range.clone(), true, LeaseChoice::Keep, need),
             // A rejection reveals the current holder, so a fence needs read access.
             Self::Fenced { fences, command } => {
-                fences.iter().for_each(|fence| need(Need::Read(fence.of.claims())));
+                fences.iter().for_each(|fence| need(Need::Read(fence.of.claims_range())));
                 command.needs_except(is_waived, need);
             }
         }
@@ -320,10 +333,10 @@ impl Request for Txn {
         self.needs_except(&|_, _| false, need);
     }
 
-    fn needs_except(&self, is_waived: Waiver<'_>, need: &mut dyn FnMut(Need)) {
+    fn needs_except(&self, is_waived: ExemptionCheck<'_>, need: &mut dyn FnMut(Need)) {
         for Compare { range, target, .. } in &self.compares {
             need(Need::Read(match target {
-                CompareTarget::Holder(fence) => fence.of.claims(),
+                CompareTarget::Holder(fence) => fence.of.claims_range(),
                 _ => range.clone(),
             }));
         }
@@ -342,17 +355,19 @@ impl Request for Txn {
 impl Request for Op {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         match self {
-            Self::Put(put) => write(KeyRange::key(put.key.clone()), put.prev_kv, put.lease, need),
-            Self::Delete { range, prev_kv } => write(range.clone(), *prev_kv, LeaseChoice::Detach, need),
+            Self::Put(put) => list_write_needs(KeyRange::key(put.key.clone()), put.prev_kv, put.lease, need),
+            Self::Delete { range, prev_kv } => list_write_needs(range.clone(), *prev_kv, LeaseChoice::Detach, need),
             Self::Range(range) => range.needs(need),
             // The reply reveals the previous value, or part of it.
-            Self::Add { key, lease, .. } => write(KeyRange::key(key.clone()), true, *lease, need),
-            Self::MergePatch { key, prev_kv, lease, .. } => write(KeyRange::key(key.clone()), *prev_kv, *lease, need),
+            Self::Add { key, lease, .. } => list_write_needs(KeyRange::key(key.clone()), true, *lease, need),
+            Self::MergePatch { key, prev_kv, lease, .. } => {
+                list_write_needs(KeyRange::key(key.clone()), *prev_kv, *lease, need)
+            }
             Self::Session { .. } => need(Need::Grant),
             // The reply reveals the remaining permits.
             Self::RateTake { key, lease, .. } => {
                 let lease = LeaseChoice::Implicit { id: *lease, ttl_ms: 0 };
-                write(KeyRange::key(key.clone()), true, lease, need);
+                list_write_needs(KeyRange::key(key.clone()), true, lease, need);
             }
             Self::Txn(txn) => txn.needs(need),
         }
@@ -410,7 +425,7 @@ impl Request for crate::model::HistoryOp {
     }
 }
 
-fn write(range: KeyRange, reads: bool, lease: LeaseChoice, need: &mut dyn FnMut(Need)) {
+fn list_write_needs(range: KeyRange, reads: bool, lease: LeaseChoice, need: &mut dyn FnMut(Need)) {
     if reads {
         need(Need::Read(range.clone()));
     }
@@ -427,12 +442,12 @@ mod tests {
     use super::*;
     use crate::model::{CompareOp, CompareTarget, PutOp};
 
-    fn put(key: &'static str, prev_kv: bool, lease: LeaseChoice) -> Op {
+    fn put_op(key: &'static str, prev_kv: bool, lease: LeaseChoice) -> Op {
         Op::Put(PutOp { key: key.into(), value: "v".into(), content_type: None, lease, prev_kv, ignore_value: false })
     }
 
     #[test]
-    fn the_whole_tree_is_asked_for() {
+    fn needs_cover_every_branch_of_nested_transactions() {
         let compare = |key: &'static str| Compare {
             range: KeyRange::key(key),
             op: CompareOp::Equal,
@@ -440,8 +455,8 @@ mod tests {
         };
         let inner = Txn {
             compares: vec![compare("inner-if")],
-            success: vec![put("inner-then", true, LeaseChoice::Attach(7))],
-            failure: vec![Op::Range(RangeOp::newest(KeyRange::prefix("inner-else")))],
+            success: vec![put_op("inner-then", true, LeaseChoice::Attach(7))],
+            failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::prefix("inner-else")))],
         };
         let outer = Txn {
             compares: vec![compare("if")],

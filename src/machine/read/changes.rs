@@ -5,26 +5,26 @@
 //! of a large range that would revisit most keys, and reading the stored history backwards is cheaper. Neither cost is
 //! known in advance, so the two strategies alternate with a growing budget.
 
-use super::Source;
+use super::ReadSource;
 use super::authority::Authorized;
 use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, limits};
 use crate::storage::record;
 use std::collections::BTreeMap;
 
-/// The number of revisions that the first scan covers per requested change. Each later scan covers `FURTHER` times
+/// The number of revisions that the first scan covers per requested change. Each later scan covers `SCAN_GROWTH_FACTOR` times
 /// more.
-const REVISIONS_FOR_EACH: i64 = 4;
-const FURTHER: i64 = 16;
+const REVISIONS_PER_CHANGE: i64 = 4;
+const SCAN_GROWTH_FACTOR: i64 = 16;
 /// Reading one stored record costs about as much as visiting this many keys in the index.
 const KEYS_PER_RECORD: usize = 16;
 
-type Found<'a> = BTreeMap<record::Place, (&'a KeyRecord, Place)>;
+type FoundChanges<'a> = BTreeMap<record::Place, (&'a KeyRecord, Place)>;
 
-impl Source<'_> {
-    pub(crate) fn changes(&self, op: Authorized<&ChangesOp>) -> Result<ChangesPage, Stop> {
+impl ReadSource<'_> {
+    pub(crate) fn list_changes(&self, op: Authorized<&ChangesOp>) -> Result<ChangesPage, MachineError> {
         let op = op.get();
         let (compacted, current) = (self.root.numbers.compacted, self.root.numbers.revision);
         let before = op.before.unwrap_or((Revision::MAX, 0)).min((current + 1, 0));
@@ -33,10 +33,12 @@ impl Source<'_> {
         let count = limit.saturating_add(1);
         let mut records_max = count.saturating_mul(4);
         let found = loop {
-            if let Some(found) = self.search_index(op, before, count, records_max.saturating_mul(KEYS_PER_RECORD)) {
+            if let Some(found) =
+                self.find_changes_in_index(op, before, count, records_max.saturating_mul(KEYS_PER_RECORD))
+            {
                 break found;
             }
-            if let Some(found) = self.search_history(op, before, count, records_max)? {
+            if let Some(found) = self.find_changes_in_history(op, before, count, records_max)? {
                 break found;
             }
             records_max = records_max.saturating_mul(4);
@@ -49,7 +51,7 @@ impl Source<'_> {
                 break;
             }
             last = Some(at);
-            let item = self.history_item(key, place, op.keys_only)?;
+            let item = self.read_history_item(key, place, op.keys_only)?;
             let value = if let HistoryItem::Put(kv, _) = &item { kv.value.len() } else { 0 };
             bytes += ENTRY_OVERHEAD_BYTES + key.key.len() + value;
             page.items.push(Changed { key: key.key.clone(), item });
@@ -59,29 +61,35 @@ impl Source<'_> {
 
     /// Finds the newest `count` changes before `before` in the index. Returns `None` if a scan would visit more than
     /// `keys_max` keys.
-    fn search_index(&self, op: &ChangesOp, before: record::Place, count: usize, keys_max: usize) -> Option<Found<'_>> {
+    fn find_changes_in_index(
+        &self,
+        op: &ChangesOp,
+        before: record::Place,
+        count: usize,
+        keys_max: usize,
+    ) -> Option<FoundChanges<'_>> {
         // Writes at the compacted revision itself are reported too.
         let end = self.root.numbers.compacted.saturating_sub(1).max(0);
-        let mut span = i64::try_from(count).unwrap_or(i64::MAX).saturating_mul(REVISIONS_FOR_EACH);
+        let mut span = i64::try_from(count).unwrap_or(i64::MAX).saturating_mul(REVISIONS_PER_CHANGE);
         loop {
             let above = before.0.saturating_sub(span).max(end);
-            let found = self.newest_changes(op, above, before, count, keys_max)?;
+            let found = self.find_newest_changes(op, above, before, count, keys_max)?;
             if found.len() == count || above == end {
                 return Some(found);
             }
-            span = span.saturating_mul(FURTHER);
+            span = span.saturating_mul(SCAN_GROWTH_FACTOR);
         }
     }
 
-    /// Like `search_index`, but reads the stored records backwards. Returns `None` after `records_max` steps.
-    fn search_history(
+    /// Like `find_changes_in_index`, but reads the stored records backwards. Returns `None` after `records_max` steps.
+    fn find_changes_in_history(
         &self,
         op: &ChangesOp,
         before: record::Place,
         count: usize,
         records_max: usize,
-    ) -> Result<Option<Found<'_>>, Stop> {
-        let (mut found, oldest) = (Found::new(), self.root.numbers.compacted.max(1));
+    ) -> Result<Option<FoundChanges<'_>>, MachineError> {
+        let (mut found, oldest) = (FoundChanges::new(), self.root.numbers.compacted.max(1));
         let (mut main, mut sub) = before;
         for _ in 0..records_max {
             if found.len() == count || (main, sub) <= (oldest, 0) {
@@ -89,11 +97,11 @@ impl Source<'_> {
             }
             if sub == 0 {
                 main -= 1;
-                sub = self.count_writes(main)?;
+                sub = self.count_writes_in_revision(main)?;
                 continue;
             }
             sub -= 1;
-            let record = self.root.values.store.get(main, sub)?.filter(|record| op.range.shows(&record.key));
+            let record = self.root.values.store.get(main, sub)?.filter(|record| op.range.contains_visible(&record.key));
             let Some(key) = record.and_then(|record| self.root.index.get(&record.key)) else { continue };
             let place = key.versions_upto(main).take_while(|place| place.main == main).find(|place| place.sub == sub);
             found.extend(place.map(|place| ((main, sub), (&**key, place))));
@@ -102,7 +110,7 @@ impl Source<'_> {
     }
 
     /// A revision's writes are numbered from 0 without gaps, so a binary search finds how many there are.
-    fn count_writes(&self, revision: Revision) -> Result<u32, Stop> {
+    fn count_writes_in_revision(&self, revision: Revision) -> Result<u32, MachineError> {
         let exists = |sub| self.root.values.store.get(revision, sub).map(|record| record.is_some());
         let (mut low, mut high) = (0, 1_u32);
         while exists(high)? {
@@ -117,15 +125,15 @@ impl Source<'_> {
 
     /// Finds the newest `count` changes between `above` and `before`, exclusive. Returns `None` if more than `keys_max`
     /// keys have changed since `above`.
-    fn newest_changes(
+    fn find_newest_changes(
         &self,
         op: &ChangesOp,
         above: Revision,
         before: record::Place,
         count: usize,
         keys_max: usize,
-    ) -> Option<Found<'_>> {
-        let mut found = Found::new();
+    ) -> Option<FoundChanges<'_>> {
+        let mut found = FoundChanges::new();
         let parts = op.range.visible_parts().into_iter();
         let mut changed = parts.flat_map(|part| self.root.index.iter(&part, Direction::Forward, above));
         let keys: Vec<_> = changed.by_ref().take(keys_max).collect();

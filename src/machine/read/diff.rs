@@ -1,20 +1,20 @@
 //! How a range differs between two revisions.
 
-use super::Source;
+use super::ReadSource;
 use super::authority::Authorized;
 use crate::machine::read::range::ENTRY_OVERHEAD_BYTES;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::{DiffOp, DiffPage, Difference, KeyRange, KeyValue};
 use bytes::Bytes;
 
 /// The maximum number of changed keys that one call examines, so that other work gets a turn.
-const LOOKS_MAX: usize = 4096;
+const SCANNED_KEYS_MAX: usize = 4096;
 
-impl Source<'_> {
-    pub(crate) fn diff(&self, op: Authorized<&DiffOp>) -> Result<DiffPage, Stop> {
+impl ReadSource<'_> {
+    pub(crate) fn diff(&self, op: Authorized<&DiffOp>) -> Result<DiffPage, MachineError> {
         let op = op.get();
-        let (from, to) = (self.readable(op.from)?, self.readable(op.to)?);
+        let (from, to) = (self.resolve_read_revision(op.from)?, self.resolve_read_revision(op.to)?);
         let (older, newer) = (from.min(to), from.max(to));
         let mut rest = op.range.clone();
         if let Some(resume) = op.resume.as_ref().filter(|resume| **resume > rest.start) {
@@ -22,35 +22,36 @@ impl Source<'_> {
         }
         let (mut page, mut bytes) = (DiffPage::default(), 0);
         let limit = usize::try_from(op.limit.max(1)).unwrap_or(usize::MAX);
-        let changed = parts(&op.range, &rest).into_iter();
+        let changed = remaining_visible_ranges(&op.range, &rest).into_iter();
         let changed = changed.flat_map(|part| self.root.index.iter(&part, Direction::Forward, older));
         for (looks, key) in changed.enumerate() {
-            if looks == LOOKS_MAX || page.items.len() == limit || bytes >= op.bytes_max {
+            if looks == SCANNED_KEYS_MAX || page.items.len() == limit || bytes >= op.bytes_max {
                 page.next = Some(key.key.clone());
                 break;
             }
             // Find the key's last change between the two revisions.
-            let Some(last) = key.at(newer).filter(|last| last.main > older) else { continue };
-            let [before, after] = [self.state_at(key, key.at(from))?, self.state_at(key, key.at(to))?];
-            if says_the_same(before.as_ref(), after.as_ref()) {
+            let Some(last) = key.version_at(newer).filter(|last| last.main > older) else { continue };
+            let [before, after] =
+                [self.read_live_version(key, key.version_at(from))?, self.read_live_version(key, key.version_at(to))?];
+            if has_same_content(before.as_ref(), after.as_ref()) {
                 continue;
             }
-            bytes += [&before, &after].into_iter().flatten().map(size).sum::<usize>();
-            let (key, stamp) = (key.key.clone(), self.fetch(last)?.stamp.clone());
+            bytes += [&before, &after].into_iter().flatten().map(entry_bytes).sum::<usize>();
+            let (key, stamp) = (key.key.clone(), self.fetch_record(last)?.stamp.clone());
             page.items.push(Difference { key, before, after, revision: last.main, stamp });
         }
         Ok(page)
     }
 
-    fn state_at(&self, key: &KeyRecord, place: Option<Place>) -> Result<Option<KeyValue>, Stop> {
+    fn read_live_version(&self, key: &KeyRecord, place: Option<Place>) -> Result<Option<KeyValue>, MachineError> {
         let live = place.filter(|place| !place.tombstone);
-        live.map(|place| self.key_value(key, place, false)).transpose()
+        live.map(|place| self.read_key_value(key, place, false)).transpose()
     }
 }
 
 /// Returns the visible parts of `range` from the page's start on. Where a page starts must not affect which keys are
 /// hidden.
-fn parts(range: &KeyRange, rest: &KeyRange) -> Vec<KeyRange> {
+fn remaining_visible_ranges(range: &KeyRange, rest: &KeyRange) -> Vec<KeyRange> {
     let from = |part: KeyRange| {
         let start: Bytes = part.start.max(rest.start.clone());
         KeyRange { start, ..part }
@@ -58,7 +59,7 @@ fn parts(range: &KeyRange, rest: &KeyRange) -> Vec<KeyRange> {
     range.visible_parts().into_iter().map(from).filter(|part| !part.is_empty()).collect()
 }
 
-fn says_the_same(before: Option<&KeyValue>, after: Option<&KeyValue>) -> bool {
+fn has_same_content(before: Option<&KeyValue>, after: Option<&KeyValue>) -> bool {
     match (before, after) {
         (None, None) => true,
         (Some(before), Some(after)) => before.value == after.value && before.content_type == after.content_type,
@@ -66,6 +67,6 @@ fn says_the_same(before: Option<&KeyValue>, after: Option<&KeyValue>) -> bool {
     }
 }
 
-fn size(kv: &KeyValue) -> usize {
+fn entry_bytes(kv: &KeyValue) -> usize {
     ENTRY_OVERHEAD_BYTES + kv.key.len() + kv.value.len()
 }

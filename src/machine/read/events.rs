@@ -1,24 +1,24 @@
 //! Rebuilds the events of past revisions from the stored records.
 
-use super::{Source, written};
+use super::{ReadSource, record_into_key_value};
 use crate::machine::state::index::Place;
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::event::PrevRef;
 use crate::model::{Event, EventKind, EventPage, KeyValue, Rejection, Revision, RevisionEvents};
 use crate::storage::record::{Record, RecordKind};
 use bytes::Bytes;
 use std::sync::Arc;
 
-impl Source<'_> {
+impl ReadSource<'_> {
     /// Returns the events of `wanted` keys from revision `from` on, in whole revisions, for about `max_records`
     /// records. Other keys are skipped before an event is built. Every record from the compacted revision on is still
     /// stored, even if it was superseded.
-    pub(crate) fn events(
+    pub(crate) fn read_events(
         &self,
         from: Revision,
         max_records: usize,
         wanted: &dyn Fn(&[u8]) -> bool,
-    ) -> Result<EventPage, Stop> {
+    ) -> Result<EventPage, MachineError> {
         let numbers = self.root.numbers;
         if from < numbers.compacted {
             return Err(Rejection::Compacted {
@@ -31,7 +31,7 @@ impl Source<'_> {
         if from > numbers.revision {
             return Ok(EventPage { revisions: Vec::new(), upto: numbers.revision });
         }
-        let walked = self.root.values.store.walk_wanted(from, max_records.max(1), wanted)?;
+        let walked = self.root.values.store.walk_filtered(from, max_records.max(1), wanted)?;
         // The store may be ahead of this root.
         let upto = walked.upto.map_or(numbers.revision, |upto| upto.min(numbers.revision));
         let mut records = walked.records;
@@ -40,10 +40,10 @@ impl Source<'_> {
         let mut revisions = Vec::with_capacity(records.len());
         while let Some(record) = records.next() {
             let (revision, stamp) = (record.main, record.stamp.clone());
-            let first = self.past_event(record)?;
+            let first = self.rebuild_event(record)?;
             let mut others = Vec::new();
             while let Some(record) = records.next_if(|record| record.main == revision) {
-                others.push(self.past_event(record)?);
+                others.push(self.rebuild_event(record)?);
             }
             let events: Arc<[Event]> =
                 if others.is_empty() { Arc::new([first]) } else { std::iter::once(first).chain(others).collect() };
@@ -52,29 +52,29 @@ impl Source<'_> {
         Ok(EventPage { revisions, upto })
     }
 
-    fn past_event(&self, record: Record) -> Result<Event, Stop> {
+    fn rebuild_event(&self, record: Record) -> Result<Event, MachineError> {
         // The state before the compacted revision may already be trimmed, so it is never reported. A key's first
         // version has no previous state.
         if record.main <= self.root.numbers.compacted || record.version == 1 {
-            return Ok(event_of(record, None));
+            return Ok(record_into_event(record, None));
         }
         let key = self.root.index.get(&record.key);
-        let key = key.ok_or_else(|| Stop::invariant("a record that was not compacted is not indexed"))?;
-        let before = key.before(record.main, record.create_revision, record.version);
-        Ok(event_of(record, before))
+        let key = key.ok_or_else(|| MachineError::invariant("a record that was not compacted is not indexed"))?;
+        let before = key.previous_version(record.main, record.create_revision, record.version);
+        Ok(record_into_event(record, before))
     }
 }
 
 /// Builds the watch event for a record, given the version before it.
-pub(crate) fn event(record: &Record, before: Option<Place>) -> Event {
-    event_of(record.clone(), before)
+pub(crate) fn build_event(record: &Record, before: Option<Place>) -> Event {
+    record_into_event(record.clone(), before)
 }
 
-/// Like `event`, but consumes the record.
-fn event_of(record: Record, before: Option<Place>) -> Event {
+/// Like `build_event`, but consumes the record.
+fn record_into_event(record: Record, before: Option<Place>) -> Event {
     let prev = before.filter(|place| !place.tombstone).map(|place| PrevRef { main: place.main, sub: place.sub });
     match record.kind {
-        RecordKind::Put => Event { kind: EventKind::Put, kv: written(record), prev },
+        RecordKind::Put => Event { kind: EventKind::Put, kv: record_into_key_value(record), prev },
         RecordKind::Tombstone(reason) => {
             let kv = KeyValue {
                 key: record.key,

@@ -1,19 +1,19 @@
 //! A key's versions, newest first.
 
-use super::Source;
+use super::ReadSource;
 use super::authority::Authorized;
 use crate::machine::state::index::{KeyRecord, Place};
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::{HistoryItem, HistoryOp, HistoryPage};
 use crate::storage::record::RecordKind;
 
-impl Source<'_> {
+impl ReadSource<'_> {
     /// Returns a page of a key's versions, or `None` if the key has not existed since the last compaction.
-    pub(crate) fn history(&self, op: Authorized<&HistoryOp>) -> Result<Option<HistoryPage>, Stop> {
+    pub(crate) fn read_key_history(&self, op: Authorized<&HistoryOp>) -> Result<Option<HistoryPage>, MachineError> {
         let op = op.get();
         let compacted = self.root.numbers.compacted;
         let Some(key) = self.root.index.get(&op.key) else { return Ok(None) };
-        let is_readable = |place: &Place| key.retains(place.main, place.sub, compacted);
+        let is_readable = |place: &Place| key.is_version_retained(place.main, place.sub, compacted);
         if !key.versions().any(|place| is_readable(&place)) {
             return Ok(None);
         }
@@ -25,17 +25,22 @@ impl Source<'_> {
                 page.more = true;
                 break;
             }
-            page.items.push(self.history_item(key, place, op.keys_only)?);
+            page.items.push(self.read_history_item(key, place, op.keys_only)?);
         }
         Ok(Some(page))
     }
 
-    pub(super) fn history_item(&self, key: &KeyRecord, place: Place, keys_only: bool) -> Result<HistoryItem, Stop> {
-        let record = self.fetch(place)?;
+    pub(super) fn read_history_item(
+        &self,
+        key: &KeyRecord,
+        place: Place,
+        keys_only: bool,
+    ) -> Result<HistoryItem, MachineError> {
+        let record = self.fetch_record(place)?;
         let stamp = record.stamp.clone();
         Ok(match record.kind {
             RecordKind::Tombstone(reason) => HistoryItem::Delete { revision: place.main, reason, stamp },
-            RecordKind::Put => HistoryItem::Put(self.key_value(key, place, keys_only)?, stamp),
+            RecordKind::Put => HistoryItem::Put(self.read_key_value(key, place, keys_only)?, stamp),
         })
     }
 }

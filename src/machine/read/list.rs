@@ -2,118 +2,120 @@
 //!
 //! The keys below a delimiter are returned as one prefix and then skipped with a seek, however many there are.
 
-use super::Source;
+use super::ReadSource;
 use super::authority::Authorized;
-use super::range::{ENTRY_OVERHEAD_BYTES, Live, count, live_in, sort};
+use super::range::{ENTRY_OVERHEAD_BYTES, LiveKey, count_live_keys, iter_live_keys, sort_candidates};
 use crate::machine::state::index::Direction;
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::key::prefix_end;
 use crate::model::{Delimiter, KeyRange, ListOp, ListPage, RangeSort, Revision, SortOrder};
 use bytes::Bytes;
 
-impl Source<'_> {
-    pub(crate) fn list(&self, op: Authorized<&ListOp>) -> Result<ListPage, Stop> {
+impl ReadSource<'_> {
+    pub(crate) fn list_keys(&self, op: Authorized<&ListOp>) -> Result<ListPage, MachineError> {
         let op = op.get();
-        let revision = self.readable(op.revision)?;
+        let revision = self.resolve_read_revision(op.revision)?;
         let mut page = ListPage { revision, ..ListPage::default() };
         if op.count || op.count_only {
-            page.count = Some(count(self.root, &op.range, revision));
+            page.count = Some(count_live_keys(self.root, &op.range, revision));
         }
         if op.count_only {
             return Ok(page);
         }
-        let mut filling = Filling { page, bytes: 0, op };
+        let mut filling = PageBuilder { page, bytes: 0, op };
         if op.sort == RangeSort::Key {
-            self.by_key(&mut filling, revision)?;
+            self.list_in_key_order(&mut filling, revision)?;
         } else {
-            self.sorted(&mut filling, revision)?;
+            self.list_sorted(&mut filling, revision)?;
         }
         Ok(filling.page)
     }
 
-    fn by_key(&self, filling: &mut Filling<'_>, revision: Revision) -> Result<(), Stop> {
+    fn list_in_key_order(&self, filling: &mut PageBuilder<'_>, revision: Revision) -> Result<(), MachineError> {
         let op = filling.op;
         let direction = match op.order {
             SortOrder::Ascending => Direction::Forward,
             SortOrder::Descending => Direction::Backward,
         };
         let newer_than = op.modified_after.unwrap_or(0);
-        let mut rest = Rest::new(op);
+        let mut rest = RemainingRange::new(op);
         'seek: loop {
             let range = rest.range.clone();
-            let visible = live_in(self.root, &range, direction, revision, newer_than);
+            let visible = iter_live_keys(self.root, &range, direction, revision, newer_than);
             // The requested range decides whether a key is hidden, not the point where a page resumes.
-            for live in visible.filter(|live| op.range.shows(&live.key.key)) {
+            for live in visible.filter(|live| op.range.contains_visible(&live.key.key)) {
                 if filling.is_full() {
-                    filling.page.next = Some(rest.resume(direction));
+                    filling.page.next = Some(rest.next_page_cursor(direction));
                     filling.page.more = true;
                     return Ok(());
                 }
-                if let Some(group) = op.delimiter.as_ref().and_then(|delimiter| group(delimiter, &live.key.key)) {
-                    rest.pass_group(&group, direction);
-                    filling.push_group(group);
+                if let Some(group) =
+                    op.delimiter.as_ref().and_then(|delimiter| find_common_prefix(delimiter, &live.key.key))
+                {
+                    rest.skip_common_prefix(&group, direction);
+                    filling.add_common_prefix(group);
                     continue 'seek;
                 }
-                rest.passed = Some(live.key.key.clone());
-                self.push(filling, live)?;
+                rest.last_key = Some(live.key.key.clone());
+                self.add_to_page(filling, live)?;
             }
             return Ok(());
         }
     }
 
     /// Lists in an order other than by key. Such a listing has only a first page.
-    fn sorted(&self, filling: &mut Filling<'_>, revision: Revision) -> Result<(), Stop> {
+    fn list_sorted(&self, filling: &mut PageBuilder<'_>, revision: Revision) -> Result<(), MachineError> {
         let op = filling.op;
         let mut found = Vec::new();
-        for live in live_in(self.root, &op.range, Direction::Forward, revision, op.modified_after.unwrap_or(0)) {
-            found.push(self.candidate(live, op.sort, false)?);
+        for live in iter_live_keys(self.root, &op.range, Direction::Forward, revision, op.modified_after.unwrap_or(0)) {
+            found.push(self.build_sort_candidate(live, op.sort, false)?);
         }
-        sort(&mut found, op.sort, op.order);
+        sort_candidates(&mut found, op.sort, op.order);
         for candidate in found {
             if filling.is_full() {
                 filling.page.more = true;
                 return Ok(());
             }
-            self.push(filling, candidate.live)?;
+            self.add_to_page(filling, candidate.live)?;
         }
         Ok(())
     }
 
-    fn push(&self, filling: &mut Filling<'_>, live: Live<'_>) -> Result<(), Stop> {
-        let kv = self.key_value(live.key, live.place, filling.op.keys_only)?;
+    fn add_to_page(&self, filling: &mut PageBuilder<'_>, live: LiveKey<'_>) -> Result<(), MachineError> {
+        let kv = self.read_key_value(live.key, live.place, filling.op.keys_only)?;
         filling.bytes += ENTRY_OVERHEAD_BYTES + kv.key.len() + kv.value.len();
         filling.page.items.push(kv);
         Ok(())
     }
 }
 
-struct Filling<'a> {
+struct PageBuilder<'a> {
     page: ListPage,
     bytes: usize,
     op: &'a ListOp,
 }
 
-impl Filling<'_> {
+impl PageBuilder<'_> {
     fn is_full(&self) -> bool {
         let entries = self.page.items.len() + self.page.prefixes.len();
         let limit = usize::try_from(self.op.limit.max(1)).unwrap_or(usize::MAX);
         entries >= limit || entries > 0 && self.bytes >= self.op.bytes_max
     }
 
-    fn push_group(&mut self, group: Bytes) {
+    fn add_common_prefix(&mut self, group: Bytes) {
         self.bytes += ENTRY_OVERHEAD_BYTES + group.len();
         self.page.prefixes.push(group);
     }
 }
 
 /// The part of the range that has not been visited yet.
-struct Rest {
+struct RemainingRange {
     range: KeyRange,
     /// The last key returned since `range` was updated.
-    passed: Option<Bytes>,
+    last_key: Option<Bytes>,
 }
 
-impl Rest {
+impl RemainingRange {
     fn new(op: &ListOp) -> Self {
         let mut range = op.range.clone();
         if let Some(resume) = &op.resume {
@@ -125,11 +127,11 @@ impl Rest {
                 SortOrder::Ascending | SortOrder::Descending => {}
             }
         }
-        Self { range, passed: None }
+        Self { range, last_key: None }
     }
 
-    fn pass_group(&mut self, group: &Bytes, direction: Direction) {
-        self.passed = None;
+    fn skip_common_prefix(&mut self, group: &Bytes, direction: Direction) {
+        self.last_key = None;
         match (direction, prefix_end(group)) {
             (Direction::Forward, Some(end)) => self.range.start = end,
             // Nothing can come after such a group.
@@ -138,8 +140,8 @@ impl Rest {
         }
     }
 
-    fn resume(&self, direction: Direction) -> Bytes {
-        match (direction, &self.passed) {
+    fn next_page_cursor(&self, direction: Direction) -> Bytes {
+        match (direction, &self.last_key) {
             (Direction::Forward, None) => self.range.start.clone(),
             (Direction::Forward, Some(key)) => key.iter().copied().chain([0]).collect(),
             (Direction::Backward, None) => self.range.end.clone().unwrap_or_default(),
@@ -149,7 +151,7 @@ impl Rest {
 }
 
 /// Returns the key up to and including the first delimiter after the listing's prefix.
-fn group(delimiter: &Delimiter, key: &Bytes) -> Option<Bytes> {
+fn find_common_prefix(delimiter: &Delimiter, key: &Bytes) -> Option<Bytes> {
     if delimiter.bytes.is_empty() {
         return None;
     }

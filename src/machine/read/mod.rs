@@ -17,19 +17,19 @@ mod rights;
 mod view;
 mod when;
 
-pub(crate) use accounts::{AccountChange, Coverage, Holdings, RoleCoverage};
-pub(crate) use authority::Demand;
+pub(crate) use accounts::{AccountChange, Coverage, RoleCoverage, UserResources};
+pub(crate) use authority::RequiredRights;
 pub use authority::{Authorized, Request};
-pub(crate) use events::event;
-pub(crate) use queue::{QueueOrder, Queued};
-pub(crate) use range::{Live, live_in};
+pub(crate) use events::build_event;
+pub(crate) use queue::{QueueOrder, QueuedKey};
+pub(crate) use range::{LiveKey, iter_live_keys};
 pub use rights::NarrowRight;
-pub use view::{Credentials, KeyInfo, LeaseInfo, Reader, Stats, TokenInfo, TokenLife, UserInfo, View};
+pub use view::{Credentials, LeaseInfo, NamedTokenInfo, Reader, Stats, TokenInfo, TokenLife, UserInfo, View};
 
 use crate::machine::state::index::{KeyRecord, Place};
 use crate::machine::state::numbers::Numbers;
 use crate::machine::state::root::Root;
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::{Fault, KeyValue, Rejection, Revision};
 use crate::storage::record::Record;
 use bytes::Bytes;
@@ -37,7 +37,7 @@ use std::sync::Arc;
 
 /// The data that a read sees: a root, plus the current batch's records that are not in the block store yet.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Source<'a> {
+pub(crate) struct ReadSource<'a> {
     pub(crate) root: &'a Root,
     /// The current batch's records, ordered by revision and sub-revision.
     pub(crate) pending: &'a [Arc<Record>],
@@ -45,10 +45,10 @@ pub(crate) struct Source<'a> {
     pub(crate) newest: Revision,
 }
 
-impl Source<'_> {
+impl ReadSource<'_> {
     /// Returns the revision to read at: `asked`, or the newest if that is 0. A transaction cannot ask for its own
     /// revision by number.
-    pub(crate) fn readable(&self, asked: Revision) -> Result<Revision, Rejection> {
+    pub(crate) fn resolve_read_revision(&self, asked: Revision) -> Result<Revision, Rejection> {
         let Numbers { revision: current, compacted, .. } = self.root.numbers;
         if asked <= 0 {
             Ok(self.newest)
@@ -62,18 +62,18 @@ impl Source<'_> {
     }
 
     /// A key's newest value.
-    pub(crate) fn value(&self, key: &KeyRecord) -> Result<Bytes, Fault> {
+    pub(crate) fn read_current_value(&self, key: &KeyRecord) -> Result<Bytes, Fault> {
         if let Some(value) = key.slot.get() {
             return Ok(value);
         }
-        let record = self.fetch(key.head.place())?;
-        self.root.values.fill(key, &record.value);
+        let record = self.fetch_record(key.head.place())?;
+        self.root.values.cache_value(key, &record.value);
         Ok(record.value.clone())
     }
 
     /// Reads the record of an indexed version. It cannot be missing, because a root's records are not removed while the
     /// root is held.
-    pub(crate) fn fetch(&self, place: Place) -> Result<Arc<Record>, Fault> {
+    pub(crate) fn fetch_record(&self, place: Place) -> Result<Arc<Record>, Fault> {
         let Place { main, sub, .. } = place;
         if let Ok(at) = self.pending.binary_search_by_key(&(main, sub), |record| record.place()) {
             return Ok(self.pending[at].clone());
@@ -86,17 +86,22 @@ impl Source<'_> {
     }
 
     /// The state of a key at one of its versions.
-    pub(crate) fn key_value(&self, key: &KeyRecord, place: Place, keys_only: bool) -> Result<KeyValue, Stop> {
+    pub(crate) fn read_key_value(
+        &self,
+        key: &KeyRecord,
+        place: Place,
+        keys_only: bool,
+    ) -> Result<KeyValue, MachineError> {
         if key.head.place() != place {
-            return Ok(key_value(&*self.fetch(place)?, keys_only));
+            return Ok(record_to_key_value(&*self.fetch_record(place)?, keys_only));
         }
-        let value = if keys_only { Bytes::new() } else { self.value(key)? };
-        Ok(newest(key, value))
+        let value = if keys_only { Bytes::new() } else { self.read_current_value(key)? };
+        Ok(current_key_value(key, value))
     }
 }
 
 /// Returns a key's newest state, with its current lease.
-pub(crate) fn newest(key: &KeyRecord, value: Bytes) -> KeyValue {
+pub(crate) fn current_key_value(key: &KeyRecord, value: Bytes) -> KeyValue {
     let head = &key.head;
     KeyValue {
         key: key.key.clone(),
@@ -111,13 +116,13 @@ pub(crate) fn newest(key: &KeyRecord, value: Bytes) -> KeyValue {
 }
 
 /// Converts a record to a `KeyValue`, as it was written.
-pub(crate) fn key_value(record: &Record, keys_only: bool) -> KeyValue {
-    let kv = written(record.clone());
+pub(crate) fn record_to_key_value(record: &Record, keys_only: bool) -> KeyValue {
+    let kv = record_into_key_value(record.clone());
     if keys_only { KeyValue { value: Bytes::new(), ..kv } } else { kv }
 }
 
 /// Like `key_value`, but consumes the record.
-fn written(record: Record) -> KeyValue {
+fn record_into_key_value(record: Record) -> KeyValue {
     KeyValue {
         key: record.key,
         value_size: u64::try_from(record.value.len()).unwrap_or(u64::MAX),

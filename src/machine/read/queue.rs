@@ -4,11 +4,11 @@
 //! much as has changed in between. It is a cache for readers: apply must not know it, and it must not know who may
 //! read.
 
-use super::range::{Live, count, live_at, live_in};
+use super::range::{LiveKey, count_live_keys, find_live_version, iter_live_keys};
 use super::view::View;
 use crate::machine::state::index::Direction;
-use crate::machine::state::values::Values;
-use crate::model::claim::permits;
+use crate::machine::state::values::ValueCache;
+use crate::model::claim::parse_permits;
 use crate::model::{Failure, KeyRange, Revision};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,7 +16,7 @@ use std::sync::{Arc, Weak};
 
 /// One entry of a queue. Entries sort by token, then by key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Queued {
+pub(crate) struct QueuedKey {
     pub(crate) token: Revision,
     pub(crate) key: Bytes,
     /// Only semaphores use this.
@@ -28,8 +28,8 @@ pub(crate) struct QueueOrder {
     range: KeyRange,
     revision: Revision,
     /// Identifies the history that `revision` belongs to. Installing a snapshot replaces it.
-    store: Weak<Values>,
-    entries: VecDeque<Queued>,
+    store: Weak<ValueCache>,
+    entries: VecDeque<QueuedKey>,
     tokens: BTreeMap<Bytes, Revision>,
 }
 
@@ -42,7 +42,7 @@ impl QueueOrder {
         self.revision
     }
 
-    pub(crate) fn entries(&self) -> &VecDeque<Queued> {
+    pub(crate) fn entries(&self) -> &VecDeque<QueuedKey> {
         &self.entries
     }
 
@@ -53,15 +53,15 @@ impl QueueOrder {
     }
 
     /// Updates the order to `revision`, which may be older or newer than the current one.
-    pub(crate) fn move_to(&mut self, view: &View, revision: Revision) -> Result<(), Failure> {
-        let revision = view.source().readable(revision)?;
+    pub(crate) fn move_to_revision(&mut self, view: &View, revision: Revision) -> Result<(), Failure> {
+        let revision = view.read_source().resolve_read_revision(revision)?;
         let store = Arc::downgrade(&view.root.values);
         // Taking the store marks this order as unusable, in case a read fails halfway.
         let has_same_store = std::mem::take(&mut self.store).ptr_eq(&store);
         if has_same_store && (view.compacted_revision()..=view.revision()).contains(&self.revision) {
             self.apply_changes(view, revision)?;
         } else {
-            let live = live_in(&view.root, &self.range, Direction::Forward, revision, 0);
+            let live = iter_live_keys(&view.root, &self.range, Direction::Forward, revision, 0);
             self.entries = live.map(|live| read_entry(view, live)).collect::<Result<_, _>>()?;
             self.entries.make_contiguous().sort_unstable();
             self.tokens = self.entries.iter().map(|entry| (entry.key.clone(), entry.token)).collect();
@@ -80,7 +80,7 @@ impl QueueOrder {
                     self.entries.remove(position);
                     self.tokens.remove(&record.key);
                 }
-                if let Some(live) = live_at(record, revision) {
+                if let Some(live) = find_live_version(record, revision) {
                     let entry = read_entry(view, live)?;
                     self.tokens.insert(entry.key.clone(), entry.token);
                     self.entries.insert(self.entries.partition_point(|other| *other < entry), entry);
@@ -91,14 +91,14 @@ impl QueueOrder {
     }
 }
 
-fn read_entry(view: &View, live: Live<'_>) -> Result<Queued, Failure> {
-    let kv = view.source().key_value(live.key, live.place, false)?;
-    Ok(Queued { token: kv.create_revision, key: live.key.key.clone(), permits: permits(&kv.value) })
+fn read_entry(view: &View, live: LiveKey<'_>) -> Result<QueuedKey, Failure> {
+    let kv = view.read_source().read_key_value(live.key, live.place, false)?;
+    Ok(QueuedKey { token: kv.create_revision, key: live.key.key.clone(), permits: parse_permits(&kv.value) })
 }
 
 impl View {
     /// Counts the entries of a queue without visiting them.
     pub(crate) fn queue_length(&self, range: &KeyRange) -> u64 {
-        count(&self.root, range, self.revision())
+        count_live_keys(&self.root, range, self.revision())
     }
 }

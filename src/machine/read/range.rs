@@ -1,10 +1,10 @@
 //! Range reads with etcd's semantics: limit, filters, sorting and counts, at any readable revision.
 
-use super::Source;
+use super::ReadSource;
 use super::authority::Authorized;
 use crate::machine::state::index::{Direction, KeyRecord, Place};
 use crate::machine::state::root::Root;
-use crate::machine::stop::Stop;
+use crate::machine::stop::MachineError;
 use crate::model::{KeyRange, KeyValue, RangeOp, RangeReply, RangeSort, Revision, SortOrder};
 use bytes::Bytes;
 use std::cmp::Ordering;
@@ -15,19 +15,19 @@ pub(super) const ENTRY_OVERHEAD_BYTES: usize = 64;
 
 /// A key that exists at the revision being read, with its version at that revision.
 #[derive(Clone, Copy)]
-pub(crate) struct Live<'a> {
+pub(crate) struct LiveKey<'a> {
     pub(crate) key: &'a Arc<KeyRecord>,
     pub(crate) place: Place,
 }
 
 /// Returns the keys of a range that exist at `revision`, in ascending or descending order.
-pub(crate) fn live_in<'a>(
+pub(crate) fn iter_live_keys<'a>(
     root: &'a Root,
     range: &KeyRange,
     direction: Direction,
     revision: Revision,
     newer_than: Revision,
-) -> impl Iterator<Item = Live<'a>> + use<'a> {
+) -> impl Iterator<Item = LiveKey<'a>> + use<'a> {
     let mut parts = range.visible_parts();
     if direction == Direction::Backward {
         parts.reverse();
@@ -35,26 +35,26 @@ pub(crate) fn live_in<'a>(
     parts
         .into_iter()
         .flat_map(move |part| root.index.iter(&part, direction, newer_than).skip_deleted_by(revision))
-        .filter_map(move |key| live_at(key, revision).filter(|live| live.place.main > newer_than))
+        .filter_map(move |key| find_live_version(key, revision).filter(|live| live.place.main > newer_than))
 }
 
-pub(super) fn live_at(key: &Arc<KeyRecord>, revision: Revision) -> Option<Live<'_>> {
-    let place = key.at(revision).filter(|place| !place.tombstone)?;
-    Some(Live { key, place })
+pub(super) fn find_live_version(key: &Arc<KeyRecord>, revision: Revision) -> Option<LiveKey<'_>> {
+    let place = key.version_at(revision).filter(|place| !place.tombstone)?;
+    Some(LiveKey { key, place })
 }
 
-pub(crate) fn count(root: &Root, range: &KeyRange, revision: Revision) -> u64 {
-    range.visible_parts().iter().map(|part| root.index.count(part, revision)).sum()
+pub(crate) fn count_live_keys(root: &Root, range: &KeyRange, revision: Revision) -> u64 {
+    range.visible_parts().iter().map(|part| root.index.count_at_revision(part, revision)).sum()
 }
 
-impl Source<'_> {
-    pub(crate) fn range(&self, op: Authorized<&RangeOp>) -> Result<RangeReply, Stop> {
+impl ReadSource<'_> {
+    pub(crate) fn read_range(&self, op: Authorized<&RangeOp>) -> Result<RangeReply, MachineError> {
         let op = op.get();
-        let revision = self.readable(op.revision)?;
+        let revision = self.resolve_read_revision(op.revision)?;
         if let Some(key) = op.range.single_key() {
-            return self.single(key, op, revision);
+            return self.read_single_key(key, op, revision);
         }
-        let count = count(self.root, &op.range, revision);
+        let count = count_live_keys(self.root, &op.range, revision);
         if op.count_only {
             return Ok(RangeReply { kvs: Vec::new(), count, more: false });
         }
@@ -64,39 +64,43 @@ impl Source<'_> {
             _ => Direction::Forward,
         };
         let mut found = Vec::new();
-        for live in live_in(self.root, &op.range, direction, revision, 0) {
-            let candidate = self.candidate(live, op.sort, needs_create(op))?;
-            if !passes(op, &candidate) {
+        for live in iter_live_keys(self.root, &op.range, direction, revision, 0) {
+            let candidate = self.build_sort_candidate(live, op.sort, has_create_revision_filter(op))?;
+            if !matches_revision_filters(op, &candidate) {
                 continue;
             }
             // A match beyond the limit means that there are more.
             if op.sort == RangeSort::Key && found.len() == limit {
-                let (kvs, _) = self.finish(&found, op)?;
+                let (kvs, _) = self.read_candidate_values(&found, op)?;
                 return Ok(RangeReply { kvs, count, more: true });
             }
             found.push(candidate);
         }
-        sort(&mut found, op.sort, op.order);
+        sort_candidates(&mut found, op.sort, op.order);
         let more = found.len() > limit;
         found.truncate(limit);
-        let (kvs, cut) = self.finish(&found, op)?;
+        let (kvs, cut) = self.read_candidate_values(&found, op)?;
         Ok(RangeReply { kvs, count, more: more || cut })
     }
 
     /// The fast path for a single key, which most reads are. It takes one index lookup.
-    fn single(&self, key: &[u8], op: &RangeOp, revision: Revision) -> Result<RangeReply, Stop> {
-        let live = self.root.index.get(key).and_then(|key| live_at(key, revision));
+    fn read_single_key(&self, key: &[u8], op: &RangeOp, revision: Revision) -> Result<RangeReply, MachineError> {
+        let live = self.root.index.get(key).and_then(|key| find_live_version(key, revision));
         let mut reply = RangeReply { kvs: Vec::new(), count: u64::from(live.is_some()), more: false };
         let Some(live) = live.filter(|_| !op.count_only) else { return Ok(reply) };
-        let candidate = self.candidate(live, RangeSort::Key, needs_create(op))?;
-        if passes(op, &candidate) {
-            reply.kvs.push(self.key_value(live.key, live.place, op.keys_only)?);
+        let candidate = self.build_sort_candidate(live, RangeSort::Key, has_create_revision_filter(op))?;
+        if matches_revision_filters(op, &candidate) {
+            reply.kvs.push(self.read_key_value(live.key, live.place, op.keys_only)?);
         }
         Ok(reply)
     }
 
     /// Reads the values of the keys found. Also returns whether `bytes_max` cut the result short.
-    fn finish(&self, found: &[Candidate<'_>], op: &RangeOp) -> Result<(Vec<KeyValue>, bool), Stop> {
+    fn read_candidate_values(
+        &self,
+        found: &[Candidate<'_>],
+        op: &RangeOp,
+    ) -> Result<(Vec<KeyValue>, bool), MachineError> {
         let bytes_max =
             if op.bytes_max == 0 { usize::MAX } else { usize::try_from(op.bytes_max).unwrap_or(usize::MAX) };
         let (mut kvs, mut bytes) = (Vec::new(), 0_usize);
@@ -104,7 +108,7 @@ impl Source<'_> {
             if bytes >= bytes_max {
                 return Ok((kvs, true));
             }
-            let kv = self.key_value(candidate.live.key, candidate.live.place, op.keys_only)?;
+            let kv = self.read_key_value(candidate.live.key, candidate.live.place, op.keys_only)?;
             bytes = bytes.saturating_add(ENTRY_OVERHEAD_BYTES + kv.key.len() + kv.value.len());
             kvs.push(kv);
         }
@@ -112,12 +116,12 @@ impl Source<'_> {
     }
 
     /// Collects the fields needed for sorting and filtering. Reads the record only if the index lacks them.
-    pub(super) fn candidate<'a>(
+    pub(super) fn build_sort_candidate<'a>(
         &self,
-        live: Live<'a>,
+        live: LiveKey<'a>,
         sort: RangeSort,
         needs_create: bool,
-    ) -> Result<Candidate<'a>, Stop> {
+    ) -> Result<Candidate<'a>, MachineError> {
         let head = &live.key.head;
         let mut candidate = Candidate { live, create: head.create, rank: 0, value: Bytes::new() };
         let is_head = head.place() == live.place;
@@ -125,9 +129,9 @@ impl Source<'_> {
             || !is_head && (needs_create || matches!(sort, RangeSort::Create | RangeSort::Version));
         let mut version = head.version;
         if from_record && is_head {
-            candidate.value = self.value(live.key)?;
+            candidate.value = self.read_current_value(live.key)?;
         } else if from_record {
-            let record = self.fetch(live.place)?;
+            let record = self.fetch_record(live.place)?;
             candidate.create = record.create_revision;
             version = record.version;
             if sort == RangeSort::Value {
@@ -145,24 +149,24 @@ impl Source<'_> {
 }
 
 pub(super) struct Candidate<'a> {
-    pub(super) live: Live<'a>,
+    pub(super) live: LiveKey<'a>,
     create: Revision,
     rank: i64,
     value: Bytes,
 }
 
-fn needs_create(op: &RangeOp) -> bool {
+fn has_create_revision_filter(op: &RangeOp) -> bool {
     op.min_create_revision != 0 || op.max_create_revision != 0
 }
 
-fn passes(op: &RangeOp, candidate: &Candidate<'_>) -> bool {
+fn matches_revision_filters(op: &RangeOp, candidate: &Candidate<'_>) -> bool {
     let within = |at: Revision, min: Revision, max: Revision| (min == 0 || at >= min) && (max == 0 || at <= max);
     within(candidate.live.place.main, op.min_mod_revision, op.max_mod_revision)
         && within(candidate.create, op.min_create_revision, op.max_create_revision)
 }
 
 /// Sorts stably in both directions: ties stay in key order, as in etcd.
-pub(super) fn sort(found: &mut [Candidate<'_>], by: RangeSort, order: SortOrder) {
+pub(super) fn sort_candidates(found: &mut [Candidate<'_>], by: RangeSort, order: SortOrder) {
     if by == RangeSort::Key {
         return;
     }

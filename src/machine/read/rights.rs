@@ -26,30 +26,30 @@ pub enum NarrowRight<'a> {
     Take,
 }
 
-pub(super) struct Rights<'a> {
+pub(super) struct UserRights<'a> {
     pub(super) root: &'a Root,
     /// The name under which the user owns leases.
     pub(super) name: Cow<'a, str>,
     pub(super) user: Cow<'a, User>,
 }
 
-impl Rights<'_> {
+impl UserRights<'_> {
     pub(super) fn allows(&self, need: &Need, narrow_right: Option<NarrowRight<'_>>) -> bool {
         self.has_right(need)
-            || narrow_right.is_some_and(|right| self.is_level_4() && self.has_narrow_right(need, right))
+            || narrow_right.is_some_and(|right| self.has_feature_level_4() && self.has_narrow_right(need, right))
     }
 
-    fn is_level_4(&self) -> bool {
+    fn has_feature_level_4(&self) -> bool {
         self.root.numbers.feature_level >= FEATURE_LEVEL_0_3
     }
 
     fn has_right(&self, need: &Need) -> bool {
         let Self { root, name, user } = self;
-        if user.roles.iter().filter_map(|role| root.auth.ready_role(role)).any(|role| role.allows(need)) {
+        if user.roles.iter().filter_map(|role| root.auth.builtin_role(role)).any(|role| role.allows(need)) {
             return true;
         }
-        let reads = |range: &KeyRange| root.auth.lets_read(user, range) || self.can_take(range);
-        let writes = |range: &KeyRange| root.auth.lets_write(user, range);
+        let reads = |range: &KeyRange| root.auth.can_read(user, range) || self.can_take_claims(range);
+        let writes = |range: &KeyRange| root.auth.can_write(user, range);
         // If a lease has an owner and no keys, only the owner has a right to it.
         let on_lease = |id: LeaseId, may: &dyn Fn(&KeyRange) -> bool| {
             let mut keys = root.attached.keys(id).peekable();
@@ -60,8 +60,8 @@ impl Rights<'_> {
         match need {
             Need::Read(range) => reads(range),
             // Writing this key raises the revision permanently. A rule for `_tenure/` is meant for locks, not for that.
-            Need::Write(range) if range.start == REVISION_KEY && self.is_level_4() => {
-                writes(range) && root.auth.lets_write_all(user)
+            Need::Write(range) if range.start == REVISION_KEY && self.has_feature_level_4() => {
+                writes(range) && root.auth.can_write_all_keys(user)
             }
             Need::Write(range) => writes(range),
             Need::Lease(id) => on_lease(*id, &writes),
@@ -77,18 +77,18 @@ impl Rights<'_> {
     fn has_narrow_right(&self, need: &Need, right: NarrowRight<'_>) -> bool {
         let Root { auth, numbers, .. } = self.root;
         match (right, need) {
-            (NarrowRight::Compact, Need::Administer) => auth.lets_compact(&self.user),
+            (NarrowRight::Compact, Need::Administer) => auth.can_compact(&self.user),
             (NarrowRight::OwnPassword(name), Need::Administer) => name == self.name && self.user.password.is_some(),
             (NarrowRight::OnCall, Need::Operate) => {
-                self.user.roles.iter().any(|role| auth.is_ready_on_call(role, numbers.feature_level))
+                self.user.roles.iter().any(|role| auth.is_builtin_on_call_role(role, numbers.feature_level))
             }
-            (NarrowRight::Take, Need::Write(range)) => self.can_take(range),
+            (NarrowRight::Take, Need::Write(range)) => self.can_take_claims(range),
             _ => false,
         }
     }
 
-    fn can_take(&self, range: &KeyRange) -> bool {
-        self.is_level_4() && self.root.auth.lets_take(&self.user, range)
+    fn can_take_claims(&self, range: &KeyRange) -> bool {
+        self.has_feature_level_4() && self.root.auth.can_take_claims(&self.user, range)
     }
 
     fn owns_lease(&self, id: LeaseId) -> bool {
@@ -96,36 +96,38 @@ impl Rights<'_> {
     }
 
     /// Returns a key's lease, 0 if it has no lease, or `None` if the key does not exist.
-    fn find_lease(&self, key: &[u8]) -> Option<LeaseId> {
+    fn find_key_lease(&self, key: &[u8]) -> Option<LeaseId> {
         self.root.index.get(key).filter(|key| key.head.is_live()).map(|key| key.head.lease)
     }
 
     /// Whether the right to take claims covers an operation that runs only if `guards` hold.
     pub(super) fn allows_as_own_claim(&self, op: &Op, guards: &[Compare]) -> bool {
-        if !self.root.auth.lets_take_any(&self.user) {
+        if !self.root.auth.can_take_any_claim(&self.user) {
             return false;
         }
         match op {
-            Op::Put(put) => self.can_take(&KeyRange::key(put.key.clone())) && self.is_own_put(put, guards),
-            Op::Delete { range, .. } => range
-                .single_key()
-                .is_some_and(|key| self.can_take(range) && self.find_lease(key).is_none_or(|id| self.owns_lease(id))),
+            Op::Put(put) => {
+                self.can_take_claims(&KeyRange::key(put.key.clone())) && self.is_put_of_own_claim(put, guards)
+            }
+            Op::Delete { range, .. } => range.single_key().is_some_and(|key| {
+                self.can_take_claims(range) && self.find_key_lease(key).is_none_or(|id| self.owns_lease(id))
+            }),
             _ => false,
         }
     }
 
-    fn is_own_put(&self, PutOp { key, lease, .. }: &PutOp, guards: &[Compare]) -> bool {
+    fn is_put_of_own_claim(&self, PutOp { key, lease, .. }: &PutOp, guards: &[Compare]) -> bool {
         let only_creates = guards.iter().any(|Compare { range, op, target }| {
             let is_zero = matches!(target, CompareTarget::CreateRevision(0) | CompareTarget::Version(0));
             is_zero && *op == CompareOp::Equal && range.single_key() == Some(key)
         });
-        match ClaimName::of_key(ClaimKind::Semaphore, key) {
+        match ClaimName::parse_key(ClaimKind::Semaphore, key) {
             // A lower limit, or more permits for an early claim, would displace other holders.
             Some(_) if !only_creates => return false,
             Some((_, None)) => return *lease == LeaseChoice::Detach,
             _ => {}
         }
-        let current = self.find_lease(key);
+        let current = self.find_key_lease(key);
         let id = match (lease, current) {
             (LeaseChoice::Attach(id), _) => *id,
             (LeaseChoice::Keep | LeaseChoice::KeepOfExisting, Some(id)) => id,

@@ -3,20 +3,20 @@
 //! Invariants: a view never changes and never blocks apply. While it is held, nothing that it can read is removed from
 //! the store, so hold it for one reply, not for a stream. Every read of keys is authorised here.
 
-use super::authority::{Authorized, Request, Tables};
-use super::{Source, key_value, newest};
-use crate::machine::state::auth::{Key, User};
-use crate::machine::state::cluster::{Cluster, Scope};
+use super::authority::{Authorized, Authorizer, Request};
+use super::{ReadSource, current_key_value, record_to_key_value};
+use crate::machine::state::auth::{NamedToken, User};
+use crate::machine::state::cluster::{ClusterState, NamespaceScope};
 use crate::machine::state::leases::Lease;
 use crate::machine::state::numbers::OWNERS_FEATURE_LEVEL;
-use crate::machine::state::root::{Published, Root};
+use crate::machine::state::root::{PublishedRoot, Root};
 use crate::model::event::PrevRef;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::reserved::Author;
 use crate::model::{
-    Access, AuthRefusal, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault, HistoryOp,
-    HistoryPage, KeyId, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, NamespaceId,
-    NamespaceLimits, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, ReadyRole, Rejection, Revision,
+    Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
+    HistoryOp, HistoryPage, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, NamedTokenId,
+    NamespaceId, NamespaceLimits, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision,
     TokenHash,
 };
 use arc_swap::ArcSwap;
@@ -27,24 +27,25 @@ use std::sync::Arc;
 /// A handle to the newest state. It stays valid when an image replaces the machine.
 #[derive(Clone)]
 pub struct Reader {
-    pub(crate) published: Arc<Published>,
+    pub(crate) published: Arc<PublishedRoot>,
     namespace: NamespaceId,
-    /// The cluster's state, or `None` if the store needs no `Scope`.
-    cluster: Option<Arc<ArcSwap<Cluster>>>,
+    /// The cluster's state, or `None` if the store needs no `NamespaceScope`.
+    cluster: Option<Arc<ArcSwap<ClusterState>>>,
 }
 
 impl Reader {
-    pub(crate) fn new(published: Arc<Published>) -> Self {
+    pub(crate) fn new(published: Arc<PublishedRoot>) -> Self {
         Self { published, namespace: DEFAULT_ID, cluster: None }
     }
 
-    pub(crate) fn within(self, namespace: NamespaceId, cluster: &Arc<ArcSwap<Cluster>>) -> Self {
+    pub(crate) fn with_namespace(self, namespace: NamespaceId, cluster: &Arc<ArcSwap<ClusterState>>) -> Self {
         Self { namespace, cluster: (namespace != DEFAULT_ID).then(|| Arc::clone(cluster)), ..self }
     }
 
     #[must_use]
     pub fn view(&self) -> View {
-        let scope = self.cluster.as_ref().map(|cell| Scope { namespace: self.namespace, cluster: cell.load_full() });
+        let scope =
+            self.cluster.as_ref().map(|cell| NamespaceScope { namespace: self.namespace, cluster: cell.load_full() });
         View { root: self.published.newest(), scope }
     }
 }
@@ -53,7 +54,7 @@ impl Reader {
 #[derive(Clone)]
 pub struct View {
     pub(in crate::machine) root: Arc<Root>,
-    pub(in crate::machine) scope: Option<Scope>,
+    pub(in crate::machine) scope: Option<NamespaceScope>,
 }
 
 impl fmt::Debug for Reader {
@@ -118,8 +119,8 @@ pub enum TokenLife {
 
 /// A named token as an administrator sees it; times are log time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct KeyInfo {
-    pub id: KeyId,
+pub struct NamedTokenInfo {
+    pub id: NamedTokenId,
     pub name: String,
     pub user: String,
     pub created_ms: u64,
@@ -143,41 +144,41 @@ pub struct Credentials {
     pub since: i64,
 }
 
-impl KeyInfo {
-    pub(super) fn new(id: KeyId, key: &Key) -> Self {
-        let Key { created_ms, ends_ms, used_ms, .. } = *key;
+impl NamedTokenInfo {
+    pub(super) fn new(id: NamedTokenId, key: &NamedToken) -> Self {
+        let NamedToken { created_ms, ends_ms, used_ms, .. } = *key;
         Self { id, name: key.name.to_string(), user: key.user.to_string(), created_ms, ends_ms, used_ms }
     }
 }
 
 impl LeaseInfo {
-    fn of(id: LeaseId, lease: Lease) -> Self {
+    fn from_lease(id: LeaseId, lease: Lease) -> Self {
         let Lease { ttl_ms, remaining_ms, generation, label, implicit } = lease;
         Self { id, ttl_ms, implicit, checkpoint_ms: remaining_ms, generation, label }
     }
 }
 
 impl View {
-    pub(in crate::machine) fn source(&self) -> Source<'_> {
-        Source { root: &self.root, pending: &[], newest: self.revision() }
+    pub(in crate::machine) fn read_source(&self) -> ReadSource<'_> {
+        ReadSource { root: &self.root, pending: &[], newest: self.revision() }
     }
 
-    pub(super) fn tables(&self) -> Tables<'_> {
-        Tables::new(&self.root, self.scope.as_ref())
+    pub(super) fn authorizer(&self) -> Authorizer<'_> {
+        Authorizer::new(&self.root, self.scope.as_ref())
     }
 
-    pub(in crate::machine) fn authorized<'a, T: Request>(
+    pub(in crate::machine) fn authorize<'a, T: Request>(
         &self,
         caller: &Caller,
         request: &'a T,
     ) -> Result<Authorized<&'a T>, Rejection> {
-        self.tables().authorize(caller, request)
+        self.authorizer().authorize(caller, request)
     }
 
     /// Builds the `Caller` for a user of this namespace.
     #[must_use]
     pub fn caller(&self, name: String, auth_revision: i64) -> Caller {
-        Caller::user(self.tables().namespace(), name, auth_revision)
+        Caller::from_user(self.authorizer().namespace(), name, auth_revision)
     }
 
     #[must_use]
@@ -205,20 +206,20 @@ impl View {
     }
 
     #[must_use]
-    pub fn namespace(&self, name: &str) -> Option<NamespaceId> {
-        self.root.namespaces.find(name)
+    pub fn find_namespace_id(&self, name: &str) -> Option<NamespaceId> {
+        self.root.namespaces.find_id(name)
     }
 
     #[must_use]
     pub fn name_of_namespace(&self, id: NamespaceId) -> Option<Arc<str>> {
-        self.root.namespaces.name_of(id).cloned()
+        self.root.namespaces.find_name(id).cloned()
     }
 
     /// Returns the namespace that a host name belongs to. `host` must be in lower case.
     #[must_use]
     pub fn namespace_of_host(&self, host: &str) -> Option<Arc<str>> {
         let namespaces = &self.root.namespaces;
-        namespaces.of_host(host).and_then(|id| namespaces.name_of(id)).cloned()
+        namespaces.find_by_host(host).and_then(|id| namespaces.find_name(id)).cloned()
     }
 
     #[must_use]
@@ -228,7 +229,7 @@ impl View {
 
     #[must_use]
     pub fn hosts_of_namespace(&self, id: NamespaceId) -> Vec<String> {
-        self.root.namespaces.hosts_of(id).map(|host| host.to_string()).collect()
+        self.root.namespaces.list_hosts(id).map(|host| host.to_string()).collect()
     }
 
     /// Whether a fault has made this namespace read-only.
@@ -240,7 +241,7 @@ impl View {
     /// Returns this namespace's limits, including its quota.
     #[must_use]
     pub fn limits(&self) -> NamespaceLimits {
-        self.root.limited_to()
+        self.root.limits_with_quota()
     }
 
     #[must_use]
@@ -275,20 +276,20 @@ impl View {
     ///
     /// # Errors
     /// `PermissionDenied`, or `Auth` if the caller is not authenticated.
-    pub fn allows(&self, caller: &Caller, request: &dyn Request) -> Result<(), Rejection> {
-        self.tables().authorize(caller, request).map(drop)
+    pub fn check_access(&self, caller: &Caller, request: &dyn Request) -> Result<(), Rejection> {
+        self.authorizer().authorize(caller, request).map(drop)
     }
 
     /// # Errors
     /// Compacted or future revisions and missing rights are rejected; a broken store is a fault.
     pub fn range(&self, caller: &Caller, op: &RangeOp) -> Result<RangeReply, Failure> {
-        Ok(self.source().range(self.authorized(caller, op)?)?)
+        Ok(self.read_source().read_range(self.authorize(caller, op)?)?)
     }
 
     /// # Errors
     /// As `range`.
     pub fn list(&self, caller: &Caller, op: &ListOp) -> Result<ListPage, Failure> {
-        Ok(self.source().list(self.authorized(caller, op)?)?)
+        Ok(self.read_source().list_keys(self.authorize(caller, op)?)?)
     }
 
     /// Returns a page of a key's versions, or `None` if the key has not existed since the last compaction.
@@ -296,7 +297,7 @@ impl View {
     /// # Errors
     /// As `range`.
     pub fn history(&self, caller: &Caller, op: &HistoryOp) -> Result<Option<HistoryPage>, Failure> {
-        Ok(self.source().history(self.authorized(caller, op)?)?)
+        Ok(self.read_source().read_key_history(self.authorize(caller, op)?)?)
     }
 
     /// The newest changes of a range.
@@ -304,7 +305,7 @@ impl View {
     /// # Errors
     /// As `range`.
     pub fn changes(&self, caller: &Caller, op: &ChangesOp) -> Result<ChangesPage, Failure> {
-        Ok(self.source().changes(self.authorized(caller, op)?)?)
+        Ok(self.read_source().list_changes(self.authorize(caller, op)?)?)
     }
 
     /// How a range differs between two revisions.
@@ -312,7 +313,7 @@ impl View {
     /// # Errors
     /// As `range`.
     pub fn diff(&self, caller: &Caller, op: &DiffOp) -> Result<DiffPage, Failure> {
-        Ok(self.source().diff(self.authorized(caller, op)?)?)
+        Ok(self.read_source().diff(self.authorize(caller, op)?)?)
     }
 
     /// Reads one key at `revision`, or at the newest revision if that is 0.
@@ -321,21 +322,21 @@ impl View {
     /// As `range`.
     pub fn get(&self, caller: &Caller, key: &Bytes, revision: Revision) -> Result<Option<KeyValue>, Failure> {
         let range = KeyRange::key(key.clone());
-        self.authorized(caller, &range)?;
-        let revision = self.source().readable(revision)?;
+        self.authorize(caller, &range)?;
+        let revision = self.read_source().resolve_read_revision(revision)?;
         let Some(record) = self.root.index.get(key) else { return Ok(None) };
-        let Some(place) = record.at(revision).filter(|place| !place.tombstone) else { return Ok(None) };
-        Ok(Some(self.source().key_value(record, place, false)?))
+        let Some(place) = record.version_at(revision).filter(|place| !place.tombstone) else { return Ok(None) };
+        Ok(Some(self.read_source().read_key_value(record, place, false)?))
     }
 
     /// Returns about `max_records` events from revision `from` on, in whole revisions and at least one revision. The
     /// result is empty if `from` is above the newest revision.
     ///
     /// # Errors
-    /// As `events_of`.
+    /// As `events_in_ranges`.
     #[cfg(test)]
     pub fn events(&self, from: Revision, max_records: usize) -> Result<Vec<crate::model::RevisionEvents>, Failure> {
-        Ok(self.source().events(from, max_records, &|_| true)?.revisions)
+        Ok(self.read_source().read_events(from, max_records, &|_| true)?.revisions)
     }
 
     /// Returns the events visible in these ranges. It is for the watch hub, which must check its watchers' rights. A
@@ -343,23 +344,28 @@ impl View {
     ///
     /// # Errors
     /// `Compacted` if `from` is below the compacted revision; a broken store is a fault.
-    pub fn events_of(&self, ranges: &[KeyRange], from: Revision, max_records: usize) -> Result<EventPage, Failure> {
-        let wanted = |key: &[u8]| ranges.iter().any(|range| range.shows(key));
-        Ok(self.source().events(from, max_records, &wanted)?)
+    pub fn events_in_ranges(
+        &self,
+        ranges: &[KeyRange],
+        from: Revision,
+        max_records: usize,
+    ) -> Result<EventPage, Failure> {
+        let wanted = |key: &[u8]| ranges.iter().any(|range| range.contains_visible(key));
+        Ok(self.read_source().read_events(from, max_records, &wanted)?)
     }
 
     /// Returns the previous version that an event refers to, for the watch hub.
     ///
     /// # Errors
     /// `Compacted` if the version was removed meanwhile.
-    pub fn record(&self, prev: PrevRef) -> Result<KeyValue, Failure> {
-        if let Some(key) = self.root.values.former(prev.main, prev.sub)
+    pub fn read_previous_version(&self, prev: PrevRef) -> Result<KeyValue, Failure> {
+        if let Some(key) = self.root.values.find_superseded(prev.main, prev.sub)
             && let Some(value) = key.slot.get()
         {
-            return Ok(newest(&key, value));
+            return Ok(current_key_value(&key, value));
         }
         if let Some(record) = self.root.values.store.get(prev.main, prev.sub)? {
-            return Ok(key_value(&record, false));
+            return Ok(record_to_key_value(&record, false));
         }
         let numbers = self.root.numbers;
         Err(Rejection::Compacted { requested: prev.main, compacted: numbers.compacted, current: numbers.revision }
@@ -371,45 +377,46 @@ impl View {
     /// # Errors
     /// A fault of the store.
     pub fn revision_at(&self, at_ms: u64) -> Result<Revision, Fault> {
-        self.source().revision_at(at_ms)
+        self.read_source().revision_at_time(at_ms)
     }
 
     /// Returns the log time at which a revision was created, or `None` if that time is not stored.
     ///
     /// # Errors
     /// A fault of the store.
-    pub fn made_at(&self, revision: Revision) -> Result<Option<u64>, Fault> {
-        let written = self.root.values.store.written_at(revision)?;
+    pub fn find_revision_time(&self, revision: Revision) -> Result<Option<u64>, Fault> {
+        let written = self.root.values.store.first_write_time_from(revision)?;
         Ok(written.filter(|(main, at_ms)| *main == revision && *at_ms != 0).map(|(_, at_ms)| at_ms))
     }
 
     /// Checks whether the stored history lacks this revision but has later ones.
-    pub(crate) fn is_skipped(&self, revision: Revision) -> bool {
-        revision > 1 && matches!(self.root.values.store.written_at(revision), Ok(Some((next, _))) if next > revision)
+    pub(crate) fn is_revision_skipped(&self, revision: Revision) -> bool {
+        revision > 1
+            && matches!(self.root.values.store.first_write_time_from(revision), Ok(Some((next, _))) if next > revision)
     }
 
     /// Returns the newest revision that was certainly reached by a log time, at the granularity that compaction uses.
     /// `None` if history does not go back that far.
     #[must_use]
-    pub fn surely_reached(&self, at_ms: u64) -> Option<Revision> {
-        self.root.timeline.revision_at(at_ms, self.revision())
+    pub fn revision_reached_by(&self, at_ms: u64) -> Option<Revision> {
+        self.root.timeline.revision_at_time(at_ms, self.revision())
     }
 
     /// Returns the revision to compact to so that history takes at most `retained_bytes`, or `None` if it already fits.
     #[must_use]
-    pub fn revision_within(&self, retained_bytes: u64) -> Option<Revision> {
-        self.root.timeline.revision_within(retained_bytes, self.revision())
+    pub fn compaction_target_for_size(&self, retained_bytes: u64) -> Option<Revision> {
+        self.root.timeline.compaction_target_for_size(retained_bytes, self.revision())
     }
 
     #[must_use]
     pub fn lease(&self, id: LeaseId) -> Option<LeaseInfo> {
-        self.root.leases.get(id).map(|lease| LeaseInfo::of(id, lease))
+        self.root.leases.get(id).map(|lease| LeaseInfo::from_lease(id, lease))
     }
 
     /// Checks whether a caller may see that this lease exists, and its name.
     #[must_use]
-    pub fn shows_lease(&self, caller: &Caller, id: LeaseId) -> bool {
-        self.allows(caller, &Need::Session(id)).is_ok()
+    pub fn can_see_lease(&self, caller: &Caller, id: LeaseId) -> bool {
+        self.check_access(caller, &Need::Session(id)).is_ok()
     }
 
     /// Returns the user that the lease was granted to, if any.
@@ -421,13 +428,13 @@ impl View {
     /// Leases with ids from `from` on.
     #[must_use]
     pub fn leases(&self, from: LeaseId, limit: usize) -> Vec<LeaseInfo> {
-        let leases = self.root.leases.page(from, limit).into_iter();
-        leases.map(|(id, lease)| LeaseInfo::of(id, lease)).collect()
+        let leases = self.root.leases.list_page(from, limit).into_iter();
+        leases.map(|(id, lease)| LeaseInfo::from_lease(id, lease)).collect()
     }
 
     /// How many keys are attached to a lease, counted up to `limit`.
     #[must_use]
-    pub fn attached_count(&self, id: LeaseId, limit: usize) -> usize {
+    pub fn count_attached_keys(&self, id: LeaseId, limit: usize) -> usize {
         self.root.attached.keys(id).take(limit).count()
     }
 
@@ -435,25 +442,28 @@ impl View {
     #[must_use]
     pub fn lease_keys(&self, caller: &Caller, id: LeaseId, limit: usize) -> Vec<Bytes> {
         let keys = self.root.attached.keys(id);
-        keys.filter(|key| self.allows(caller, &KeyRange::key((*key).clone())).is_ok()).take(limit).cloned().collect()
+        keys.filter(|key| self.check_access(caller, &KeyRange::key((*key).clone())).is_ok())
+            .take(limit)
+            .cloned()
+            .collect()
     }
 
     /// Whether authentication is on, and the revision of users and roles.
     #[must_use]
-    pub fn auth(&self) -> (bool, i64) {
-        (self.tables().enabled(), self.root.auth.revision())
+    pub fn auth_status(&self) -> (bool, i64) {
+        (self.authorizer().is_auth_enabled(), self.root.auth.revision())
     }
 
     /// Looks up a login token or a named token. Returns `None` if it is unknown or has expired.
     #[must_use]
     pub fn token(&self, hash: &TokenHash) -> Option<TokenInfo> {
         let now_ms = self.now_ms();
-        let token = self.root.auth.token(hash, now_ms).map(|token| TokenInfo {
+        let token = self.root.auth.find_login_token(hash, now_ms).map(|token| TokenInfo {
             caller: self.caller(token.user.to_string(), token.revision),
             life: TokenLife::Renewed { ttl_ms: token.ttl_ms, ends_ms: token.ends_ms },
         });
         token.or_else(|| {
-            let key = self.root.auth.key(hash, now_ms)?;
+            let key = self.root.auth.find_named_token(hash, now_ms)?;
             let life = TokenLife::Named { used_ms: key.used_ms };
             Some(TokenInfo { caller: self.caller(key.user.to_string(), key.revision), life })
         })
@@ -462,24 +472,24 @@ impl View {
     /// Lists the named tokens, including expired ones.
     ///
     /// # Errors
-    /// As `allows`.
-    pub fn keys(&self, caller: &Caller) -> Result<Vec<KeyInfo>, Rejection> {
-        self.allows(caller, &Need::Administer)?;
-        Ok(self.root.auth.keys().map(|(id, key)| KeyInfo::new(id, key)).collect())
+    /// As `check_access`.
+    pub fn list_named_tokens(&self, caller: &Caller) -> Result<Vec<NamedTokenInfo>, Rejection> {
+        self.check_access(caller, &Need::Administer)?;
+        Ok(self.root.auth.named_tokens().map(|(id, key)| NamedTokenInfo::new(id, key)).collect())
     }
 
     /// # Errors
-    /// As `allows`; `UserNotFound`.
+    /// As `check_access`; `UserNotFound`.
     pub fn user_info(&self, caller: &Caller, name: &str) -> Result<UserInfo, Rejection> {
-        let roles = self.user(caller, name)?;
+        let roles = self.user_roles(caller, name)?;
         let has_password = self.credentials(name).is_some_and(|credentials| credentials.password.is_some());
         Ok(UserInfo { name: name.to_owned(), roles, has_password })
     }
 
     /// Returns the log time at which the next login token expires.
     #[must_use]
-    pub fn next_token_end_ms(&self) -> Option<u64> {
-        self.root.auth.next_end_ms()
+    pub fn next_token_expiry_ms(&self) -> Option<u64> {
+        self.root.auth.next_token_expiry_ms()
     }
 
     /// Returns a user's credentials, or `None` if there is no such user.
@@ -493,43 +503,43 @@ impl View {
     /// A user's roles.
     ///
     /// # Errors
-    /// As `allows`; `UserNotFound`.
-    pub fn user(&self, caller: &Caller, name: &str) -> Result<Vec<String>, Rejection> {
-        self.allows(caller, &Need::User(name.to_owned()))?;
+    /// As `check_access`; `UserNotFound`.
+    pub fn user_roles(&self, caller: &Caller, name: &str) -> Result<Vec<String>, Rejection> {
+        self.check_access(caller, &Need::User(name.to_owned()))?;
         let user = self.root.auth.user(name).ok_or_else(|| AuthRefusal::UserNotFound(name.to_owned()))?;
         Ok(user.roles.iter().map(|role| role.to_string()).collect())
     }
 
     /// # Errors
-    /// As `allows`.
+    /// As `check_access`.
     pub fn users(&self, caller: &Caller) -> Result<Vec<String>, Rejection> {
-        self.allows(caller, &Need::Administer)?;
-        Ok(self.root.auth.users().map(|name| name.to_string()).collect())
+        self.check_access(caller, &Need::Administer)?;
+        Ok(self.root.auth.user_names().map(|name| name.to_string()).collect())
     }
 
     /// Returns a role's permissions, or `None` for `root`, which has all.
     ///
     /// # Errors
-    /// As `allows`; `RoleNotFound`. That includes `root` unless a role of that name was added, although users can be
+    /// As `check_access`; `RoleNotFound`. That includes `root` unless a role of that name was added, although users can be
     /// granted `root` without it.
-    pub fn role(&self, caller: &Caller, name: &str) -> Result<Option<Vec<Permission>>, Rejection> {
-        self.allows(caller, &Need::Role(name.to_owned()))?;
-        match (self.root.auth.role(name), self.ready_role(name)) {
+    pub fn role_permissions(&self, caller: &Caller, name: &str) -> Result<Option<Vec<Permission>>, Rejection> {
+        self.check_access(caller, &Need::Role(name.to_owned()))?;
+        match (self.root.auth.role(name), self.builtin_role(name)) {
             (Some(role), _) => Ok((name != ROOT).then(|| role.permissions.clone())),
-            (None, Some(ReadyRole::Reader)) => {
+            (None, Some(BuiltinRole::Reader)) => {
                 Ok(Some(vec![Permission { range: KeyRange::all(), access: Access::Read }]))
             }
-            (None, Some(ReadyRole::Backup | ReadyRole::Operator)) => Ok(Some(Vec::new())),
-            (None, None) if self.root.auth.is_ready_on_call(name, self.feature_level()) => Ok(Some(Vec::new())),
+            (None, Some(BuiltinRole::Backup | BuiltinRole::Operator)) => Ok(Some(Vec::new())),
+            (None, None) if self.root.auth.is_builtin_on_call_role(name, self.feature_level()) => Ok(Some(Vec::new())),
             (None, None) => Err(AuthRefusal::RoleNotFound(name.to_owned()).into()),
         }
     }
 
     /// # Errors
-    /// As `allows`.
+    /// As `check_access`.
     pub fn roles(&self, caller: &Caller) -> Result<Vec<String>, Rejection> {
-        self.allows(caller, &Need::Administer)?;
-        Ok(self.root.auth.roles().map(|name| name.to_string()).collect())
+        self.check_access(caller, &Need::Administer)?;
+        Ok(self.root.auth.role_names().map(|name| name.to_string()).collect())
     }
 
     /// Returns a role of the caller that grants this right by itself.
@@ -540,8 +550,8 @@ impl View {
 
     /// Returns the built-in role of this name, unless a user-defined role already had the name.
     #[must_use]
-    pub fn ready_role(&self, name: &str) -> Option<ReadyRole> {
-        self.root.auth.ready_role(name).filter(|_| self.feature_level() >= OWNERS_FEATURE_LEVEL)
+    pub fn builtin_role(&self, name: &str) -> Option<BuiltinRole> {
+        self.root.auth.builtin_role(name).filter(|_| self.feature_level() >= OWNERS_FEATURE_LEVEL)
     }
 
     #[must_use]
@@ -549,16 +559,16 @@ impl View {
         let root = &self.root;
         let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
         Stats {
-            keys: root.index.live(),
-            indexed_keys: root.index.entries(),
+            keys: root.index.live_key_count(),
+            indexed_keys: root.index.entry_count(),
             leases: number(root.leases.len()),
             idempotency_records: number(root.idempotency.len()),
             live_bytes: root.numbers.live_bytes,
             retained_bytes: root.timeline.bytes(),
             used_bytes: root.used_bytes(),
             quota_bytes: root.numbers.quota_bytes,
-            cached_value_bytes: root.values.held_bytes(),
-            is_full: root.is_full(),
+            cached_value_bytes: root.values.cached_bytes(),
+            is_full: root.is_over_quota(),
         }
     }
 }

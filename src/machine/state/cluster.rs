@@ -11,7 +11,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Cluster {
+pub(crate) struct ClusterState {
     pub(crate) applied: Option<LogPosition>,
     pub(crate) membership: Option<(Option<LogPosition>, Bytes)>,
     /// Log time.
@@ -23,7 +23,7 @@ pub(crate) struct Cluster {
     pub(crate) namespaces: Namespaces,
 }
 
-impl Cluster {
+impl ClusterState {
     pub(crate) fn from_default_store(root: &Root) -> Arc<Self> {
         Arc::new(Self {
             applied: root.applied,
@@ -40,7 +40,7 @@ impl Cluster {
 /// A store's namespace id and its cluster's state. `default` and a standalone store need no scope, because they hold
 /// the cluster's state themselves.
 #[derive(Debug, Clone)]
-pub(crate) struct Scope {
+pub(crate) struct NamespaceScope {
     pub(crate) namespace: NamespaceId,
-    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) cluster: Arc<ClusterState>,
 }

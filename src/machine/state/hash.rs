@@ -12,9 +12,9 @@ const SEED: u64 = 0x7465_6e75_7265_0001;
 
 /// The wrapping sum of the hashes of all parts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Sum(u128);
+pub(crate) struct HashSum(u128);
 
-impl Sum {
+impl HashSum {
     pub(crate) fn add(&mut self, part: u128) {
         self.0 = self.0.wrapping_add(part);
     }
@@ -25,7 +25,7 @@ impl Sum {
 
     /// Returns the final hash, which combines the sum with the state's scalar values.
     pub(crate) fn finish(self, numbers: &[u64]) -> u128 {
-        let mut part = Part::new(Kind::Whole);
+        let mut part = ItemHasher::new(ItemKind::Whole);
         part.bytes.extend_from_slice(&self.0.to_le_bytes());
         for number in numbers {
             part.bytes.extend_from_slice(&number.to_le_bytes());
@@ -34,9 +34,9 @@ impl Sum {
     }
 }
 
-/// The kind of item that a `Part` encodes.
+/// The kind of item that a `ItemHasher` encodes.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::machine) enum Kind {
+pub(in crate::machine) enum ItemKind {
     Whole,
     Record,
     Lease,
@@ -57,46 +57,46 @@ pub(in crate::machine) enum Kind {
 }
 
 /// The encoding of one hashed item. Each table defines the hash of its own entries.
-pub(in crate::machine) struct Part {
+pub(in crate::machine) struct ItemHasher {
     bytes: Vec<u8>,
 }
 
-impl Part {
-    pub(in crate::machine) fn new(kind: Kind) -> Self {
-        Self::with_room(kind, 0)
+impl ItemHasher {
+    pub(in crate::machine) fn new(kind: ItemKind) -> Self {
+        Self::with_capacity(kind, 0)
     }
 
-    fn with_room(kind: Kind, room: usize) -> Self {
+    fn with_capacity(kind: ItemKind, room: usize) -> Self {
         let kind = match kind {
-            Kind::Whole => 0,
-            Kind::Record => 1,
-            Kind::Lease => 2,
-            Kind::Attachment => 3,
-            Kind::Idempotency => 4,
-            Kind::User => 5,
-            Kind::Role => 6,
-            Kind::Token => 7,
-            Kind::AuthSettings => 8,
-            Kind::Steps => 9,
-            Kind::Owner => 10,
-            Kind::ValueLimit => 11,
-            Kind::Key => 12,
-            Kind::Namespace => 13,
-            Kind::Limits => 14,
-            Kind::Stopped => 15,
-            Kind::Login => 16,
+            ItemKind::Whole => 0,
+            ItemKind::Record => 1,
+            ItemKind::Lease => 2,
+            ItemKind::Attachment => 3,
+            ItemKind::Idempotency => 4,
+            ItemKind::User => 5,
+            ItemKind::Role => 6,
+            ItemKind::Token => 7,
+            ItemKind::AuthSettings => 8,
+            ItemKind::Steps => 9,
+            ItemKind::Owner => 10,
+            ItemKind::ValueLimit => 11,
+            ItemKind::Key => 12,
+            ItemKind::Namespace => 13,
+            ItemKind::Limits => 14,
+            ItemKind::Stopped => 15,
+            ItemKind::Login => 16,
         };
         let mut bytes = Vec::with_capacity(1 + room);
         bytes.push(kind);
         Self { bytes }
     }
 
-    pub(in crate::machine) fn number(mut self, number: i64) -> Self {
+    pub(in crate::machine) fn add_number(mut self, number: i64) -> Self {
         self.bytes.extend_from_slice(&number.to_le_bytes());
         self
     }
 
-    pub(in crate::machine) fn field(mut self, field: &[u8]) -> Self {
+    pub(in crate::machine) fn add_bytes(mut self, field: &[u8]) -> Self {
         self.bytes.reserve(field.len() + 8);
         self.bytes.extend_from_slice(&u64::try_from(field.len()).unwrap_or(u64::MAX).to_le_bytes());
         self.bytes.extend_from_slice(field);
@@ -109,36 +109,36 @@ impl Part {
 }
 
 /// Hashes a key's current record as it is stored.
-pub(crate) fn record(record: &Record) -> u128 {
+pub(crate) fn hash_record(record: &Record) -> u128 {
     let content_type = record.content_type.as_deref().unwrap_or_default().as_bytes();
     // Six numbers, and three lengths.
     let room = 72 + content_type.len() + record.key.len() + record.value.len();
-    let part = Part::with_room(Kind::Record, room)
-        .number(record.main)
-        .number(i64::from(record.sub))
-        .number(record.create_revision)
-        .number(record.version)
-        .number(record.lease)
-        .number(i64::from(record.content_type.is_some()))
-        .field(content_type)
-        .field(&record.key)
-        .field(&record.value);
+    let part = ItemHasher::with_capacity(ItemKind::Record, room)
+        .add_number(record.main)
+        .add_number(i64::from(record.sub))
+        .add_number(record.create_revision)
+        .add_number(record.version)
+        .add_number(record.lease)
+        .add_number(i64::from(record.content_type.is_some()))
+        .add_bytes(content_type)
+        .add_bytes(&record.key)
+        .add_bytes(&record.value);
     // Records without a stamp keep the hash that they had before stamps existed.
     match &record.stamp {
         Stamp { at_ms: 0, .. } => part.finish(),
         Stamp { at_ms, author } => {
-            part.number(at_ms.cast_signed()).field(author.as_deref().unwrap_or_default().as_bytes()).finish()
+            part.add_number(at_ms.cast_signed()).add_bytes(author.as_deref().unwrap_or_default().as_bytes()).finish()
         }
     }
 }
 
-pub(crate) fn split(hash: u128) -> [u64; 2] {
+pub(crate) fn split_into_halves(hash: u128) -> [u64; 2] {
     let bytes = hash.to_le_bytes();
     let (low, high) = bytes.split_at(8);
     [low, high].map(|half| u64::from_le_bytes(half.try_into().expect("half of 16 bytes")))
 }
 
-pub(crate) fn join([low, high]: [u64; 2]) -> u128 {
+pub(crate) fn join_halves([low, high]: [u64; 2]) -> u128 {
     u128::from(high) << 64 | u128::from(low)
 }
 
@@ -147,15 +147,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn splitting_loses_nothing() {
+    fn hash_round_trips_through_its_halves() {
         let hash = 0x0123_4567_89ab_cdef_fedc_ba98_7654_3210;
-        assert_eq!(join(split(hash)), hash);
+        assert_eq!(join_halves(split_into_halves(hash)), hash);
     }
 
     /// The hash is compared between members of different releases: it must never change by accident.
     #[test]
-    fn the_hash_is_pinned() {
-        let attachment = Part::new(Kind::Attachment).number(1).field(b"key").finish();
+    fn hash_matches_its_pinned_value() {
+        let attachment = ItemHasher::new(ItemKind::Attachment).add_number(1).add_bytes(b"key").finish();
         assert_eq!(format!("{attachment:032x}"), PINNED);
     }
 

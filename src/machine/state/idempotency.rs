@@ -8,7 +8,7 @@
 //! front. Records are removed at a fixed rate per proposal, never per batch, so members agree however proposals were
 //! batched.
 
-use super::hash::{Kind, Part, Sum};
+use super::hash::{HashSum, ItemHasher, ItemKind};
 use crate::model::{Caller, Fault, Idempotency, Rejection, Reply, Revision, codec, limits};
 use crate::storage::mutant::{self, Mutant};
 use imbl::OrdMap;
@@ -21,16 +21,16 @@ const EXPIRED_PER_PROPOSAL: usize = 8;
 const RECORD_OVERHEAD_BYTES: u64 = 128;
 
 /// An idempotency key, prefixed with its caller's identity.
-type Scope = Arc<[u8]>;
+type ScopedKey = Arc<[u8]>;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Table {
-    records: OrdMap<Scope, Kept>,
-    order: OrdMap<u64, Scope>,
-    next: u64,
+    records: OrdMap<ScopedKey, Kept>,
+    order: OrdMap<u64, ScopedKey>,
+    next_sequence: u64,
     bytes: u64,
-    max: usize,
-    steps: Steps,
+    max_records: usize,
+    clock_offset: Steps,
 }
 
 /// How far the records' clock is behind log time.
@@ -43,7 +43,10 @@ pub(crate) struct Steps {
 
 impl Steps {
     pub(crate) fn hash(self) -> u128 {
-        Part::new(Kind::Steps).number(self.term.cast_signed()).number(self.sum_ms.cast_signed()).finish()
+        ItemHasher::new(ItemKind::Steps)
+            .add_number(self.term.cast_signed())
+            .add_number(self.sum_ms.cast_signed())
+            .finish()
     }
 }
 
@@ -61,22 +64,22 @@ struct Kept {
 /// The image format of a record.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Portable {
-    scope: Scope,
+    scope: ScopedKey,
     kept: Kept,
 }
 
 impl Portable {
-    pub(crate) fn size(&self) -> usize {
+    pub(crate) fn estimate_bytes(&self) -> usize {
         self.scope.len() + self.kept.outcome.len()
     }
 
     #[cfg(test)]
     pub(crate) fn hash(&self) -> u128 {
-        hash_of(&self.scope, &self.kept)
+        hash_record(&self.scope, &self.kept)
     }
 }
 
-pub(crate) enum Found {
+pub(crate) enum Lookup {
     Nothing,
     /// The outcome of the original request.
     Outcome(Result<Reply, Rejection>),
@@ -85,7 +88,14 @@ pub(crate) enum Found {
 
 impl Table {
     pub(crate) fn new(max: usize) -> Self {
-        Self { records: OrdMap::new(), order: OrdMap::new(), next: 0, bytes: 0, max, steps: Steps::default() }
+        Self {
+            records: OrdMap::new(),
+            order: OrdMap::new(),
+            next_sequence: 0,
+            bytes: 0,
+            max_records: max,
+            clock_offset: Steps::default(),
+        }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -97,46 +107,46 @@ impl Table {
     }
 
     pub(crate) fn next_sequence(&self) -> u64 {
-        self.next
+        self.next_sequence
     }
 
-    pub(crate) fn max(&self) -> usize {
-        self.max
+    pub(crate) fn max_records(&self) -> usize {
+        self.max_records
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.records.len() >= self.max
+        self.records.len() >= self.max_records
     }
 
     /// Excludes the jump in log time from the records' clock if `term` is new. Call it before each batch's proposals,
     /// with the amount by which the batch advances log time.
-    pub(crate) fn pass(&mut self, term: u64, passed_ms: u64, sum: &mut Sum) {
-        if term != self.steps.term {
+    pub(crate) fn skip_time_jump_on_new_term(&mut self, term: u64, passed_ms: u64, sum: &mut HashSum) {
+        if term != self.clock_offset.term {
             let step_ms = if mutant::is_active(Mutant::StepsAgeRequests) { 0 } else { passed_ms };
-            self.set_steps(Steps { term, sum_ms: self.steps.sum_ms.saturating_add(step_ms) }, sum);
+            self.set_clock_offset(Steps { term, sum_ms: self.clock_offset.sum_ms.saturating_add(step_ms) }, sum);
         }
     }
 
     /// Returns the clock offset. `None` before the first batch, and in states from builds that aged records by log
     /// time.
-    pub(crate) fn steps(&self) -> Option<Steps> {
-        Some(self.steps).filter(|steps| *steps != Steps::default())
+    pub(crate) fn clock_offset(&self) -> Option<Steps> {
+        Some(self.clock_offset).filter(|steps| *steps != Steps::default())
     }
 
-    fn set_steps(&mut self, steps: Steps, sum: &mut Sum) {
-        if let Some(former) = self.steps() {
+    fn set_clock_offset(&mut self, steps: Steps, sum: &mut HashSum) {
+        if let Some(former) = self.clock_offset() {
             sum.remove(former.hash());
         }
-        self.steps = steps;
+        self.clock_offset = steps;
         sum.add(steps.hash());
     }
 
     /// Converts log time to the records' clock.
-    fn clock_ms(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.steps.sum_ms)
+    fn to_record_clock_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.clock_offset.sum_ms)
     }
 
-    pub(crate) fn clear(&mut self, sum: &mut Sum) {
+    pub(crate) fn clear(&mut self, sum: &mut HashSum) {
         while let Some((_, scope)) = self.order.get_min() {
             let scope = scope.clone();
             self.remove(&scope, sum);
@@ -144,8 +154,8 @@ impl Table {
     }
 
     /// Removes a few expired records, if there are any.
-    pub(crate) fn expire(&mut self, now_ms: u64, sum: &mut Sum) {
-        let clock_ms = self.clock_ms(now_ms);
+    pub(crate) fn remove_expired(&mut self, now_ms: u64, sum: &mut HashSum) {
+        let clock_ms = self.to_record_clock_ms(now_ms);
         for _ in 0..EXPIRED_PER_PROPOSAL {
             let Some((_, scope)) = self.order.get_min() else { return };
             let scope = scope.clone();
@@ -156,25 +166,25 @@ impl Table {
         }
     }
 
-    pub(crate) fn find(&self, caller: &Caller, asked: &Idempotency, now_ms: u64) -> Result<Found, Fault> {
-        let clock_ms = self.clock_ms(now_ms);
-        match self.records.get(&scope(caller, &asked.key)).filter(|kept| !is_expired(kept, clock_ms)) {
-            None => Ok(Found::Nothing),
-            Some(kept) if kept.fingerprint != asked.fingerprint => Ok(Found::OtherRequest),
-            Some(kept) => codec::decode("an idempotency record", &kept.outcome).map(Found::Outcome),
+    pub(crate) fn find_outcome(&self, caller: &Caller, asked: &Idempotency, now_ms: u64) -> Result<Lookup, Fault> {
+        let clock_ms = self.to_record_clock_ms(now_ms);
+        match self.records.get(&build_scoped_key(caller, &asked.key)).filter(|kept| !is_expired(kept, clock_ms)) {
+            None => Ok(Lookup::Nothing),
+            Some(kept) if kept.fingerprint != asked.fingerprint => Ok(Lookup::OtherRequest),
+            Some(kept) => codec::decode("an idempotency record", &kept.outcome).map(Lookup::Outcome),
         }
     }
 
     /// Stores the outcome of a request, in a shorter form if it is large. Skips quota and disk-full errors, because a
     /// retry may succeed. Also skips a rejection that is too large to store, since it had no effect.
-    pub(crate) fn record(
+    pub(crate) fn store_outcome(
         &mut self,
         caller: &Caller,
         asked: &Idempotency,
         outcome: &Result<Reply, Rejection>,
         revision: Revision,
         now_ms: u64,
-        sum: &mut Sum,
+        sum: &mut HashSum,
     ) -> Result<(), Fault> {
         if let Err(Rejection::QuotaExceeded { .. } | Rejection::DiskFull) = outcome {
             return Ok(());
@@ -185,32 +195,32 @@ impl Table {
             let succeeded = !matches!(reply, Reply::Txn(txn) if !txn.succeeded);
             bytes = codec::encode(&Ok::<Reply, Rejection>(Reply::Outcome { succeeded, revision }))?;
         }
-        let scope = scope(caller, &asked.key);
+        let scope = build_scoped_key(caller, &asked.key);
         self.remove(&scope, sum);
         let kept = Kept {
-            sequence: self.next,
+            sequence: self.next_sequence,
             fingerprint: asked.fingerprint,
             revision,
-            at_ms: self.clock_ms(now_ms),
+            at_ms: self.to_record_clock_ms(now_ms),
             outcome: bytes.into(),
         };
-        self.next += 1;
+        self.next_sequence += 1;
         self.insert(scope, kept, sum);
         Ok(())
     }
 
-    fn insert(&mut self, scope: Scope, kept: Kept, sum: &mut Sum) {
-        sum.add(hash_of(&scope, &kept));
-        self.bytes += bytes_of(&scope, &kept);
+    fn insert(&mut self, scope: ScopedKey, kept: Kept, sum: &mut HashSum) {
+        sum.add(hash_record(&scope, &kept));
+        self.bytes += record_bytes(&scope, &kept);
         self.order.insert(kept.sequence, scope.clone());
         self.records.insert(scope, kept);
     }
 
-    fn remove(&mut self, scope: &Scope, sum: &mut Sum) {
+    fn remove(&mut self, scope: &ScopedKey, sum: &mut HashSum) {
         if let Some(kept) = self.records.remove(scope) {
             self.order.remove(&kept.sequence);
-            self.bytes -= bytes_of(scope, &kept);
-            sum.remove(hash_of(scope, &kept));
+            self.bytes -= record_bytes(scope, &kept);
+            sum.remove(hash_record(scope, &kept));
         }
     }
 
@@ -222,25 +232,29 @@ impl Table {
     }
 
     /// Loads a record from an image. Records must arrive oldest first.
-    pub(crate) fn restore(&mut self, Portable { scope, kept }: Portable, sum: &mut Sum) -> Result<(), Fault> {
-        if kept.sequence < self.next || self.records.contains_key(&scope) {
+    pub(crate) fn restore_record(
+        &mut self,
+        Portable { scope, kept }: Portable,
+        sum: &mut HashSum,
+    ) -> Result<(), Fault> {
+        if kept.sequence < self.next_sequence || self.records.contains_key(&scope) {
             return Err(Fault::corrupt("the image", "idempotency records out of order"));
         }
-        self.next = kept.sequence + 1;
+        self.next_sequence = kept.sequence + 1;
         self.insert(scope, kept, sum);
         Ok(())
     }
 
-    pub(crate) fn restore_steps(&mut self, steps: Steps, sum: &mut Sum) -> Result<(), Fault> {
-        if self.steps().is_some() {
+    pub(crate) fn restore_clock_offset(&mut self, steps: Steps, sum: &mut HashSum) -> Result<(), Fault> {
+        if self.clock_offset().is_some() {
             return Err(Fault::corrupt("the image", "steps of time twice"));
         }
-        self.set_steps(steps, sum);
+        self.set_clock_offset(steps, sum);
         Ok(())
     }
 
     pub(crate) fn restore_sequence(&mut self, next: u64) {
-        self.next = self.next.max(next);
+        self.next_sequence = self.next_sequence.max(next);
     }
 }
 
@@ -248,21 +262,21 @@ fn is_expired(kept: &Kept, clock_ms: u64) -> bool {
     clock_ms.saturating_sub(kept.at_ms) > limits::IDEMPOTENCY_KEPT_MS
 }
 
-fn hash_of(scope: &[u8], kept: &Kept) -> u128 {
-    Part::new(Kind::Idempotency)
-        .field(scope)
-        .field(&kept.fingerprint)
-        .number(kept.revision)
-        .number(kept.at_ms.cast_signed())
-        .field(&kept.outcome)
+fn hash_record(scope: &[u8], kept: &Kept) -> u128 {
+    ItemHasher::new(ItemKind::Idempotency)
+        .add_bytes(scope)
+        .add_bytes(&kept.fingerprint)
+        .add_number(kept.revision)
+        .add_number(kept.at_ms.cast_signed())
+        .add_bytes(&kept.outcome)
         .finish()
 }
 
-fn bytes_of(scope: &[u8], kept: &Kept) -> u64 {
+fn record_bytes(scope: &[u8], kept: &Kept) -> u64 {
     RECORD_OVERHEAD_BYTES + u64::try_from(scope.len() + kept.outcome.len()).unwrap_or(u64::MAX / 2)
 }
 
-fn scope(caller: &Caller, key: &str) -> Scope {
+fn build_scoped_key(caller: &Caller, key: &str) -> ScopedKey {
     let (kind, name) = match caller {
         Caller::Anonymous => (0, ""),
         Caller::System => (1, ""),

@@ -2,8 +2,8 @@
 //!
 //! Invariant: packing is lossless.
 
-use super::hash::{Kind, Part};
-use super::packed::{Packed, Row};
+use super::hash::{ItemHasher, ItemKind};
+use super::packed::{PackedTable, Row};
 use crate::model::{LeaseId, LeaseLabel};
 use bytes::Bytes;
 use std::cmp::Ordering;
@@ -23,7 +23,7 @@ pub(crate) struct Lease {
 
 impl Lease {
     /// Returns the bytes that the lease counts against the quota.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub(crate) fn quota_bytes(&self) -> u64 {
         LEASE_BYTES + self.label.as_ref().map_or(0, |label| label_bytes(label))
     }
 }
@@ -39,7 +39,7 @@ pub(crate) const LEASE_BYTES: u64 = 64;
 /// The flag for implicit leases in `LeaseRow::ttl`. It is above every valid TTL.
 const IMPLICIT: u64 = 1 << 63;
 /// The `remaining_ms` of a lease that has no checkpoint.
-const NOTHING_NOTED: u64 = u64::MAX;
+const NO_CHECKPOINT: u64 = u64::MAX;
 
 /// A lease in 40 bytes.
 #[derive(Debug, Clone)]
@@ -56,13 +56,13 @@ impl LeaseRow {
     fn new(id: LeaseId, lease: Lease) -> Self {
         let Lease { ttl_ms, remaining_ms, generation, label, implicit } = lease;
         let ttl = ttl_ms & !IMPLICIT | if implicit { IMPLICIT } else { 0 };
-        Self { id, ttl, remaining_ms: remaining_ms.unwrap_or(NOTHING_NOTED), generation, label }
+        Self { id, ttl, remaining_ms: remaining_ms.unwrap_or(NO_CHECKPOINT), generation, label }
     }
 
-    fn lease(&self) -> Lease {
+    fn to_lease(&self) -> Lease {
         Lease {
             ttl_ms: self.ttl & !IMPLICIT,
-            remaining_ms: Some(self.remaining_ms).filter(|left_ms| *left_ms != NOTHING_NOTED),
+            remaining_ms: Some(self.remaining_ms).filter(|left_ms| *left_ms != NO_CHECKPOINT),
             generation: self.generation,
             label: self.label.clone(),
             implicit: self.ttl & IMPLICIT != 0,
@@ -81,7 +81,7 @@ impl Row for LeaseRow {
         self.id
     }
 
-    fn order(&self, bound: &LeaseId) -> Ordering {
+    fn compare_to_bound(&self, bound: &LeaseId) -> Ordering {
         self.id.cmp(bound)
     }
 }
@@ -102,15 +102,15 @@ impl Row for Owner {
         self.0
     }
 
-    fn order(&self, bound: &LeaseId) -> Ordering {
+    fn compare_to_bound(&self, bound: &LeaseId) -> Ordering {
         self.0.cmp(bound)
     }
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Leases {
-    rows: Packed<LeaseRow>,
-    owners: Packed<Owner>,
+    rows: PackedTable<LeaseRow>,
+    owners: PackedTable<Owner>,
 }
 
 impl Leases {
@@ -123,22 +123,22 @@ impl Leases {
     }
 
     pub(crate) fn get(&self, id: LeaseId) -> Option<Lease> {
-        self.rows.get(&id).map(LeaseRow::lease)
+        self.rows.get(&id).map(LeaseRow::to_lease)
     }
 
     /// Inserts or replaces a lease. A replaced lease keeps its owner.
     pub(crate) fn insert(&mut self, id: LeaseId, lease: Lease) -> Option<Lease> {
-        self.rows.insert(LeaseRow::new(id, lease)).map(|row| row.lease())
+        self.rows.insert(LeaseRow::new(id, lease)).map(|row| row.to_lease())
     }
 
     /// Removes a lease and returns it with its owner.
     pub(crate) fn remove(&mut self, id: LeaseId) -> Option<(Lease, Option<Arc<str>>)> {
-        let lease = self.rows.remove(&id)?.lease();
+        let lease = self.rows.remove(&id)?.to_lease();
         Some((lease, self.owners.remove(&id).map(|Owner(_, user)| user)))
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (LeaseId, Lease)> {
-        self.rows.iter().map(|row| (row.id, row.lease()))
+        self.rows.iter().map(|row| (row.id, row.to_lease()))
     }
 
     pub(crate) fn ids(&self) -> impl Iterator<Item = LeaseId> {
@@ -146,8 +146,8 @@ impl Leases {
     }
 
     /// Up to `limit` leases with ids from `from` on.
-    pub(crate) fn page(&self, from: LeaseId, limit: usize) -> Vec<(LeaseId, Lease)> {
-        self.rows.range(from).take(limit).map(|row| (row.id, row.lease())).collect()
+    pub(crate) fn list_page(&self, from: LeaseId, limit: usize) -> Vec<(LeaseId, Lease)> {
+        self.rows.range(from).take(limit).map(|row| (row.id, row.to_lease())).collect()
     }
 
     pub(crate) fn owner(&self, id: LeaseId) -> Option<&Arc<str>> {
@@ -158,7 +158,7 @@ impl Leases {
         self.owners.iter().map(|Owner(id, user)| (*id, user))
     }
 
-    pub(crate) fn own(&mut self, id: LeaseId, user: Arc<str>) {
+    pub(crate) fn set_owner(&mut self, id: LeaseId, user: Arc<str>) {
         self.owners.insert(Owner(id, user));
     }
 }
@@ -179,16 +179,16 @@ impl Row for Attachment {
         (self.0, (self.0 == left.0).then(|| self.1.clone()))
     }
 
-    fn order(&self, bound: &Self::Bound) -> Ordering {
+    fn compare_to_bound(&self, bound: &Self::Bound) -> Ordering {
         self.0.cmp(&bound.0).then_with(|| Some(&self.1).cmp(&bound.1.as_ref()))
     }
 }
 
 /// The keys attached to each lease.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Attached(Packed<Attachment>);
+pub(crate) struct AttachedKeys(PackedTable<Attachment>);
 
-impl Attached {
+impl AttachedKeys {
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
@@ -212,7 +212,7 @@ impl Attached {
 }
 
 pub(crate) fn owner_hash(id: LeaseId, user: &str) -> u128 {
-    Part::new(Kind::Owner).number(id).field(user.as_bytes()).finish()
+    ItemHasher::new(ItemKind::Owner).add_number(id).add_bytes(user.as_bytes()).finish()
 }
 
 pub(crate) fn lease_hash(id: LeaseId, lease: &Lease) -> u128 {
@@ -221,42 +221,42 @@ pub(crate) fn lease_hash(id: LeaseId, lease: &Lease) -> u128 {
         Some(LeaseLabel { name, metadata }) => (name.as_deref(), metadata.as_deref()),
         None => (None, None),
     };
-    Part::new(Kind::Lease)
-        .number(id)
-        .number(ttl_ms.cast_signed())
-        .number(i64::from(*implicit))
-        .number(remaining_ms.map_or(-1, u64::cast_signed))
-        .number(generation.cast_signed())
-        .number(i64::from(name.is_some()))
-        .field(name.unwrap_or_default().as_bytes())
-        .number(i64::from(metadata.is_some()))
-        .field(metadata.unwrap_or_default())
+    ItemHasher::new(ItemKind::Lease)
+        .add_number(id)
+        .add_number(ttl_ms.cast_signed())
+        .add_number(i64::from(*implicit))
+        .add_number(remaining_ms.map_or(-1, u64::cast_signed))
+        .add_number(generation.cast_signed())
+        .add_number(i64::from(name.is_some()))
+        .add_bytes(name.unwrap_or_default().as_bytes())
+        .add_number(i64::from(metadata.is_some()))
+        .add_bytes(metadata.unwrap_or_default())
         .finish()
 }
 
 pub(crate) fn attachment_hash(id: LeaseId, key: &[u8]) -> u128 {
-    Part::new(Kind::Attachment).number(id).field(key).finish()
+    ItemHasher::new(ItemKind::Attachment).add_number(id).add_bytes(key).finish()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::state::hash::Sum;
+    use crate::machine::state::hash::HashSum;
 
     #[test]
-    fn what_is_added_and_removed_leaves_no_trace() {
-        let mut sum = Sum::default();
+    fn removing_a_lease_restores_the_hash_sum() {
+        let mut sum = HashSum::default();
         let one = Lease { ttl_ms: 1000, remaining_ms: None, generation: 1, label: None, implicit: false };
         sum.add(lease_hash(7, &one));
         sum.add(attachment_hash(7, b"a"));
-        assert_ne!(sum, Sum::default());
+        assert_ne!(sum, HashSum::default());
         sum.remove(lease_hash(7, &one));
         sum.remove(attachment_hash(7, b"a"));
-        assert_eq!(sum, Sum::default());
+        assert_eq!(sum, HashSum::default());
     }
 
     #[test]
-    fn a_lease_comes_out_as_it_went_in() {
+    fn lease_round_trips_through_the_packed_table() {
         let label = Some(Arc::new(LeaseLabel { name: Some("n".to_owned()), metadata: None }));
         let mut leases = Leases::default();
         for (id, remaining_ms, implicit) in [(1, None, false), (2, Some(0), true), (3, Some(5), false)] {
@@ -265,25 +265,25 @@ mod tests {
             assert_eq!(leases.insert(id, lease.clone()), None);
             assert_eq!(leases.get(id), Some(lease));
         }
-        assert_eq!(leases.page(2, 1).first().map(|(id, _)| *id), Some(2));
-        leases.own(2, "ann".into());
+        assert_eq!(leases.list_page(2, 1).first().map(|(id, _)| *id), Some(2));
+        leases.set_owner(2, "ann".into());
         assert_eq!(leases.remove(2).map(|(lease, owner)| (lease.implicit, owner)), Some((true, Some("ann".into()))));
         assert_eq!((leases.owner(2), leases.owners().count()), (None, 0));
         assert_eq!((leases.len(), leases.contains(2)), (2, false));
     }
 
     #[test]
-    fn rows_are_small() {
+    fn lease_and_attachment_rows_take_40_bytes() {
         assert_eq!((size_of::<LeaseRow>(), size_of::<Attachment>()), (40, 40));
     }
 
     #[test]
-    fn the_keys_of_a_lease_are_its_own() {
-        let mut attached = Attached::default();
+    fn attached_keys_are_listed_per_lease() {
+        let mut attached = AttachedKeys::default();
         for (id, key) in [(2, "b"), (1, "z"), (2, ""), (3, "a")] {
             attached.insert(id, key.into());
         }
-        let keys = |attached: &Attached, id| attached.keys(id).cloned().collect::<Vec<_>>();
+        let keys = |attached: &AttachedKeys, id| attached.keys(id).cloned().collect::<Vec<_>>();
         assert_eq!(keys(&attached, 2), ["", "b"]);
         assert!(keys(&attached, 4).is_empty());
         attached.remove(2, &Bytes::new());

@@ -15,7 +15,7 @@ use std::sync::Arc;
 const RUN_MAX: usize = 32;
 /// A run shorter than this is merged with a neighbour if the result has room to grow.
 const RUN_MIN: usize = RUN_MAX / 4;
-const JOINED_MAX: usize = RUN_MAX * 3 / 4;
+const MERGED_RUN_MAX: usize = RUN_MAX * 3 / 4;
 
 pub(super) trait Row: Clone {
     /// A position in the order of rows, used as the key of a run.
@@ -27,32 +27,32 @@ pub(super) trait Row: Clone {
     /// A cheap bound above `left` and not above this row.
     fn bound_after(&self, left: &Self) -> Self::Bound;
 
-    fn order(&self, bound: &Self::Bound) -> Ordering;
+    fn compare_to_bound(&self, bound: &Self::Bound) -> Ordering;
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Packed<T: Row> {
+pub(super) struct PackedTable<T: Row> {
     runs: OrdMap<T::Bound, Arc<[T]>>,
     len: usize,
 }
 
-impl<T: Row> Default for Packed<T> {
+impl<T: Row> Default for PackedTable<T> {
     fn default() -> Self {
         Self { runs: OrdMap::new(), len: 0 }
     }
 }
 
 fn search<T: Row>(run: &[T], bound: &T::Bound) -> Result<usize, usize> {
-    run.binary_search_by(|row| row.order(bound))
+    run.binary_search_by(|row| row.compare_to_bound(bound))
 }
 
 /// Returns a copy of `run` with `row` inserted at `at`. With `instead`, `row` replaces the item there.
-fn with<T: Row>(run: &[T], at: usize, row: T, instead: bool) -> Arc<[T]> {
+fn copy_run_with_row<T: Row>(run: &[T], at: usize, row: T, instead: bool) -> Arc<[T]> {
     let (left, right) = run.split_at(at);
     left.iter().cloned().chain([row]).chain(right.iter().skip(usize::from(instead)).cloned()).collect()
 }
 
-impl<T: Row> Packed<T> {
+impl<T: Row> PackedTable<T> {
     pub(super) fn len(&self) -> usize {
         self.len
     }
@@ -70,7 +70,7 @@ impl<T: Row> Packed<T> {
     pub(super) fn range(&self, from: T::Bound) -> impl Iterator<Item = &T> {
         let first = self.runs.get_prev(&from).map_or_else(|| from.clone(), |(bound, _)| bound.clone());
         let rows = self.runs.range(first..).flat_map(|(_, run)| run.iter());
-        rows.skip_while(move |row| row.order(&from) == Ordering::Less)
+        rows.skip_while(move |row| row.compare_to_bound(&from) == Ordering::Less)
     }
 
     /// Inserts a row and returns the one that it replaces.
@@ -85,17 +85,17 @@ impl<T: Row> Packed<T> {
                 let old = run[at].clone();
                 match Arc::get_mut(run) {
                     Some(rows) => rows[at] = row,
-                    None => *run = with(run, at, row, true),
+                    None => *run = copy_run_with_row(run, at, row, true),
                 }
                 Some(old)
             }
             Err(at) => {
                 self.len += 1;
                 if run.len() < RUN_MAX {
-                    *run = with(run, at, row, false);
+                    *run = copy_run_with_row(run, at, row, false);
                 } else {
                     let (first, run) = (first.clone(), Arc::clone(run));
-                    self.split(first, &run, at, row);
+                    self.split_run_and_insert(first, &run, at, row);
                 }
                 None
             }
@@ -108,20 +108,20 @@ impl<T: Row> Packed<T> {
         match self.runs.get_min().cloned() {
             Some((first, run)) if run.len() < RUN_MAX => {
                 self.runs.remove(&first);
-                self.runs.insert(row.bound(), with(&run, 0, row, false));
+                self.runs.insert(row.bound(), copy_run_with_row(&run, 0, row, false));
             }
             _ => drop(self.runs.insert(row.bound(), [row].into())),
         }
     }
 
     /// Splits a full run in two and inserts `row`. Inserts in ascending order leave full runs.
-    fn split(&mut self, first: T::Bound, run: &[T], at: usize, row: T) {
+    fn split_run_and_insert(&mut self, first: T::Bound, run: &[T], at: usize, row: T) {
         let middle = if at == run.len() { at } else { run.len() / 2 };
         let (left, right) = run.split_at(middle);
         let (left, right): (Arc<[T]>, Arc<[T]>) = if at < middle {
-            (with(left, at, row, false), right.into())
+            (copy_run_with_row(left, at, row, false), right.into())
         } else {
-            (left.into(), with(right, at - middle, row, false))
+            (left.into(), copy_run_with_row(right, at - middle, row, false))
         };
         if let (Some(last), Some(next)) = (left.last(), right.first()) {
             self.runs.insert(next.bound_after(last), Arc::clone(&right));
@@ -139,15 +139,15 @@ impl<T: Row> Packed<T> {
         if left.is_empty() {
             self.runs.remove(&first);
         } else {
-            self.shrunk(first, left);
+            self.store_or_merge_run(first, left);
         }
         Some(old)
     }
 
     /// Stores a run that has lost a row, merging it with a neighbour if both are short.
-    fn shrunk(&mut self, first: T::Bound, run: Arc<[T]>) {
+    fn store_or_merge_run(&mut self, first: T::Bound, run: Arc<[T]>) {
         if run.len() < RUN_MIN {
-            let fits = |(_, other): &(&T::Bound, &Arc<[T]>)| run.len() + other.len() <= JOINED_MAX;
+            let fits = |(_, other): &(&T::Bound, &Arc<[T]>)| run.len() + other.len() <= MERGED_RUN_MAX;
             let owned = |(bound, other): (&T::Bound, &Arc<[T]>)| (bound.clone(), Arc::clone(other));
             let before = self.runs.range(..&first).next_back().filter(fits).map(owned);
             if let Some((bound, before)) = before {
@@ -187,20 +187,20 @@ mod tests {
             (self.0.0, (self.0.0 == left.0.0).then_some(self.0.1))
         }
 
-        fn order(&self, bound: &Self::Bound) -> Ordering {
+        fn compare_to_bound(&self, bound: &Self::Bound) -> Ordering {
             self.bound().cmp(bound)
         }
     }
 
-    fn assert_sound(packed: &Packed<Item>) {
+    fn assert_invariants(packed: &PackedTable<Item>) {
         let rows: Vec<&Item> = packed.iter().collect();
         assert_eq!(rows.len(), packed.len());
         assert!(rows.windows(2).all(|pair| pair[0].0 < pair[1].0));
         let mut last: Option<&Item> = None;
         for (bound, run) in &packed.runs {
             assert!((1..=RUN_MAX).contains(&run.len()));
-            let is_above = last.is_none_or(|last| last.order(bound) == Ordering::Less);
-            assert!(is_above && run[0].order(bound) != Ordering::Less);
+            let is_above = last.is_none_or(|last| last.compare_to_bound(bound) == Ordering::Less);
+            assert!(is_above && run[0].compare_to_bound(bound) != Ordering::Less);
             last = run.last();
         }
     }
@@ -212,7 +212,7 @@ mod tests {
         Share,
     }
 
-    fn step() -> impl Strategy<Value = Step> {
+    fn arbitrary_step() -> impl Strategy<Value = Step> {
         let key = || (0..4_u8, 0..100_u8);
         prop_oneof![
             5 => (key(), any::<u32>()).prop_map(|(key, value)| Step::Insert(key, value)),
@@ -224,8 +224,8 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(crate::test_settings::short_or_long(24, 256)))]
         #[test]
-        fn it_is_an_ordered_map_whose_clones_stay(steps in proptest::collection::vec(step(), 0..1500)) {
-            let (mut packed, mut model) = (Packed::default(), BTreeMap::new());
+        fn table_and_its_clones_agree_with_a_btree_map(steps in proptest::collection::vec(arbitrary_step(), 0..1500)) {
+            let (mut packed, mut model) = (PackedTable::default(), BTreeMap::new());
             let mut shared = None;
             for step in steps {
                 match step {
@@ -241,7 +241,7 @@ mod tests {
                 }
             }
             for (packed, model) in shared.into_iter().chain([(packed, model)]) {
-                assert_sound(&packed);
+                assert_invariants(&packed);
                 let all: Vec<_> = packed.iter().map(|item| (item.0, item.1)).collect();
                 prop_assert_eq!(&all, &model.clone().into_iter().collect::<Vec<_>>());
                 for high in 0..5_u8 {
@@ -259,18 +259,18 @@ mod tests {
     }
 
     #[test]
-    fn runs_are_full_after_rising_keys_and_joined_after_removals() {
-        let mut packed = Packed::default();
+    fn ascending_inserts_fill_runs_and_removals_merge_them() {
+        let mut packed = PackedTable::default();
         let keys = || (0..200_u8).flat_map(|high| (0..200_u8).map(move |low| (high, low)));
         for key in keys() {
             packed.insert(Item(key, 0));
         }
-        assert_sound(&packed);
+        assert_invariants(&packed);
         assert_eq!(packed.runs.len(), 40_000 / RUN_MAX);
         for key in keys().filter(|key| key.1 % 16 != 0) {
             packed.remove(&(key.0, Some(key.1)));
         }
-        assert_sound(&packed);
+        assert_invariants(&packed);
         assert!(packed.runs.len() < packed.len() / 4, "{} runs of {} rows", packed.runs.len(), packed.len());
     }
 }

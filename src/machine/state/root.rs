@@ -2,17 +2,17 @@
 //!
 //! Invariants: cloning a root is O(1), because all its parts are structurally shared. A published root never changes.
 //! Roots are published only between batches. A record may be removed from the block store only when no root that
-//! indexes it is still held (`Published::oldest_trimmed`).
+//! indexes it is still held (`PublishedRoot::min_trimmed_revision`).
 
 use super::auth::AuthState;
-use super::hash::{Kind, Part, Sum};
+use super::hash::{HashSum, ItemHasher, ItemKind};
 use super::idempotency;
 use super::index::Index;
-use super::leases::{Attached, Leases};
+use super::leases::{AttachedKeys, Leases};
 use super::namespaces::Namespaces;
 use super::numbers::Numbers;
 use super::timeline::Timeline;
-use super::values::Values;
+use super::values::ValueCache;
 use crate::model::{LogPosition, NamespaceLimits, Revision, limits};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -29,7 +29,7 @@ pub(crate) struct Root {
     /// The number of lease starts in this store. Each start gets its own generation.
     pub(crate) lease_starts: u64,
     /// The keys attached to each lease. Each key's `Head` has the reverse mapping.
-    pub(crate) attached: Attached,
+    pub(crate) attached: AttachedKeys,
     pub(crate) idempotency: idempotency::Table,
     pub(crate) timeline: Timeline,
     pub(crate) auth: AuthState,
@@ -43,14 +43,14 @@ pub(crate) struct Root {
     /// The other namespaces. Only the store of `default` has any.
     pub(crate) namespaces: Namespaces,
     /// The last write that the quota refused. It is not part of the replicated state, and images omit it.
-    pub(crate) refused: Option<Refused>,
+    pub(crate) last_quota_rejection: Option<QuotaRejection>,
     /// The sum of the hashes of current records and table entries, such as leases, attachments and idempotency records.
-    pub(crate) sum: Sum,
+    pub(crate) sum: HashSum,
     pub(crate) applied: Option<LogPosition>,
     pub(crate) membership: Option<(Option<LogPosition>, Bytes)>,
     /// The revision up to which compacted versions have been removed from the index. It differs between members.
-    pub(crate) trimmed: Revision,
-    pub(crate) values: Arc<Values>,
+    pub(crate) trimmed_revision: Revision,
+    pub(crate) values: Arc<ValueCache>,
 }
 
 /// A namespace's limits other than its quota.
@@ -70,28 +70,28 @@ impl Limits {
             return 0;
         }
         let number = |limit: Option<u64>| limit.map_or(-1, u64::cast_signed);
-        let part = Part::new(Kind::Limits).number(number(self.keys));
-        let part = part.number(number(self.leases)).number(number(self.history_ms));
-        part.number(number(self.requests)).number(number(self.watches)).finish()
+        let part = ItemHasher::new(ItemKind::Limits).add_number(number(self.keys));
+        let part = part.add_number(number(self.leases)).add_number(number(self.history_ms));
+        part.add_number(number(self.requests)).add_number(number(self.watches)).finish()
     }
 }
 
 /// A write that the quota refused: how many bytes it would have added, and when.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Refused {
+pub(crate) struct QuotaRejection {
     pub(crate) bytes: u64,
     pub(crate) at_ms: u64,
 }
 
 impl Root {
     /// The empty store: revision 1, nothing compacted.
-    pub(crate) fn empty(values: Arc<Values>, quota_bytes: u64, idempotency_records_max: usize) -> Self {
+    pub(crate) fn empty(values: Arc<ValueCache>, quota_bytes: u64, idempotency_records_max: usize) -> Self {
         Self {
             index: Index::default(),
             leases: Leases::default(),
             lease_bytes: 0,
             lease_starts: 0,
-            attached: Attached::default(),
+            attached: AttachedKeys::default(),
             idempotency: idempotency::Table::new(idempotency_records_max),
             timeline: Timeline::default(),
             auth: AuthState::default(),
@@ -100,11 +100,11 @@ impl Root {
             limits: Limits::default(),
             is_stopped: false,
             namespaces: Namespaces::default(),
-            refused: None,
-            sum: Sum::default(),
+            last_quota_rejection: None,
+            sum: HashSum::default(),
             applied: None,
             membership: None,
-            trimmed: 0,
+            trimmed_revision: 0,
             values,
         }
     }
@@ -116,10 +116,11 @@ impl Root {
 
     /// Checks whether puts are refused for lack of space: the quota is used up, or a recently refused write would still
     /// not fit.
-    pub(crate) fn is_full(&self) -> bool {
+    pub(crate) fn is_over_quota(&self) -> bool {
         let (used, Numbers { quota_bytes, now_ms, .. }) = (self.used_bytes(), self.numbers);
-        let recent = |refused: &Refused| now_ms.saturating_sub(refused.at_ms) < limits::QUOTA_REFUSAL_KEPT_MS;
-        used >= quota_bytes || self.refused.filter(recent).is_some_and(|refused| used + refused.bytes > quota_bytes)
+        let recent = |refused: &QuotaRejection| now_ms.saturating_sub(refused.at_ms) < limits::QUOTA_REFUSAL_KEPT_MS;
+        used >= quota_bytes
+            || self.last_quota_rejection.filter(recent).is_some_and(|refused| used + refused.bytes > quota_bytes)
     }
 
     pub(crate) fn set_limits(&mut self, limits: Limits) {
@@ -129,7 +130,7 @@ impl Root {
     }
 
     pub(crate) fn set_stopped(&mut self, is_stopped: bool) {
-        let hash = Part::new(Kind::Stopped).finish();
+        let hash = ItemHasher::new(ItemKind::Stopped).finish();
         match (self.is_stopped, is_stopped) {
             (false, true) => self.sum.add(hash),
             (true, false) => self.sum.remove(hash),
@@ -139,19 +140,19 @@ impl Root {
     }
 
     /// Clears the table of namespaces, which belongs to the cluster and not to a single namespace.
-    pub(crate) fn forget_namespaces(&mut self) {
+    pub(crate) fn clear_namespaces(&mut self) {
         let namespaces = std::mem::take(&mut self.namespaces);
         self.sum.remove(namespaces.hash());
     }
 
     /// Returns this namespace's limits, including its quota.
-    pub(crate) fn limited_to(&self) -> NamespaceLimits {
+    pub(crate) fn limits_with_quota(&self) -> NamespaceLimits {
         let Limits { keys, leases, history_ms, requests, watches } = self.limits;
         NamespaceLimits { bytes: self.numbers.quota_bytes, keys, leases, history_ms, requests, watches }
     }
 
     /// Sets the maximum size of a value.
-    pub(crate) fn limit_values(&mut self, bytes: Option<u64>) {
+    pub(crate) fn set_max_value_size(&mut self, bytes: Option<u64>) {
         if let Some(old) = self.value_bytes_max {
             self.sum.remove(value_limit_hash(old));
         }
@@ -176,21 +177,21 @@ impl Root {
 }
 
 pub(crate) fn value_limit_hash(bytes: u64) -> u128 {
-    Part::new(Kind::ValueLimit).number(bytes.cast_signed()).finish()
+    ItemHasher::new(ItemKind::ValueLimit).add_number(bytes.cast_signed()).finish()
 }
 
 /// The cell in which roots are published. It outlives the machine, so readers keep their handle when an image replaces
 /// the state.
 #[derive(Debug)]
-pub(crate) struct Published {
+pub(crate) struct PublishedRoot {
     newest: ArcSwap<Root>,
     /// Earlier roots that were still held when they were replaced.
-    lingering: Mutex<Vec<Weak<Root>>>,
+    held_roots: Mutex<Vec<Weak<Root>>>,
 }
 
-impl Published {
+impl PublishedRoot {
     pub(crate) fn new(root: Root) -> Self {
-        Self { newest: ArcSwap::from_pointee(root), lingering: Mutex::new(Vec::new()) }
+        Self { newest: ArcSwap::from_pointee(root), held_roots: Mutex::new(Vec::new()) }
     }
 
     pub(crate) fn newest(&self) -> Arc<Root> {
@@ -200,7 +201,7 @@ impl Published {
     /// Publishes `root` and returns the previous one.
     pub(crate) fn publish(&self, root: Root) -> Arc<Root> {
         let old = self.newest.swap(Arc::new(root));
-        let mut lingering = self.lingering.lock();
+        let mut lingering = self.held_roots.lock();
         lingering.retain(|root| root.strong_count() > 0);
         if Arc::strong_count(&old) > 1 {
             lingering.push(Arc::downgrade(&old));
@@ -210,11 +211,11 @@ impl Published {
 
     /// Returns the lowest `trimmed` revision among the roots that can still be read. Roots with the same `trimmed`
     /// index the same versions, apart from newer writes.
-    pub(crate) fn oldest_trimmed(&self, values: &Arc<Values>) -> Revision {
-        let mut lingering = self.lingering.lock();
+    pub(crate) fn min_trimmed_revision(&self, values: &Arc<ValueCache>) -> Revision {
+        let mut lingering = self.held_roots.lock();
         lingering.retain(|root| root.strong_count() > 0);
         // Ignore roots from before an install: they read from a different block store.
         let held = lingering.iter().filter_map(Weak::upgrade).filter(|root| Arc::ptr_eq(&root.values, values));
-        held.map(|root| root.trimmed).min().unwrap_or(Revision::MAX).min(self.newest.load().trimmed)
+        held.map(|root| root.trimmed_revision).min().unwrap_or(Revision::MAX).min(self.newest.load().trimmed_revision)
     }
 }

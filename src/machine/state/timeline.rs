@@ -51,7 +51,7 @@ impl Timeline {
 
     /// Records that `revision` superseded `bytes`. `by_size` also caps the size of a bucket, which applies from
     /// `OWNERS_FEATURE_LEVEL` on.
-    pub(crate) fn add(&mut self, revision: Revision, now_ms: u64, bytes: u64, by_size: bool) {
+    pub(crate) fn record_revision(&mut self, revision: Revision, now_ms: u64, bytes: u64, by_size: bool) {
         self.bytes += bytes;
         let bytes_max = self.bucket_bytes_max(by_size);
         if let Some(last) = self.buckets.back_mut()
@@ -64,7 +64,7 @@ impl Timeline {
         }
         self.buckets.push_back(Bucket { first: revision, first_ms: now_ms, last_ms: now_ms, bytes });
         while self.buckets.len() > BUCKETS_MAX {
-            self.coarsen(by_size);
+            self.merge_buckets(by_size);
         }
     }
 
@@ -73,8 +73,8 @@ impl Timeline {
     }
 
     /// Doubles the time span of a bucket and merges neighbours. At most `BUCKET_SHARE` pairs can be too large to merge,
-    /// so the loop in `add` terminates.
-    fn coarsen(&mut self, by_size: bool) {
+    /// so the loop in `record_revision` terminates.
+    fn merge_buckets(&mut self, by_size: bool) {
         let bytes_max = self.bucket_bytes_max(by_size);
         self.grain_ms = self.grain_ms.saturating_mul(2);
         let mut merged: Vec<Bucket> = Vec::with_capacity(BUCKETS_MAX);
@@ -94,9 +94,9 @@ impl Timeline {
     }
 
     /// Releases the buckets whose revisions are all at or below `compacted`.
-    pub(crate) fn release(&mut self, compacted: Revision, current: Revision) {
+    pub(crate) fn release_compacted(&mut self, compacted: Revision, current: Revision) {
         while let Some(front) = self.buckets.front().copied() {
-            if self.end_of(0, current) > compacted {
+            if self.bucket_last_revision(0, current) > compacted {
                 break;
             }
             self.bytes -= front.bytes;
@@ -108,24 +108,24 @@ impl Timeline {
     }
 
     /// The last revision of a bucket.
-    fn end_of(&self, at: usize, current: Revision) -> Revision {
+    fn bucket_last_revision(&self, at: usize, current: Revision) -> Revision {
         self.buckets.get(at + 1).map_or(current, |next| next.first - 1)
     }
 
     /// Returns the revision to compact to so that history takes at most `bytes`, or `None` if it already fits.
-    pub(crate) fn revision_within(&self, bytes: u64, current: Revision) -> Option<Revision> {
+    pub(crate) fn compaction_target_for_size(&self, bytes: u64, current: Revision) -> Option<Revision> {
         let mut left = bytes;
         for (at, bucket) in self.buckets.iter().enumerate().rev() {
             match left.checked_sub(bucket.bytes) {
                 Some(rest) => left = rest,
-                None => return Some(self.end_of(at, current)),
+                None => return Some(self.bucket_last_revision(at, current)),
             }
         }
         None
     }
 
     /// Returns the newest revision known to have been reached by log time `at_ms`.
-    pub(crate) fn revision_at(&self, at_ms: u64, current: Revision) -> Option<Revision> {
+    pub(crate) fn revision_at_time(&self, at_ms: u64, current: Revision) -> Option<Revision> {
         let after = match self.buckets.binary_search_by(|bucket| {
             if bucket.first_ms <= at_ms { std::cmp::Ordering::Less } else { std::cmp::Ordering::Greater }
         }) {
@@ -133,11 +133,11 @@ impl Timeline {
         };
         let at = after.checked_sub(1)?;
         let bucket = self.buckets.get(at)?;
-        Some(if bucket.last_ms <= at_ms { self.end_of(at, current) } else { bucket.first })
+        Some(if bucket.last_ms <= at_ms { self.bucket_last_revision(at, current) } else { bucket.first })
     }
 
     /// Checks the invariants that a damaged image could violate.
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let rising = self.buckets.iter().zip(self.buckets.iter().skip(1));
         let sum = self.buckets.iter().try_fold(0u64, |sum, bucket| sum.checked_add(bucket.bytes));
         sum == Some(self.bytes)
@@ -154,29 +154,29 @@ mod tests {
     #[test]
     fn only_whole_buckets_are_released() {
         let mut timeline = Timeline::default();
-        timeline.add(2, 10_000, 5, false);
-        timeline.add(3, 10_500, 7, false);
-        timeline.add(4, 11_000, 11, false);
+        timeline.record_revision(2, 10_000, 5, false);
+        timeline.record_revision(3, 10_500, 7, false);
+        timeline.record_revision(4, 11_000, 11, false);
         assert_eq!(timeline.bytes(), 23);
-        timeline.release(2, 4);
+        timeline.release_compacted(2, 4);
         assert_eq!(timeline.bytes(), 23, "revision 3 lies in the first bucket too");
-        timeline.release(3, 4);
+        timeline.release_compacted(3, 4);
         assert_eq!(timeline.bytes(), 11);
-        timeline.release(4, 4);
+        timeline.release_compacted(4, 4);
         assert_eq!(timeline.bytes(), 0);
-        assert!(timeline.is_sound());
+        assert!(timeline.is_valid());
     }
 
     #[test]
-    fn ages_are_answered_by_revisions_not_newer_than_asked() {
+    fn revision_at_a_time_is_never_too_new() {
         let mut timeline = Timeline::default();
         for revision in 2..100 {
-            timeline.add(revision, 400 * revision.cast_unsigned(), 1, false);
+            timeline.record_revision(revision, 400 * revision.cast_unsigned(), 1, false);
         }
-        assert_eq!(timeline.revision_at(799, 99), None);
+        assert_eq!(timeline.revision_at_time(799, 99), None);
         for at_ms in 800_u64..50_000 {
             let exact = (at_ms / 400).min(99).cast_signed();
-            let found = timeline.revision_at(at_ms, 99).unwrap();
+            let found = timeline.revision_at_time(at_ms, 99).unwrap();
             assert!(found <= exact && found >= exact - 2, "{found} at {at_ms}, not {exact}");
         }
     }
@@ -185,44 +185,44 @@ mod tests {
     fn many_buckets_become_coarser_and_keep_the_sum() {
         let mut timeline = Timeline::default();
         for second in 0..40_000_i64 {
-            timeline.add(second + 2, 1000 * second.cast_unsigned(), 3, false);
+            timeline.record_revision(second + 2, 1000 * second.cast_unsigned(), 3, false);
         }
-        assert!(timeline.is_sound());
+        assert!(timeline.is_valid());
         assert_eq!(timeline.bytes(), 120_000);
-        let found = timeline.revision_at(20_000_500, 40_001).unwrap();
+        let found = timeline.revision_at_time(20_000_500, 40_001).unwrap();
         assert!((19_990..=20_002).contains(&found), "{found}");
-        timeline.release(40_001, 40_001);
+        timeline.release_compacted(40_001, 40_001);
         assert_eq!(timeline.bytes(), 0);
     }
 
     #[test]
-    fn a_burst_after_a_month_can_be_given_back_in_parts() {
+    fn write_burst_after_a_month_can_be_released_in_parts() {
         let mut timeline = Timeline::default();
         let month: i64 = 30 * 24 * 360;
         for step in 0..month {
-            timeline.add(step + 2, 10_000 * step.cast_unsigned(), 100, true);
+            timeline.record_revision(step + 2, 10_000 * step.cast_unsigned(), 100, true);
         }
         assert!(timeline.buckets.len() <= BUCKETS_MAX && timeline.grain_ms > 100_000);
         let now_ms = 10_000 * month.cast_unsigned();
         for step in 0..1024 {
-            timeline.add(month + 2 + step, now_ms, 1 << 20, true);
+            timeline.record_revision(month + 2 + step, now_ms, 1 << 20, true);
         }
         let current = month + 1025;
-        assert!(timeline.is_sound());
-        assert_eq!(timeline.revision_within(u64::MAX, current), None);
-        let oldest = timeline.revision_within(512 << 20, current).unwrap();
-        timeline.release(oldest, current);
+        assert!(timeline.is_valid());
+        assert_eq!(timeline.compaction_target_for_size(u64::MAX, current), None);
+        let oldest = timeline.compaction_target_for_size(512 << 20, current).unwrap();
+        timeline.release_compacted(oldest, current);
         let kept = timeline.bytes() >> 20;
         assert!((508..=512).contains(&kept), "{kept} MiB are left");
     }
 
     #[test]
-    fn many_large_buckets_are_joined_all_the_same() {
+    fn large_buckets_are_still_merged_at_the_bucket_limit() {
         let mut timeline = Timeline::default();
         for step in 0..40_000_i64 {
-            timeline.add(step + 2, 1000 * step.cast_unsigned(), 1 << 30, true);
+            timeline.record_revision(step + 2, 1000 * step.cast_unsigned(), 1 << 30, true);
         }
-        assert!(timeline.is_sound());
+        assert!(timeline.is_valid());
         assert_eq!(timeline.bytes(), 40_000 << 30);
     }
 }

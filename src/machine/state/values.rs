@@ -16,191 +16,203 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 /// The memory that a cached superseded version takes in addition to its key and value.
-const FORMER_OVERHEAD_BYTES: u64 = 256;
-const FORMER_BYTES_MAX: u64 = 16 << 20;
+const SUPERSEDED_OVERHEAD_BYTES: u64 = 256;
+const SUPERSEDED_BYTES_MAX: u64 = 16 << 20;
 /// The budget for superseded versions in each namespace other than `default`. There may be thousands of namespaces.
-const FORMER_BYTES_BESIDE: u64 = 64 << 10;
+const NAMESPACE_SUPERSEDED_BYTES_MAX: u64 = 64 << 10;
 /// Caching of superseded versions stops after this many writes without a request for a previous value.
-const FORMER_UNASKED_MAX: u64 = 100_000;
+const WRITES_WITHOUT_PREV_READ_MAX: u64 = 100_000;
 /// The maximum number of keys that a sweep visits after one batch. It is enough to offset the largest batch by evicting
 /// the smallest values.
 const SWEEP_KEYS_MAX: usize = 16 << 10;
 
 #[derive(Debug, Clone)]
-struct ByBytes;
+struct ByteWeighter;
 
-impl Weighter<(Revision, u32), Arc<KeyRecord>> for ByBytes {
+impl Weighter<(Revision, u32), Arc<KeyRecord>> for ByteWeighter {
     fn weight(&self, _: &(Revision, u32), key: &Arc<KeyRecord>) -> u64 {
         let name = u64::try_from(key.key.len()).unwrap_or(u64::MAX / 4);
-        FORMER_OVERHEAD_BYTES + name + u64::from(key.head.value_size)
+        SUPERSEDED_OVERHEAD_BYTES + name + u64::from(key.head.value_size)
     }
 }
 
 /// The value cache's budget and usage in bytes, shared by all stores of a member.
 #[derive(Debug)]
-struct Room {
+struct SharedBudget {
     budget: u64,
-    held: AtomicU64,
-    sharers: AtomicU64,
+    used_bytes: AtomicU64,
+    store_count: AtomicU64,
 }
 
 #[derive(Debug)]
-pub(crate) struct Values {
+pub(crate) struct ValueCache {
     pub(crate) store: Arc<BlockStore>,
-    room: Arc<Room>,
+    shared: Arc<SharedBudget>,
     /// Whether the keys belong to another store. If so, there is no accounting and no slot is filled.
-    is_apart: bool,
+    is_untracked: bool,
     /// The bytes held by the slots of the newest index.
-    held: AtomicU64,
-    former: Cache<(Revision, u32), Arc<KeyRecord>, ByBytes>,
+    used_bytes: AtomicU64,
+    superseded: Cache<(Revision, u32), Arc<KeyRecord>, ByteWeighter>,
     /// The number of versions superseded since a previous value was last requested.
-    unasked: AtomicU64,
+    writes_since_prev_read: AtomicU64,
     /// The revision up to which the block store has been trimmed.
-    trimmed: AtomicI64,
+    trimmed_revision: AtomicI64,
 }
 
-impl Values {
+impl ValueCache {
     pub(crate) fn new(store: Arc<BlockStore>, budget: u64) -> Self {
-        let room = Room { budget, held: AtomicU64::new(0), sharers: AtomicU64::new(0) };
-        Self::sharing(Arc::new(room), store, FORMER_BYTES_MAX)
+        let room = SharedBudget { budget, used_bytes: AtomicU64::new(0), store_count: AtomicU64::new(0) };
+        Self::with_shared_budget(Arc::new(room), store, SUPERSEDED_BYTES_MAX)
     }
 
     /// Creates the cache for another store that shares this one's storage engines and memory budget.
-    pub(crate) fn beside(&self) -> Self {
-        Self::sharing(Arc::clone(&self.room), Arc::new(self.store.beside()), FORMER_BYTES_BESIDE)
+    pub(crate) fn new_sibling(&self) -> Self {
+        Self::with_shared_budget(
+            Arc::clone(&self.shared),
+            Arc::new(self.store.new_sibling()),
+            NAMESPACE_SUPERSEDED_BYTES_MAX,
+        )
     }
 
-    fn sharing(room: Arc<Room>, store: Arc<BlockStore>, former_bytes: u64) -> Self {
-        room.sharers.fetch_add(1, Ordering::Relaxed);
-        let former = usize::try_from(former_bytes / (2 * FORMER_OVERHEAD_BYTES)).unwrap_or(usize::MAX);
+    fn with_shared_budget(room: Arc<SharedBudget>, store: Arc<BlockStore>, former_bytes: u64) -> Self {
+        room.store_count.fetch_add(1, Ordering::Relaxed);
+        let former = usize::try_from(former_bytes / (2 * SUPERSEDED_OVERHEAD_BYTES)).unwrap_or(usize::MAX);
         Self {
             store,
-            room,
-            is_apart: false,
-            held: AtomicU64::new(0),
-            former: Cache::with_weighter(former, former_bytes, ByBytes),
-            unasked: AtomicU64::new(FORMER_UNASKED_MAX),
-            trimmed: AtomicI64::new(0),
+            shared: room,
+            is_untracked: false,
+            used_bytes: AtomicU64::new(0),
+            superseded: Cache::with_weighter(former, former_bytes, ByteWeighter),
+            writes_since_prev_read: AtomicU64::new(WRITES_WITHOUT_PREV_READ_MAX),
+            trimmed_revision: AtomicI64::new(0),
         }
     }
 
     /// Creates a cache without accounting, for a copy of a state whose keys still belong to the original.
-    pub(crate) fn apart(store: Arc<BlockStore>) -> Self {
+    pub(crate) fn new_untracked(store: Arc<BlockStore>) -> Self {
         Self {
             store,
-            room: Arc::new(Room { budget: u64::MAX, held: AtomicU64::new(0), sharers: AtomicU64::new(1) }),
-            is_apart: true,
-            held: AtomicU64::new(0),
-            former: Cache::with_weighter(0, 0, ByBytes),
-            unasked: AtomicU64::new(u64::MAX / 2),
-            trimmed: AtomicI64::new(0),
+            shared: Arc::new(SharedBudget {
+                budget: u64::MAX,
+                used_bytes: AtomicU64::new(0),
+                store_count: AtomicU64::new(1),
+            }),
+            is_untracked: true,
+            used_bytes: AtomicU64::new(0),
+            superseded: Cache::with_weighter(0, 0, ByteWeighter),
+            writes_since_prev_read: AtomicU64::new(u64::MAX / 2),
+            trimmed_revision: AtomicI64::new(0),
         }
     }
 
-    pub(crate) fn trimmed(&self) -> Revision {
-        self.trimmed.load(Ordering::Relaxed)
+    pub(crate) fn trimmed_revision(&self) -> Revision {
+        self.trimmed_revision.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_trimmed(&self, upto: Revision) {
-        self.trimmed.store(upto, Ordering::Relaxed);
+    pub(crate) fn set_trimmed_revision(&self, upto: Revision) {
+        self.trimmed_revision.store(upto, Ordering::Relaxed);
     }
 
     /// Starts counting the cached value of a key that enters the newest index.
-    pub(crate) fn adopt(&self, key: &KeyRecord) {
-        if !self.is_apart {
-            self.note(key.slot.count(true));
+    pub(crate) fn start_tracking(&self, key: &KeyRecord) {
+        if !self.is_untracked {
+            self.record_memory_change(key.slot.set_counted(true));
         }
     }
 
     /// Stops counting the cached value of a key that has left the newest index.
-    pub(crate) fn release(&self, key: &KeyRecord) {
-        if !self.is_apart {
-            self.note(key.slot.count(false));
+    pub(crate) fn stop_tracking(&self, key: &KeyRecord) {
+        if !self.is_untracked {
+            self.record_memory_change(key.slot.set_counted(false));
         }
     }
 
     /// Caches a value read from the block store. Copies the bytes so that they do not keep a whole block alive.
-    pub(crate) fn fill(&self, key: &KeyRecord, value: &Bytes) {
-        if !self.is_apart {
-            self.note(key.slot.fill(Bytes::copy_from_slice(value)));
+    pub(crate) fn cache_value(&self, key: &KeyRecord, value: &Bytes) {
+        if !self.is_untracked {
+            self.record_memory_change(key.slot.cache_value(Bytes::copy_from_slice(value)));
         }
     }
 
-    fn note(&self, change: super::index::Change) {
+    fn record_memory_change(&self, change: super::index::MemoryChange) {
         // Each slot's share is exact, so the sum can be negative only while another thread is between two instructions.
         let added = change.added.wrapping_sub(change.removed);
-        self.held.fetch_add(added, Ordering::Relaxed);
-        self.room.held.fetch_add(added, Ordering::Relaxed);
+        self.used_bytes.fetch_add(added, Ordering::Relaxed);
+        self.shared.used_bytes.fetch_add(added, Ordering::Relaxed);
     }
 
     /// Caches a superseded version if previous values have been requested recently.
-    pub(crate) fn keep_former(&self, key: Arc<KeyRecord>) {
-        match self.unasked.fetch_add(1, Ordering::Relaxed) {
-            unasked if unasked < FORMER_UNASKED_MAX => self.former.insert((key.head.main, key.head.sub), key),
-            FORMER_UNASKED_MAX => self.former.clear(),
+    pub(crate) fn cache_superseded(&self, key: Arc<KeyRecord>) {
+        match self.writes_since_prev_read.fetch_add(1, Ordering::Relaxed) {
+            unasked if unasked < WRITES_WITHOUT_PREV_READ_MAX => {
+                self.superseded.insert((key.head.main, key.head.sub), key)
+            }
+            WRITES_WITHOUT_PREV_READ_MAX => self.superseded.clear(),
             _ => {}
         }
     }
 
-    pub(crate) fn former(&self, main: Revision, sub: u32) -> Option<Arc<KeyRecord>> {
-        self.unasked.store(0, Ordering::Relaxed);
-        self.former.get(&(main, sub))
+    pub(crate) fn find_superseded(&self, main: Revision, sub: u32) -> Option<Arc<KeyRecord>> {
+        self.writes_since_prev_read.store(0, Ordering::Relaxed);
+        self.superseded.get(&(main, sub))
     }
 
-    pub(crate) fn forget_former(&self, place: Place) {
-        self.former.remove(&(place.main, place.sub));
+    pub(crate) fn remove_superseded(&self, place: Place) {
+        self.superseded.remove(&(place.main, place.sub));
     }
 
     /// Checks whether this store can skip eviction. Half of the budget is split evenly between the stores, and a store
     /// below its share never evicts, so one store cannot starve the others.
-    pub(crate) fn has_room(&self) -> bool {
-        let Room { budget, held, sharers } = &*self.room;
-        sum_of(held) < *budget || self.held_bytes() < *budget / (2 * sharers.load(Ordering::Relaxed).max(1))
+    pub(crate) fn is_within_budget(&self) -> bool {
+        let SharedBudget { budget, used_bytes: held, store_count: sharers } = &*self.shared;
+        load_byte_count(held) < *budget || self.cached_bytes() < *budget / (2 * sharers.load(Ordering::Relaxed).max(1))
     }
 
-    pub(crate) fn held_bytes(&self) -> u64 {
-        sum_of(&self.held)
+    pub(crate) fn cached_bytes(&self) -> u64 {
+        load_byte_count(&self.used_bytes)
     }
 }
 
-impl Drop for Values {
+impl Drop for ValueCache {
     fn drop(&mut self) {
-        self.room.held.fetch_sub(self.held.load(Ordering::Relaxed), Ordering::Relaxed);
-        self.room.sharers.fetch_sub(1, Ordering::Relaxed);
+        self.shared.used_bytes.fetch_sub(self.used_bytes.load(Ordering::Relaxed), Ordering::Relaxed);
+        self.shared.store_count.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-fn sum_of(held: &AtomicU64) -> u64 {
+fn load_byte_count(held: &AtomicU64) -> u64 {
     let held = held.load(Ordering::Relaxed);
     if held > u64::MAX / 2 { 0 } else { held }
 }
 
 /// The hand of the CLOCK eviction: the key at which the next sweep starts.
 #[derive(Debug, Default)]
-pub(crate) struct Hand(Bytes);
+pub(crate) struct EvictionCursor(Bytes);
 
-impl Hand {
+impl EvictionCursor {
     /// Evicts values until the cache is within budget, visiting at most `SWEEP_KEYS_MAX` keys.
-    pub(crate) fn sweep(&mut self, values: &Values, index: &Index) {
+    pub(crate) fn evict_to_budget(&mut self, values: &ValueCache, index: &Index) {
         // Two passes evict everything possible: the first clears the `used` flags, the second drops the values.
-        let two_turns = usize::try_from(2 * index.entries()).unwrap_or(usize::MAX);
+        let two_turns = usize::try_from(2 * index.entry_count()).unwrap_or(usize::MAX);
         let mut left = SWEEP_KEYS_MAX.min(two_turns);
-        while left > 0 && !values.has_room() {
+        while left > 0 && !values.is_within_budget() {
             let rest = KeyRange { start: self.0.clone(), end: None };
             let mut last = None;
             for key in index.iter(&rest, Direction::Forward, 0).take(left) {
-                values.note(key.slot.evict());
+                values.record_memory_change(key.slot.evict_if_unused());
                 left -= 1;
                 last = Some(&key.key);
-                if values.has_room() {
+                if values.is_within_budget() {
                     break;
                 }
             }
-            self.0 = last.filter(|_| values.has_room() || left == 0).map_or_else(Bytes::new, |key| after(key));
+            self.0 = last
+                .filter(|_| values.is_within_budget() || left == 0)
+                .map_or_else(Bytes::new, |key| successor_key(key));
         }
     }
 }
 
-fn after(key: &[u8]) -> Bytes {
+fn successor_key(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }

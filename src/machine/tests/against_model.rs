@@ -1,11 +1,11 @@
 //! Compares the machine with the naive model under random proposals, interleaved with compaction, trims, restores and
 //! reads. Also applies the same log in different ways.
 
-use super::generate::{Dice, key, next_ms, proposal, range, range_op};
-use super::model::{Model, ModelEvent, ModelLease, listing};
-use super::support::{Rig, blocks, restore};
-use crate::machine::read::{Source, live_in};
-use crate::machine::state::hash::{self, Sum};
+use super::generate::{TestRng, random_key, random_next_time_ms, random_proposal, random_range, random_range_op};
+use super::model::{Model, ModelEvent, ModelLease, expected_listing};
+use super::support::{Rig, image_blocks, restore_machine};
+use crate::machine::read::{ReadSource, iter_live_keys};
+use crate::machine::state::hash::{self, HashSum};
 use crate::machine::state::index::Direction;
 use crate::machine::state::{leases, root};
 use crate::machine::{LeaseInfo, Machine, Options, View, validate};
@@ -20,7 +20,7 @@ use std::hash::{BuildHasher, Hasher};
 const ANYBODY: Caller = Caller::Anonymous;
 
 /// Returns fixed seeds plus fresh random ones. Set `TENURE_SEED` to rerun a single seed.
-fn seeds(fixed: u64, fresh: u64) -> Vec<u64> {
+fn choose_seeds(fixed: u64, fresh: u64) -> Vec<u64> {
     if let Ok(seed) = std::env::var("TENURE_SEED") {
         return vec![seed.parse().expect("TENURE_SEED is a number")];
     }
@@ -29,9 +29,9 @@ fn seeds(fixed: u64, fresh: u64) -> Vec<u64> {
 }
 
 /// Prints the seed when its test fails.
-struct Announce(u64);
+struct PrintSeedOnPanic(u64);
 
-impl Drop for Announce {
+impl Drop for PrintSeedOnPanic {
     fn drop(&mut self) {
         if std::thread::panicking() {
             #[expect(clippy::print_stderr, reason = "the seed of a failed test")]
@@ -42,7 +42,7 @@ impl Drop for Announce {
     }
 }
 
-fn options(dice: &mut Dice) -> Options {
+fn random_options(dice: &mut TestRng) -> Options {
     Options {
         value_cache_bytes: dice.pick(&[0, 2000, 1 << 20]),
         idempotency_records_max: dice.pick(&[3, 1000]),
@@ -53,59 +53,60 @@ fn options(dice: &mut Dice) -> Options {
 // Split into two tests so that they run in parallel.
 #[test]
 fn the_machine_agrees_with_the_model() {
-    agree_with_the_model(seeds(short_or_long(10, 100), 0));
+    compare_with_model(choose_seeds(short_or_long(10, 100), 0));
 }
 
 #[test]
 fn the_machine_agrees_with_the_model_on_new_seeds() {
-    agree_with_the_model(seeds(0, short_or_long(10, 100)));
+    compare_with_model(choose_seeds(0, short_or_long(10, 100)));
 }
 
-fn agree_with_the_model(seeds: Vec<u64>) {
+fn compare_with_model(seeds: Vec<u64>) {
     let mut only_read = 0;
     for seed in seeds {
-        let _announce = Announce(seed);
-        let mut dice = Dice(seed);
-        let options = options(&mut dice);
+        let _announce = PrintSeedOnPanic(seed);
+        let mut dice = TestRng(seed);
+        let options = random_options(&mut dice);
         let mut model = Model::new(options.quota_bytes, options.idempotency_records_max);
-        let mut rig = Rig::with(options);
+        let mut rig = Rig::with_options(options);
         let mut applied = 0;
         while applied < 520 {
             // Alternate between two terms: only a change of term matters, and the generator proposes in both.
             rig.term = if dice.one_in(8) { 3 - rig.term } else { rig.term };
-            rig.now_ms = next_ms(&mut dice, rig.now_ms);
-            let proposals: Vec<Proposal> = (0..=dice.below(4)).map(|_| proposal(&mut dice, model.revision)).collect();
+            rig.now_ms = random_next_time_ms(&mut dice, rig.now_ms);
+            let proposals: Vec<Proposal> =
+                (0..=dice.below(4)).map(|_| random_proposal(&mut dice, model.revision)).collect();
             applied += proposals.len();
-            only_read += usize::from(batch(&mut rig, &mut model, &proposals));
+            only_read += usize::from(apply_and_compare_batch(&mut rig, &mut model, &proposals));
             match dice.below(12) {
                 0 => drop(rig.machine.trim_step(1 + dice.below(20) as usize).unwrap()),
-                1 => reads(&rig, &model, &mut dice),
-                2 => listings(&rig, &model, &mut dice),
-                3 => histories(&rig, &model, &mut dice),
+                1 => assert_reads_match(&rig, &model, &mut dice),
+                2 => assert_listings_match(&rig, &model, &mut dice),
+                3 => assert_histories_match(&rig, &model, &mut dice),
                 _ => {}
             }
             if dice.one_in(60) {
-                rig.trim();
+                rig.trim_fully();
             }
             if dice.one_in(60) {
-                rig = rig.restored();
+                rig = rig.restore_copy();
             }
             if dice.one_in(30) {
-                whole_state(&rig, &model);
+                assert_whole_state_matches(&rig, &model);
             }
         }
-        whole_state(&rig, &model);
-        rig.trim();
-        whole_state(&rig, &model);
+        assert_whole_state_matches(&rig, &model);
+        rig.trim_fully();
+        assert_whole_state_matches(&rig, &model);
     }
     assert!(only_read > 0, "no transaction was one that only reads");
 }
 
 /// Applies a batch to both machine and model, and compares them. Returns whether the first proposal was a read-only
 /// transaction.
-fn batch(rig: &mut Rig, model: &mut Model, proposals: &[Proposal]) -> bool {
+fn apply_and_compare_batch(rig: &mut Rig, model: &mut Model, proposals: &[Proposal]) -> bool {
     let before = model.revision;
-    let read = read_first(&rig.machine.reader().view(), proposals);
+    let read = run_first_proposal_as_read(&rig.machine.reader().view(), proposals);
     let applied = rig.apply(proposals.to_vec());
     if let Some(read) = &read {
         assert_eq!(Some(read), applied.outcomes.first().map(|outcome| &outcome.result), "{:#?}", proposals.first());
@@ -117,12 +118,12 @@ fn batch(rig: &mut Rig, model: &mut Model, proposals: &[Proposal]) -> bool {
     assert_eq!(applied.revision, model.revision);
     let view = rig.machine.reader().view();
     assert_eq!(view.revision(), model.revision);
-    compare_events(&view, model, &applied.events, before + 1, 0);
+    assert_events_match(&view, model, &applied.events, before + 1, 0);
     read.is_some()
 }
 
 /// Runs the first proposal on a view, without the log, if it is a read-only transaction.
-fn read_first(view: &View, proposals: &[Proposal]) -> Option<Result<Reply, Rejection>> {
+fn run_first_proposal_as_read(view: &View, proposals: &[Proposal]) -> Option<Result<Reply, Rejection>> {
     let valid = proposals.first().filter(|proposal| validate(&proposal.command).is_ok());
     let Some(Proposal { caller, idempotency: None, command: Command::Txn(txn) }) = valid else { return None };
     let read = match view.read_txn(caller, txn) {
@@ -130,12 +131,12 @@ fn read_first(view: &View, proposals: &[Proposal]) -> Option<Result<Reply, Rejec
         Err(Failure::Rejected(rejection)) => Some(Err(rejection)),
         Err(other) => panic!("{other:?}"),
     };
-    assert_eq!(read.is_some(), view.only_reads(caller, txn));
+    assert_eq!(read.is_some(), view.is_read_only_txn(caller, txn));
     read
 }
 
 /// Compares events with the model's. Previous versions are expected only at revisions above `prev_above`.
-fn compare_events(view: &View, model: &Model, events: &[RevisionEvents], from: i64, prev_above: i64) {
+fn assert_events_match(view: &View, model: &Model, events: &[RevisionEvents], from: i64, prev_above: i64) {
     let revisions: Vec<i64> = events.iter().map(|events| events.revision).collect();
     let expected: Vec<i64> = (from..).take(events.len()).collect();
     assert_eq!(revisions, expected);
@@ -149,18 +150,18 @@ fn compare_events(view: &View, model: &Model, events: &[RevisionEvents], from: i
             if let (Some(place), Some(prev)) = (event.prev, prev)
                 && *revision > model.compacted
             {
-                assert_eq!(view.record(place).unwrap(), *prev);
+                assert_eq!(view.read_previous_version(place).unwrap(), *prev);
             }
         }
     }
 }
 
 /// Compares all readable events in `targets` with the model's.
-fn some_events(view: &View, model: &Model, targets: &[KeyRange]) {
-    let shown = |kv: &KeyValue| targets.iter().any(|target| target.shows(&kv.key));
+fn assert_filtered_events_match(view: &View, model: &Model, targets: &[KeyRange]) {
+    let shown = |kv: &KeyValue| targets.iter().any(|target| target.contains_visible(&kv.key));
     let (mut told, mut next) = (Vec::new(), model.compacted);
     while next <= model.revision {
-        let page = view.events_of(targets, next, 7).unwrap();
+        let page = view.events_in_ranges(targets, next, 7).unwrap();
         assert!(page.upto >= next && page.upto <= model.revision);
         assert!(page.revisions.iter().all(|events| (next..=page.upto).contains(&events.revision)));
         for RevisionEvents { revision, events, .. } in page.revisions {
@@ -176,37 +177,37 @@ fn some_events(view: &View, model: &Model, targets: &[KeyRange]) {
     assert_eq!(told, expected.collect::<Vec<_>>());
 }
 
-fn reads(rig: &Rig, model: &Model, dice: &mut Dice) {
+fn assert_reads_match(rig: &Rig, model: &Model, dice: &mut TestRng) {
     let view = rig.machine.reader().view();
     for _ in 0..20 {
-        let op = range_op(dice, model.revision);
-        let expected = model.read(&model.state, &op);
+        let op = random_range_op(dice, model.revision);
+        let expected = model.read_range(&model.state, &op);
         match (view.range(&ANYBODY, &op), expected) {
             (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{op:?}"),
             (Err(Failure::Rejected(found)), Err(expected)) => assert_eq!(found, expected),
             other => panic!("{op:?}: {other:?}"),
         }
-        let (key, revision) = (key(dice), op.revision);
-        if let Some(keys) = model.at(revision) {
+        let (key, revision) = (random_key(dice), op.revision);
+        if let Some(keys) = model.keys_at_revision(revision) {
             assert_eq!(view.get(&ANYBODY, &key, revision).unwrap(), keys.get(&key).cloned());
         }
     }
 }
 
-fn listings(rig: &Rig, model: &Model, dice: &mut Dice) {
+fn assert_listings_match(rig: &Rig, model: &Model, dice: &mut TestRng) {
     let view = rig.machine.reader().view();
     for _ in 0..10 {
-        let range = if dice.one_in(2) { KeyRange::all() } else { range(dice) };
-        let revision = if dice.one_in(2) { 0 } else { dice.revision(model.revision) };
-        let Some(keys) = model.at(revision) else { continue };
+        let range = if dice.one_in(2) { KeyRange::all() } else { random_range(dice) };
+        let revision = if dice.one_in(2) { 0 } else { dice.random_revision(model.revision) };
+        let Some(keys) = model.keys_at_revision(revision) else { continue };
         let delimiter = dice.one_in(2).then(|| Delimiter {
             bytes: dice.pick(&[Bytes::from("/"), Bytes::from("x/"), Bytes::from_static(b"\xff")]),
             prefix_len: dice.pick(&[0, 0, 1, 2]),
         });
-        let after = if dice.one_in(3) { dice.revision(model.revision) } else { 0 };
+        let after = if dice.one_in(3) { dice.random_revision(model.revision) } else { 0 };
         let order = dice.pick(&[SortOrder::Ascending, SortOrder::Descending]);
         let grouping = delimiter.as_ref().map(|delimiter| (&delimiter.bytes[..], delimiter.prefix_len));
-        let expected = listing(&keys, &range, after, grouping, order);
+        let expected = expected_listing(&keys, &range, after, grouping, order);
         let mut op = ListOp {
             range,
             resume: None,
@@ -227,7 +228,7 @@ fn listings(rig: &Rig, model: &Model, dice: &mut Dice) {
             let page = view.list(&ANYBODY, &op).unwrap();
             let entries = page.items.len() + page.prefixes.len();
             assert!(entries as u64 <= op.limit && (entries > 0 || page.next.is_none()));
-            assert_eq!(page.count, Some(keys.keys().filter(|key| op.range.shows(key)).count() as u64));
+            assert_eq!(page.count, Some(keys.keys().filter(|key| op.range.contains_visible(key)).count() as u64));
             assert_eq!(page.more, page.next.is_some());
             items.extend(page.items);
             prefixes.extend(page.prefixes);
@@ -243,11 +244,11 @@ fn listings(rig: &Rig, model: &Model, dice: &mut Dice) {
     }
 }
 
-fn histories(rig: &Rig, model: &Model, dice: &mut Dice) {
+fn assert_histories_match(rig: &Rig, model: &Model, dice: &mut TestRng) {
     let view = rig.machine.reader().view();
     for _ in 0..10 {
-        let key = key(dice);
-        let expected = model.history(&key);
+        let key = random_key(dice);
+        let expected = model.key_history(&key);
         let mut op = HistoryOp { key, limit: 1 + dice.below(5), before: None, keys_only: false };
         let mut found = Vec::new();
         loop {
@@ -270,21 +271,21 @@ fn histories(rig: &Rig, model: &Model, dice: &mut Dice) {
 }
 
 /// Checks the whole state: all readable events, leases, sizes, and the recomputed hash.
-fn whole_state(rig: &Rig, model: &Model) {
+fn assert_whole_state_matches(rig: &Rig, model: &Model) {
     let view = rig.machine.reader().view();
     assert!(view.events(model.compacted - 1, 10).is_err() || model.compacted == 0);
     let mut from = model.compacted;
     while from <= model.revision.max(1) {
         let events = view.events(from, 7).unwrap();
         let Some(last) = events.last() else { break };
-        compare_events(&view, model, &events, from.max(2), model.compacted);
+        assert_events_match(&view, model, &events, from.max(2), model.compacted);
         from = last.revision + 1;
     }
     assert_eq!(from.max(2), model.revision + 1);
     match model.revision % 3 {
-        0 => some_events(&view, model, &[KeyRange::prefix("d/")]),
-        1 => some_events(&view, model, &[KeyRange::all()]),
-        _ => some_events(&view, model, &[KeyRange::prefix("_tenure/"), KeyRange::key("a")]),
+        0 => assert_filtered_events_match(&view, model, &[KeyRange::prefix("d/")]),
+        1 => assert_filtered_events_match(&view, model, &[KeyRange::all()]),
+        _ => assert_filtered_events_match(&view, model, &[KeyRange::prefix("_tenure/"), KeyRange::key("a")]),
     }
     let leases = view.leases(0, 1000).into_iter().map(|lease| {
         let LeaseInfo { id, ttl_ms, implicit, checkpoint_ms, generation, label } = lease;
@@ -300,25 +301,25 @@ fn whole_state(rig: &Rig, model: &Model) {
     assert_eq!(stats.keys, model.state.keys.len() as u64);
     assert_eq!(stats.live_bytes, model.live_bytes());
     assert_eq!(stats.retained_bytes, model.retained_bytes());
-    assert_eq!(stats.idempotency_records, model.remembered() as u64);
-    assert_eq!(stats.used_bytes, model.used());
-    hash_made_anew(rig);
+    assert_eq!(stats.idempotency_records, model.idempotency_record_count() as u64);
+    assert_eq!(stats.used_bytes, model.used_bytes());
+    assert_recomputed_hash_matches(rig);
     let in_slots: u64 =
         rig.machine.root.index.iter(&KeyRange::all(), Direction::Forward, 0).map(|key| key.slot.counted_bytes()).sum();
     assert_eq!(stats.cached_value_bytes, in_slots);
-    let restored = rig.restored();
+    let restored = rig.restore_copy();
     let copy = restored.machine.reader().view();
     assert_eq!(copy.state_hash(), view.state_hash());
     assert_eq!((copy.applied(), copy.stats().used_bytes), (view.applied(), stats.used_bytes));
 }
 
-fn hash_made_anew(rig: &Rig) {
+fn assert_recomputed_hash_matches(rig: &Rig) {
     let root = &rig.machine.root;
-    let source = Source { root, pending: &[], newest: root.numbers.revision };
-    let mut sum = Sum::default();
+    let source = ReadSource { root, pending: &[], newest: root.numbers.revision };
+    let mut sum = HashSum::default();
     for range in [KeyRange::all(), KeyRange::prefix("_tenure/")] {
-        for live in live_in(root, &range, Direction::Forward, root.numbers.revision, 0) {
-            sum.add(hash::record(&source.fetch(live.place).unwrap()));
+        for live in iter_live_keys(root, &range, Direction::Forward, root.numbers.revision, 0) {
+            sum.add(hash::hash_record(&source.fetch_record(live.place).unwrap()));
             if live.key.head.lease != 0 {
                 sum.add(leases::attachment_hash(live.key.head.lease, &live.key.key));
             }
@@ -330,7 +331,7 @@ fn hash_made_anew(rig: &Rig) {
     for record in root.idempotency.iter() {
         sum.add(record.hash());
     }
-    sum.add(root.idempotency.steps().unwrap().hash());
+    sum.add(root.idempotency.clock_offset().unwrap().hash());
     if let Some(bytes) = root.value_bytes_max {
         sum.add(root::value_limit_hash(bytes));
     }
@@ -340,26 +341,26 @@ fn hash_made_anew(rig: &Rig) {
 /// One log gives the same outcomes and state whether it is applied one proposal at a time or in batches, and wherever
 /// it is restored from an image or trimmed.
 #[test]
-fn how_a_log_is_applied_leaves_no_trace() {
-    for seed in seeds(short_or_long(1, 12), short_or_long(1, 4)) {
-        let _announce = Announce(seed);
-        let mut dice = Dice(seed);
-        let settings = options(&mut dice);
+fn batching_restores_and_trims_do_not_change_the_result() {
+    for seed in choose_seeds(short_or_long(1, 12), short_or_long(1, 4)) {
+        let _announce = PrintSeedOnPanic(seed);
+        let mut dice = TestRng(seed);
+        let settings = random_options(&mut dice);
         let mut now_ms = 1_000_000;
         let log: Vec<(u64, Proposal)> = (0..800)
             .map(|at| {
-                now_ms = next_ms(&mut dice, now_ms);
-                (now_ms, proposal(&mut dice, 2 + at / 3))
+                now_ms = random_next_time_ms(&mut dice, now_ms);
+                (now_ms, random_proposal(&mut dice, 2 + at / 3))
             })
             .collect();
         let cache = |bytes| Options { value_cache_bytes: bytes, ..settings.clone() };
-        let (outcomes, last) = run(&log, 1, &cache(1 << 20), &mut Dice(0), false);
+        let (outcomes, last) = apply_log(&log, 1, &cache(1 << 20), &mut TestRng(0), false);
         for (most, bytes) in [(1, 0), (7, 3000), (64, 1 << 20), (256, 0)] {
-            let (others, other) = run(&log, most, &cache(bytes), &mut dice, true);
+            let (others, other) = apply_log(&log, most, &cache(bytes), &mut dice, true);
             assert_eq!(outcomes, others);
             let (a, b) = (last.reader().view(), other.reader().view());
             assert_eq!((a.state_hash(), a.revision()), (b.state_hash(), b.revision()));
-            let everything = crate::model::RangeOp::newest(KeyRange::all());
+            let everything = crate::model::RangeOp::at_latest_revision(KeyRange::all());
             assert_eq!(a.range(&ANYBODY, &everything).unwrap(), b.range(&ANYBODY, &everything).unwrap());
             assert_eq!(a.stats().used_bytes, b.stats().used_bytes);
             let from = a.compacted_revision();
@@ -369,14 +370,14 @@ fn how_a_log_is_applied_leaves_no_trace() {
     }
 }
 
-fn run(
+fn apply_log(
     log: &[(u64, Proposal)],
     most: usize,
     options: &Options,
-    dice: &mut Dice,
+    dice: &mut TestRng,
     disturbed: bool,
 ) -> (Vec<crate::machine::Outcome>, Machine) {
-    let mut machine = Machine::new(super::support::store(), options);
+    let mut machine = Machine::new(super::support::new_block_store(), options);
     let mut outcomes = Vec::new();
     let mut index = 0;
     for at_one_time in log.chunk_by(|a, b| a.0 == b.0) {
@@ -387,7 +388,7 @@ fn run(
             let at = LogPosition { term: 1 + chunk[0].0 / 50_000 % 2, node: 1, index };
             outcomes.extend(machine.apply(at, &batch).unwrap().outcomes);
             if disturbed && dice.one_in(20) {
-                machine = restore(options, blocks(&machine)).unwrap();
+                machine = restore_machine(options, image_blocks(&machine)).unwrap();
             }
             if disturbed && dice.one_in(5) {
                 machine.trim_step(1 + dice.below(50) as usize).unwrap();

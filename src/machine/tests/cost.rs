@@ -4,8 +4,8 @@
 //! Times are this thread's CPU time, so that a busy machine does not distort them.
 #![expect(clippy::print_stdout, reason = "tells what it measured")]
 
-use super::generate::Dice;
-use super::support::{blocks, get, propose};
+use super::generate::TestRng;
+use super::support::{anonymous_proposal, get_op, image_blocks};
 use crate::machine::{Machine, Options};
 use crate::model::{
     Batch, Caller, Command, Fault, KeyRange, LeaseChoice, LogPosition, Op, PutOp, RangeOp, Revert, Reverted, Txn,
@@ -22,9 +22,9 @@ const BATCH: u64 = 64;
 const SMALL_BATCH: u64 = 12;
 const FEW_KEYS: u64 = 10_000;
 
-fn store(dir: &std::path::Path) -> Arc<BlockStore> {
+fn open_block_store(dir: &std::path::Path) -> Arc<BlockStore> {
     let fatal = Arc::new(|fault: &Fault| panic!("the block store failed: {fault}"));
-    Arc::new(BlockStore::new(Arc::new(SledEngine::fresh(dir).unwrap()), BlockOptions::new(fatal)).unwrap())
+    Arc::new(BlockStore::new(Arc::new(SledEngine::wipe_and_open(dir).unwrap()), BlockOptions::new(fatal)).unwrap())
 }
 
 /// Nanoseconds that this thread has been on a CPU.
@@ -33,9 +33,9 @@ fn cpu_ns() -> u64 {
     statistics.split_whitespace().next().unwrap().parse().unwrap()
 }
 
-struct Instant(u64);
+struct CpuInstant(u64);
 
-impl Instant {
+impl CpuInstant {
     fn now() -> Self {
         Self(cpu_ns())
     }
@@ -50,17 +50,17 @@ fn rss_bytes() -> u64 {
     statm.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() * 4096
 }
 
-fn key(n: u64) -> Bytes {
+fn scattered_key(n: u64) -> Bytes {
     // Scattered over the key space.
     format!("app/{:028x}", u128::from(n.wrapping_mul(0x9e37_79b9_7f4a_7c15))).into_bytes().into()
 }
 
 /// Returns batches of puts, encoded as they are in the log.
-fn batches(keys: impl Iterator<Item = u64>, fill: u8) -> impl Iterator<Item = Vec<u8>> {
-    batches_of(BATCH, keys, fill)
+fn encode_put_batches(keys: impl Iterator<Item = u64>, fill: u8) -> impl Iterator<Item = Vec<u8>> {
+    encode_put_batches_of_size(BATCH, keys, fill)
 }
 
-fn batches_of(size: u64, keys: impl Iterator<Item = u64>, fill: u8) -> impl Iterator<Item = Vec<u8>> {
+fn encode_put_batches_of_size(size: u64, keys: impl Iterator<Item = u64>, fill: u8) -> impl Iterator<Item = Vec<u8>> {
     let mut keys = keys.peekable();
     std::iter::from_fn(move || {
         keys.peek()?;
@@ -69,14 +69,14 @@ fn batches_of(size: u64, keys: impl Iterator<Item = u64>, fill: u8) -> impl Iter
             .take(size as usize)
             .map(|n| {
                 let put = Op::Put(PutOp {
-                    key: key(n),
+                    key: scattered_key(n),
                     value: vec![fill; 256].into(),
                     content_type: None,
                     lease: LeaseChoice::Detach,
                     prev_kv: false,
                     ignore_value: false,
                 });
-                propose(Command::Txn(Txn { success: vec![put], ..Txn::default() }))
+                anonymous_proposal(Command::Txn(Txn { success: vec![put], ..Txn::default() }))
             })
             .collect();
         Some(codec::encode(&Batch { proposed_at_ms: 1, wall_ms: 1, proposals }).unwrap())
@@ -90,13 +90,13 @@ struct Loader {
 }
 
 impl Loader {
-    fn run(&mut self, machine: &mut Machine, batches: impl Iterator<Item = Vec<u8>>, what: &str) {
+    fn apply_and_time(&mut self, machine: &mut Machine, batches: impl Iterator<Item = Vec<u8>>, what: &str) {
         (self.apply_ns, self.puts) = (0, 0);
         for bytes in batches {
             self.index += 1;
             let batch: Batch = codec::decode("batch", &bytes).unwrap();
             self.puts += batch.proposals.len() as u128;
-            let start = Instant::now();
+            let start = CpuInstant::now();
             machine.apply(LogPosition { term: 1, node: 1, index: self.index }, &batch).unwrap();
             self.apply_ns += start.elapsed().as_nanos();
         }
@@ -104,12 +104,12 @@ impl Loader {
     }
 }
 
-fn options() -> Options {
+fn large_quota_options() -> Options {
     Options { quota_bytes: u64::MAX / 4, ..Options::default() }
 }
 
-fn empty(dir: &std::path::Path) -> (Machine, Loader) {
-    (Machine::new(store(&dir.join("a")), &options()), Loader { index: 0, apply_ns: 0, puts: 0 })
+fn new_machine_and_loader(dir: &std::path::Path) -> (Machine, Loader) {
+    (Machine::new(open_block_store(&dir.join("a")), &large_quota_options()), Loader { index: 0, apply_ns: 0, puts: 0 })
 }
 
 #[test]
@@ -117,35 +117,41 @@ fn empty(dir: &std::path::Path) -> (Machine, Loader) {
 fn of_a_million_keys() {
     let dir = tempfile::tempdir().unwrap();
     let before = rss_bytes();
-    let (mut machine, mut loader) = empty(dir.path());
-    loader.run(&mut machine, batches(0..KEYS, b'a'), "new keys");
+    let (mut machine, mut loader) = new_machine_and_loader(dir.path());
+    loader.apply_and_time(&mut machine, encode_put_batches(0..KEYS, b'a'), "new keys");
     println!("RSS per key: {} bytes", (rss_bytes() - before) / KEYS);
-    let mut dice = Dice(1);
+    let mut dice = TestRng(1);
     let scattered: Vec<u64> = (0..200_000).map(|_| dice.below(KEYS)).collect();
-    loader.run(&mut machine, batches(scattered.into_iter(), b'b'), "scattered overwrites");
-    loader.run(&mut machine, batches((0..200_000).map(|_| 7), b'c'), "one hot key");
+    loader.apply_and_time(&mut machine, encode_put_batches(scattered.into_iter(), b'b'), "scattered overwrites");
+    loader.apply_and_time(&mut machine, encode_put_batches((0..200_000).map(|_| 7), b'c'), "one hot key");
     let view = machine.reader().view();
     let anybody = Caller::Anonymous;
-    let start = Instant::now();
+    let start = CpuInstant::now();
     for _ in 0..100_000 {
-        let Op::Range(op) = get(std::str::from_utf8(&key(dice.below(KEYS))).unwrap()) else { unreachable!() };
+        let Op::Range(op) = get_op(std::str::from_utf8(&scattered_key(dice.below(KEYS))).unwrap()) else {
+            unreachable!()
+        };
         assert_eq!(view.range(&anybody, &op).unwrap().kvs.len(), 1);
     }
     println!("point read: {} ns", start.elapsed().as_nanos() / 100_000);
-    let start = Instant::now();
+    let start = CpuInstant::now();
     for _ in 0..100 {
-        let op = RangeOp { limit: 1000, ..RangeOp::newest(KeyRange { start: key(dice.below(KEYS)), end: None }) };
+        let op = RangeOp {
+            limit: 1000,
+            ..RangeOp::at_latest_revision(KeyRange { start: scattered_key(dice.below(KEYS)), end: None })
+        };
         view.range(&anybody, &op).unwrap();
     }
     println!("range of 1000: {} us", start.elapsed().as_micros() / 100);
     drop(view);
-    let start = Instant::now();
+    let start = CpuInstant::now();
     let revision = machine.reader().view().revision();
-    let batch = Batch { proposed_at_ms: 2, wall_ms: 2, proposals: vec![propose(Command::Compact { revision })] };
+    let batch =
+        Batch { proposed_at_ms: 2, wall_ms: 2, proposals: vec![anonymous_proposal(Command::Compact { revision })] };
     machine.apply(LogPosition { term: 1, node: 1, index: loader.index + 1 }, &batch).unwrap();
     let (mut steps, mut longest) = (0, 0);
     loop {
-        let step = Instant::now();
+        let step = CpuInstant::now();
         let more = machine.trim_step(1000).unwrap();
         longest = longest.max(step.elapsed().as_micros());
         steps += 1;
@@ -154,7 +160,7 @@ fn of_a_million_keys() {
         }
     }
     println!("compaction: {} ms in {steps} steps, the longest {longest} us", start.elapsed().as_millis());
-    image(&machine, &dir.path().join("b"));
+    measure_image_and_restore(&machine, &dir.path().join("b"));
 }
 
 /// Measures overwrites of a small set of keys.
@@ -162,12 +168,16 @@ fn of_a_million_keys() {
 #[ignore = "measures; takes a minute"]
 fn of_few_keys() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut machine, mut loader) = empty(dir.path());
-    loader.run(&mut machine, batches(0..FEW_KEYS, b'a'), "new keys");
-    let mut dice = Dice(1);
+    let (mut machine, mut loader) = new_machine_and_loader(dir.path());
+    loader.apply_and_time(&mut machine, encode_put_batches(0..FEW_KEYS, b'a'), "new keys");
+    let mut dice = TestRng(1);
     for round in 1..=5 {
         let keys: Vec<u64> = (0..100_000).map(|_| dice.below(FEW_KEYS)).collect();
-        loader.run(&mut machine, batches_of(SMALL_BATCH, keys.into_iter(), b'b'), &format!("overwrites {round}"));
+        loader.apply_and_time(
+            &mut machine,
+            encode_put_batches_of_size(SMALL_BATCH, keys.into_iter(), b'b'),
+            &format!("overwrites {round}"),
+        );
     }
 }
 
@@ -177,20 +187,21 @@ fn of_few_keys() {
 #[ignore = "measures; takes a minute"]
 fn of_a_large_revert() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut machine, mut loader) = empty(dir.path());
-    loader.run(&mut machine, batches(0..KEYS, b'a'), "new keys");
+    let (mut machine, mut loader) = new_machine_and_loader(dir.path());
+    loader.apply_and_time(&mut machine, encode_put_batches(0..KEYS, b'a'), "new keys");
     for keys in [100, 1000, limits::REVERT_KEYS_MAX as u64] {
         for round in 0..5 {
             let seen = machine.reader().view().revision();
             let value = || Some((vec![b'r'; 100].into(), Some("application/json".to_owned())));
             let mut changes: Vec<Reverted> =
-                (0..keys).map(|n| Reverted { key: key(n * 97 + round), value: value() }).collect();
+                (0..keys).map(|n| Reverted { key: scattered_key(n * 97 + round), value: value() }).collect();
             changes.sort_by(|one, next| one.key.cmp(&next.key));
             let revert = Revert { range: KeyRange::prefix("app/"), seen, leased: false, changes };
-            let batch = Batch { proposed_at_ms: 1, wall_ms: 1, proposals: vec![propose(Command::Revert(revert))] };
+            let batch =
+                Batch { proposed_at_ms: 1, wall_ms: 1, proposals: vec![anonymous_proposal(Command::Revert(revert))] };
             let bytes = codec::encode(&batch).unwrap();
             loader.index += 1;
-            let start = Instant::now();
+            let start = CpuInstant::now();
             let batch: Batch = codec::decode("batch", &bytes).unwrap();
             let decoded = start.elapsed();
             let applied = machine.apply(LogPosition { term: 1, node: 1, index: loader.index }, &batch).unwrap();
@@ -203,7 +214,7 @@ fn of_a_large_revert() {
         }
     }
     let view = machine.reader().view();
-    let start = Instant::now();
+    let start = CpuInstant::now();
     for at_ms in 0..1000 {
         view.revision_at(at_ms).unwrap();
     }
@@ -215,16 +226,16 @@ fn of_a_large_revert() {
 #[ignore = "measures; takes a minute"]
 fn of_a_million_leases() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut machine, mut loader) = empty(dir.path());
-    loader.run(&mut machine, batches(0..KEYS, b'a'), "new keys");
+    let (mut machine, mut loader) = new_machine_and_loader(dir.path());
+    loader.apply_and_time(&mut machine, encode_put_batches(0..KEYS, b'a'), "new keys");
     let before = rss_bytes();
     let id = |n: u64| i64::try_from(n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 1).unwrap() | 1;
     let mut ns = 0;
     for first in (0..KEYS).step_by(BATCH as usize) {
-        let set = |n| propose(Command::TtlSet { key: key(n), id: id(n), ttl_ms: 60_000 });
+        let set = |n| anonymous_proposal(Command::TtlSet { key: scattered_key(n), id: id(n), ttl_ms: 60_000 });
         let proposals = (first..first + BATCH).map(set).collect();
         loader.index += 1;
-        let start = Instant::now();
+        let start = CpuInstant::now();
         let batch = Batch { proposed_at_ms: 1, wall_ms: 1, proposals };
         let applied = machine.apply(LogPosition { term: 1, node: 1, index: loader.index }, &batch).unwrap();
         ns += start.elapsed().as_nanos();
@@ -234,14 +245,14 @@ fn of_a_million_leases() {
     println!("{} ns per lease; RSS per lease: {} bytes", ns / u128::from(KEYS), (rss_bytes() - before) / KEYS);
 }
 
-fn image(machine: &Machine, dir: &std::path::Path) {
-    let start = Instant::now();
-    let blocks = blocks(machine);
+fn measure_image_and_restore(machine: &Machine, dir: &std::path::Path) {
+    let start = CpuInstant::now();
+    let blocks = image_blocks(machine);
     let bytes: usize = blocks.iter().map(Bytes::len).sum();
     println!("image: {} ms, {bytes} bytes", start.elapsed().as_millis());
     let before = rss_bytes();
-    let start = Instant::now();
-    let restored = Machine::restore(store(dir), &options(), blocks.into_iter().map(Ok)).unwrap();
+    let start = CpuInstant::now();
+    let restored = Machine::restore(open_block_store(dir), &large_quota_options(), blocks.into_iter().map(Ok)).unwrap();
     println!("restore: {} ms", start.elapsed().as_millis());
     println!("RSS of the restored per key: {} bytes", (rss_bytes().saturating_sub(before)) / KEYS);
     assert_eq!(restored.reader().view().state_hash(), machine.reader().view().state_hash());

@@ -8,9 +8,9 @@ use crate::model::{
 use bytes::Bytes;
 
 /// A SplitMix64 generator: small, and identical on every platform.
-pub(super) struct Dice(pub(super) u64);
+pub(super) struct TestRng(pub(super) u64);
 
-impl Dice {
+impl TestRng {
     pub(super) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -31,7 +31,7 @@ impl Dice {
         items[self.below(items.len() as u64) as usize].clone()
     }
 
-    pub(super) fn revision(&mut self, current: Revision) -> Revision {
+    pub(super) fn random_revision(&mut self, current: Revision) -> Revision {
         match self.below(4) {
             0 => 0,
             1 => (current - self.below(8) as i64).max(0),
@@ -77,39 +77,39 @@ const VALUES: &[&[u8]] = &[
 ];
 const PATCHES: &[&[u8]] = &[b"{}", br#"{"a":null}"#, br#"{"b":{"d":true}}"#, br#"{"z":"y"}"#, b"[1]", b"7"];
 
-pub(super) fn key(dice: &mut Dice) -> Bytes {
+pub(super) fn random_key(dice: &mut TestRng) -> Bytes {
     // Some keys are far more common than others.
     let count = if dice.one_in(3) { KEYS.len() } else { 6 };
     let key = Bytes::from_static(KEYS[dice.below(count as u64) as usize]);
     if dice.one_in(12) { [&key[..], format!("{:02}", dice.below(60)).as_bytes()].concat().into() } else { key }
 }
 
-pub(super) fn range(dice: &mut Dice) -> KeyRange {
+pub(super) fn random_range(dice: &mut TestRng) -> KeyRange {
     match dice.below(8) {
-        0..=3 => KeyRange::key(key(dice)),
+        0..=3 => KeyRange::key(random_key(dice)),
         4 => KeyRange::prefix(dice.pick(&[&b"d/"[..], b"d/x/", b"_", b"_tenure/", b"a", b"f", b"\xff", b""])),
-        5 => KeyRange { start: key(dice), end: None },
-        6 => KeyRange { start: key(dice), end: Some(key(dice)) },
+        5 => KeyRange { start: random_key(dice), end: None },
+        6 => KeyRange { start: random_key(dice), end: Some(random_key(dice)) },
         _ => KeyRange::all(),
     }
 }
 
-fn lease_id(dice: &mut Dice) -> i64 {
+fn random_lease_id(dice: &mut TestRng) -> i64 {
     1 + dice.below(6) as i64
 }
 
-fn lease(dice: &mut Dice) -> LeaseChoice {
+fn random_lease_choice(dice: &mut TestRng) -> LeaseChoice {
     match dice.below(10) {
-        0 => LeaseChoice::Attach(if dice.one_in(3) { 10 + dice.below(30) as i64 } else { lease_id(dice) }),
+        0 => LeaseChoice::Attach(if dice.one_in(3) { 10 + dice.below(30) as i64 } else { random_lease_id(dice) }),
         1 => LeaseChoice::Implicit { id: 10 + dice.below(30) as i64, ttl_ms: 500 + dice.below(9) * 500 },
         2 | 3 => LeaseChoice::Keep,
         _ => LeaseChoice::Detach,
     }
 }
 
-pub(super) fn range_op(dice: &mut Dice, current: Revision) -> RangeOp {
-    let mut op = RangeOp::newest(range(dice));
-    op.revision = if dice.one_in(2) { 0 } else { dice.revision(current) };
+pub(super) fn random_range_op(dice: &mut TestRng, current: Revision) -> RangeOp {
+    let mut op = RangeOp::at_latest_revision(random_range(dice));
+    op.revision = if dice.one_in(2) { 0 } else { dice.random_revision(current) };
     op.limit = dice.pick(&[0, 0, 1, 2, 5]);
     op.bytes_max = dice.pick(&[0, 0, 0, 1, 200, 400]);
     op.sort = dice.pick(&[
@@ -126,35 +126,35 @@ pub(super) fn range_op(dice: &mut Dice, current: Revision) -> RangeOp {
     for filter in
         [&mut op.min_mod_revision, &mut op.max_mod_revision, &mut op.min_create_revision, &mut op.max_create_revision]
     {
-        *filter = if dice.one_in(8) { dice.revision(current) } else { 0 };
+        *filter = if dice.one_in(8) { dice.random_revision(current) } else { 0 };
     }
     op
 }
 
-fn fence(dice: &mut Dice, current: Revision) -> Fence {
-    Fence { of: ClaimName::new(ClaimKind::Lock, "l"), token: dice.revision(current) }
+fn random_fence(dice: &mut TestRng, current: Revision) -> Fence {
+    Fence { of: ClaimName::new(ClaimKind::Lock, "l"), token: dice.random_revision(current) }
 }
 
-fn compare(dice: &mut Dice, current: Revision) -> Compare {
+fn random_compare(dice: &mut TestRng, current: Revision) -> Compare {
     if dice.one_in(8) {
-        return Compare::holder(fence(dice, current));
+        return Compare::from_fence(random_fence(dice, current));
     }
     let target = match dice.below(5) {
         0 => CompareTarget::Version(dice.below(4) as i64),
-        1 => CompareTarget::CreateRevision(dice.revision(current)),
-        2 => CompareTarget::ModRevision(dice.revision(current)),
+        1 => CompareTarget::CreateRevision(dice.random_revision(current)),
+        2 => CompareTarget::ModRevision(dice.random_revision(current)),
         3 => CompareTarget::Value(Bytes::from_static(dice.pick(VALUES))),
         _ => CompareTarget::Lease(dice.below(6) as i64),
     };
     use CompareOp::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual, NotEqual};
     let op = dice.pick(&[Equal, NotEqual, Less, LessOrEqual, Greater, GreaterOrEqual]);
-    Compare { range: range(dice), op, target }
+    Compare { range: random_range(dice), op, target }
 }
 
-fn op(dice: &mut Dice, current: Revision, depth: u32) -> Op {
+fn random_op(dice: &mut TestRng, current: Revision, depth: u32) -> Op {
     match dice.below(18) {
         17 => Op::Session {
-            id: lease_id(dice),
+            id: random_lease_id(dice),
             ttl_ms: 900 + dice.below(5) * 100,
             label: dice.pick(&[LeaseLabel::default(), LeaseLabel { name: Some("me".into()), metadata: None }]),
         },
@@ -164,66 +164,66 @@ fn op(dice: &mut Dice, current: Revision, depth: u32) -> Op {
                 key: dice.pick(&[Bytes::from("r"), Bytes::from("n1")]),
                 rate: Rate { interval_ns: 1 + dice.below(2_000_000_000), burst },
                 cost: dice.below(burst + 2),
-                lease: lease_id(dice),
+                lease: random_lease_id(dice),
             }
         }
         0..=6 => Op::Put(PutOp {
-            key: key(dice),
+            key: random_key(dice),
             value: if dice.one_in(40) {
                 vec![b'v'; 3000 + dice.below(4000) as usize].into()
             } else {
                 Bytes::from_static(dice.pick(VALUES))
             },
             content_type: dice.pick(&[None, None, Some("text/plain".into()), Some("application/json".into())]),
-            lease: lease(dice),
+            lease: random_lease_choice(dice),
             prev_kv: dice.one_in(2),
             ignore_value: dice.one_in(8),
         }),
-        7 | 8 => Op::Delete { range: range(dice), prev_kv: dice.one_in(2) },
-        9 | 10 => Op::Range(range_op(dice, current)),
+        7 | 8 => Op::Delete { range: random_range(dice), prev_kv: dice.one_in(2) },
+        9 | 10 => Op::Range(random_range_op(dice, current)),
         11 | 12 => Op::Add {
-            key: if dice.one_in(3) { key(dice) } else { dice.pick(&[Bytes::from("n1"), Bytes::from("n2")]) },
+            key: if dice.one_in(3) { random_key(dice) } else { dice.pick(&[Bytes::from("n1"), Bytes::from("n2")]) },
             by: dice.pick(&[1, -1, 5, i64::MAX, i64::MIN]),
             initial: dice.pick(&[0, 0, 7]),
             min: dice.pick(&[None, None, Some(0), Some(-10)]),
             max: dice.pick(&[None, None, Some(10), Some(-20)]),
             clamp: dice.one_in(2),
-            lease: lease(dice),
+            lease: random_lease_choice(dice),
         },
         13 => Op::MergePatch {
-            key: key(dice),
+            key: random_key(dice),
             patch: Bytes::from_static(dice.pick(PATCHES)),
             prev_kv: dice.one_in(2),
-            lease: lease(dice),
+            lease: random_lease_choice(dice),
         },
-        _ if depth < 3 => Op::Txn(Box::new(txn(dice, current, depth + 1))),
-        _ => Op::Delete { range: KeyRange::key(key(dice)), prev_kv: false },
+        _ if depth < 3 => Op::Txn(Box::new(random_txn(dice, current, depth + 1))),
+        _ => Op::Delete { range: KeyRange::key(random_key(dice)), prev_kv: false },
     }
 }
 
-fn txn(dice: &mut Dice, current: Revision, depth: u32) -> Txn {
-    let compares = (0..dice.pick(&[0, 0, 1, 2])).map(|_| compare(dice, current)).collect();
+fn random_txn(dice: &mut TestRng, current: Revision, depth: u32) -> Txn {
+    let compares = (0..dice.pick(&[0, 0, 1, 2])).map(|_| random_compare(dice, current)).collect();
     let mut branch = |most: u64| {
         let count = dice.below(most + 1);
-        (0..count).map(|_| op(dice, current, depth)).collect()
+        (0..count).map(|_| random_op(dice, current, depth)).collect()
     };
     Txn { compares, success: branch(4), failure: branch(2) }
 }
 
-fn about_leases(dice: &mut Dice) -> Command {
+fn random_lease_command(dice: &mut TestRng) -> Command {
     let ttl_ms = 900 + dice.below(5) * 100;
     let label = LeaseLabel {
         name: dice.pick(&[None, Some("worker".into()), Some(String::new())]),
         metadata: dice.pick(&[None, Some("{}".into()), Some(vec![b'm'; 3000].into())]),
     };
-    let any = if dice.one_in(2) { lease_id(dice) } else { 10 + dice.below(30) as i64 };
+    let any = if dice.one_in(2) { random_lease_id(dice) } else { 10 + dice.below(30) as i64 };
     let term = if dice.one_in(5) { 2 } else { 1 };
     // The lease's generation is unknown here, so try many and let some match.
     let first = dice.below(100);
     let starts = (first..first + 50).map(|generation| LeaseStart { id: any, generation });
     match dice.below(10) {
-        0 | 1 => Command::LeaseGrant { id: lease_id(dice), ttl_ms },
-        2 => Command::LeaseGrantLabelled { id: lease_id(dice), ttl_ms, label },
+        0 | 1 => Command::LeaseGrant { id: random_lease_id(dice), ttl_ms },
+        2 => Command::LeaseGrantLabelled { id: random_lease_id(dice), ttl_ms, label },
         3 => Command::LeaseExpire { term, leases: starts.collect() },
         4 | 5 => {
             let remaining_ms = dice.below(1000);
@@ -233,21 +233,24 @@ fn about_leases(dice: &mut Dice) -> Command {
             }
         }
         6 => Command::LeaseRenew { id: any },
-        7 | 8 => Command::TtlSet { key: key(dice), id: 10 + dice.below(30) as i64, ttl_ms },
-        _ => Command::TtlClear { key: key(dice) },
+        7 | 8 => Command::TtlSet { key: random_key(dice), id: 10 + dice.below(30) as i64, ttl_ms },
+        _ => Command::TtlClear { key: random_key(dice) },
     }
 }
 
-fn command(dice: &mut Dice, current: Revision) -> Command {
+fn random_command(dice: &mut TestRng, current: Revision) -> Command {
     match dice.below(100) {
-        0..=39 => Command::Txn(Txn { success: vec![op(dice, current, 3)], ..Txn::default() }),
-        40..=78 => Command::Txn(txn(dice, current, 0)),
-        80..=89 => about_leases(dice),
+        0..=39 => Command::Txn(Txn { success: vec![random_op(dice, current, 3)], ..Txn::default() }),
+        40..=78 => Command::Txn(random_txn(dice, current, 0)),
+        80..=89 => random_lease_command(dice),
         90..=93 => Command::LeaseRevoke {
-            id: if dice.one_in(2) { lease_id(dice) } else { 10 + dice.below(30) as i64 },
+            id: if dice.one_in(2) { random_lease_id(dice) } else { 10 + dice.below(30) as i64 },
             reason: dice.pick(&[DeleteReason::Expired, DeleteReason::LeaseRevoked]),
         },
-        79 => Command::Fenced { fences: vec![fence(dice, current)], command: Box::new(command(dice, current)) },
+        79 => Command::Fenced {
+            fences: vec![random_fence(dice, current)],
+            command: Box::new(random_command(dice, current)),
+        },
         94 | 95 => Command::Compact {
             revision: if dice.one_in(3) { current } else { (current - dice.below(30) as i64).max(0) + 1 },
         },
@@ -258,7 +261,7 @@ fn command(dice: &mut Dice, current: Revision) -> Command {
     }
 }
 
-pub(super) fn proposal(dice: &mut Dice, current: Revision) -> Proposal {
+pub(super) fn random_proposal(dice: &mut TestRng, current: Revision) -> Proposal {
     let caller = dice.pick(&[
         Caller::Anonymous,
         Caller::System,
@@ -268,11 +271,11 @@ pub(super) fn proposal(dice: &mut Dice, current: Revision) -> Proposal {
     let idempotency = dice
         .one_in(4)
         .then(|| Idempotency { key: format!("request-{}", dice.below(12)), fingerprint: [dice.below(2) as u8; 16] });
-    Proposal { caller, idempotency, command: command(dice, current) }
+    Proposal { caller, idempotency, command: random_command(dice, current) }
 }
 
 /// Picks the next batch's time: usually soon, sometimes beyond every age limit, sometimes in the past.
-pub(super) fn next_ms(dice: &mut Dice, now_ms: u64) -> u64 {
+pub(super) fn random_next_time_ms(dice: &mut TestRng, now_ms: u64) -> u64 {
     match dice.below(100) {
         0 => now_ms + 700_000,
         1..=10 => now_ms + 5000,

@@ -23,7 +23,7 @@ pub(super) struct ModelEvent {
 }
 
 #[derive(Debug, Clone)]
-struct Remembered {
+struct IdempotencyRecord {
     scope: (Caller, String),
     fingerprint: [u8; 16],
     outcome: Result<Reply, Rejection>,
@@ -51,46 +51,46 @@ pub(super) struct ModelLease {
 }
 
 impl State {
-    fn start(&mut self, id: LeaseId, ttl_ms: u64, implicit: bool, label: LeaseLabel) {
+    fn start_lease(&mut self, id: LeaseId, ttl_ms: u64, implicit: bool, label: LeaseLabel) {
         self.starts += 1;
         let generation = self.starts;
         self.leases.insert(id, ModelLease { ttl_ms, implicit, remaining_ms: None, generation, label });
     }
 
     /// An implicit lease ends with its last key.
-    fn drop_unused(&mut self, id: LeaseId) {
+    fn remove_unused_implicit_lease(&mut self, id: LeaseId) {
         let is_used = self.keys.values().any(|kv| kv.lease == id);
         if !is_used && self.leases.get(&id).is_some_and(|lease| lease.implicit) {
             self.leases.remove(&id);
         }
     }
 
-    fn rehang(&mut self, key: &Bytes, lease: LeaseId) {
+    fn attach_lease(&mut self, key: &Bytes, lease: LeaseId) {
         let kv = self.keys.get_mut(key).unwrap();
         let old = std::mem::replace(&mut kv.lease, lease);
         self.written.entry((key.clone(), kv.mod_revision)).or_insert(old);
     }
 
-    fn as_written(&self, kv: KeyValue) -> KeyValue {
+    fn with_original_lease(&self, kv: KeyValue) -> KeyValue {
         let lease = self.written.get(&(kv.key.clone(), kv.mod_revision)).copied().unwrap_or(kv.lease);
         KeyValue { lease, ..kv }
     }
 
     /// Returns a version as reads see it: with its current lease while it is the newest, then with the lease it was
     /// written with.
-    fn shown(&self, kv: &KeyValue) -> KeyValue {
+    fn with_visible_lease(&self, kv: &KeyValue) -> KeyValue {
         match self.keys.get(&kv.key) {
             Some(newest) if newest.mod_revision == kv.mod_revision => newest.clone(),
-            _ => self.as_written(kv.clone()),
+            _ => self.with_original_lease(kv.clone()),
         }
     }
 
-    fn has(&self, start: LeaseStart) -> bool {
+    fn is_current_lease_generation(&self, start: LeaseStart) -> bool {
         self.leases.get(&start.id).is_some_and(|lease| lease.generation == start.generation)
     }
 }
 
-fn lease_weight(lease: &ModelLease) -> u64 {
+fn lease_quota_bytes(lease: &ModelLease) -> u64 {
     let name = lease.label.name.as_ref().map_or(0, String::len);
     (64 + name + lease.label.metadata.as_ref().map_or(0, Bytes::len)) as u64
 }
@@ -109,14 +109,14 @@ pub(super) struct Model {
     /// The keys after each revision.
     pub(super) states: BTreeMap<Revision, Keys>,
     pub(super) events: BTreeMap<Revision, Vec<ModelEvent>>,
-    remembered: Vec<Remembered>,
+    remembered: Vec<IdempotencyRecord>,
     remembered_max: usize,
     /// One bucket per second of writes: its first revision, time and superseded bytes.
     buckets: Vec<(Revision, u64, u64)>,
 }
 
 /// A transaction in progress.
-struct Run<'a> {
+struct OpenTxn<'a> {
     before: &'a Keys,
     state: State,
     main: Revision,
@@ -125,7 +125,7 @@ struct Run<'a> {
     grew: bool,
 }
 
-fn weight(kv: &KeyValue) -> u64 {
+fn key_quota_bytes(kv: &KeyValue) -> u64 {
     (64 + kv.key.len() + kv.value.len() + kv.content_type.as_ref().map_or(0, String::len)) as u64
 }
 
@@ -149,7 +149,7 @@ impl Model {
     }
 
     pub(super) fn live_bytes(&self) -> u64 {
-        self.state.keys.values().map(weight).sum()
+        self.state.keys.values().map(key_quota_bytes).sum()
     }
 
     pub(super) fn retained_bytes(&self) -> u64 {
@@ -157,15 +157,15 @@ impl Model {
     }
 
     fn lease_bytes(&self) -> u64 {
-        self.state.leases.values().map(lease_weight).sum()
+        self.state.leases.values().map(lease_quota_bytes).sum()
     }
 
-    pub(super) fn used(&self) -> u64 {
+    pub(super) fn used_bytes(&self) -> u64 {
         let remembered: u64 = self.remembered.iter().map(|record| record.bytes).sum();
         self.live_bytes() + self.retained_bytes() + self.lease_bytes() + remembered
     }
 
-    pub(super) fn remembered(&self) -> usize {
+    pub(super) fn idempotency_record_count(&self) -> usize {
         self.remembered.len()
     }
 
@@ -175,7 +175,7 @@ impl Model {
         }
         self.term = term;
         self.now_ms = self.now_ms.max(now_ms);
-        let is_old = |record: &Remembered, clock_ms: u64| clock_ms - record.at_ms > limits::IDEMPOTENCY_KEPT_MS;
+        let is_old = |record: &IdempotencyRecord, clock_ms: u64| clock_ms - record.at_ms > limits::IDEMPOTENCY_KEPT_MS;
         for _ in 0..8 {
             if self.remembered.first().is_some_and(|record| is_old(record, self.within_terms_ms)) {
                 self.remembered.remove(0);
@@ -207,7 +207,7 @@ impl Model {
         let name = if let Caller::User { name, .. } = &proposal.caller { name.len() } else { 0 };
         let bytes = (128 + 9 + name + asked.key.len() + codec::encode(&kept).unwrap().len()) as u64;
         self.remembered.retain(|record| record.scope != scope);
-        self.remembered.push(Remembered {
+        self.remembered.push(IdempotencyRecord {
             scope,
             fingerprint: asked.fingerprint,
             outcome: kept,
@@ -222,46 +222,47 @@ impl Model {
         match command {
             Command::Txn(txn) => {
                 let before = self.state.keys.clone();
-                let mut run = self.run(&before);
-                run.foresee(self, txn)?;
-                let mut reply = run.txn(self, txn, None)?;
-                let growth = run.state.keys.values().map(weight).sum::<u64>() as i128 - self.live_bytes() as i128
+                let mut run = self.begin_txn(&before);
+                run.precheck(self, txn)?;
+                let mut reply = run.run_txn(self, txn, None)?;
+                let growth = run.state.keys.values().map(key_quota_bytes).sum::<u64>() as i128
+                    - self.live_bytes() as i128
                     + i128::from(run.superseded)
-                    + run.state.leases.values().map(lease_weight).sum::<u64>() as i128
+                    + run.state.leases.values().map(lease_quota_bytes).sum::<u64>() as i128
                     - self.lease_bytes() as i128;
-                if run.grew && i128::from(self.used()) + growth > i128::from(self.quota) {
+                if run.grew && i128::from(self.used_bytes()) + growth > i128::from(self.quota) {
                     return Err(Rejection::QuotaExceeded { quota_bytes: self.quota });
                 }
-                let Run { state, events, superseded, .. } = run;
+                let OpenTxn { state, events, superseded, .. } = run;
                 self.commit(state, events, superseded);
-                stamp(&mut reply, self.revision);
+                set_reply_revision(&mut reply, self.revision);
                 Ok(Reply::Txn(reply))
             }
-            Command::LeaseGrant { id, ttl_ms } => self.grant(*id, *ttl_ms, &LeaseLabel::default()),
-            Command::LeaseGrantLabelled { id, ttl_ms, label } => self.grant(*id, *ttl_ms, label),
+            Command::LeaseGrant { id, ttl_ms } => self.grant_lease(*id, *ttl_ms, &LeaseLabel::default()),
+            Command::LeaseGrantLabelled { id, ttl_ms, label } => self.grant_lease(*id, *ttl_ms, label),
             Command::LeaseRevoke { id, reason } => {
                 if !self.state.leases.contains_key(id) {
                     return Err(Rejection::LeaseNotFound(*id));
                 }
-                let deleted = self.end(*id, *reason);
+                let deleted = self.revoke_lease(*id, *reason);
                 Ok(Reply::LeaseRevoked { deleted, revision: self.revision })
             }
             Command::LeaseExpire { term, leases } => {
-                in_term(*term, self.term)?;
+                require_current_term(*term, self.term)?;
                 let (mut ended, mut deleted) = (0, 0);
                 for start in leases {
-                    if self.state.has(*start) {
-                        deleted += self.end(start.id, DeleteReason::Expired);
+                    if self.state.is_current_lease_generation(*start) {
+                        deleted += self.revoke_lease(start.id, DeleteReason::Expired);
                         ended += 1;
                     }
                 }
                 Ok(Reply::LeasesExpired { leases: ended, deleted, revision: self.revision })
             }
             Command::LeaseCheckpoint { term, leases } => {
-                in_term(*term, self.term)?;
+                require_current_term(*term, self.term)?;
                 let mut noted = 0;
                 for LeaseRemaining { start, remaining_ms } in leases {
-                    if self.state.has(*start) {
+                    if self.state.is_current_lease_generation(*start) {
                         self.state.leases.get_mut(&start.id).unwrap().remaining_ms = Some(*remaining_ms);
                         noted += 1;
                     }
@@ -270,14 +271,14 @@ impl Model {
             }
             Command::LeaseRenew { id } => {
                 let lease = self.state.leases.get(id).cloned().ok_or(Rejection::LeaseNotFound(*id))?;
-                self.state.start(*id, lease.ttl_ms, lease.implicit, lease.label);
+                self.state.start_lease(*id, lease.ttl_ms, lease.implicit, lease.label);
                 Ok(Reply::LeaseRenewed { id: *id, ttl_ms: lease.ttl_ms, revision: self.revision })
             }
             Command::TtlSet { key, id, ttl_ms } => self.set_ttl(key, *id, *ttl_ms),
             Command::TtlClear { key } => {
                 let old = self.state.keys.get(key).ok_or_else(|| Rejection::KeyNotFound { key: key.clone() })?.lease;
-                self.state.rehang(key, 0);
-                self.state.drop_unused(old);
+                self.state.attach_lease(key, 0);
+                self.state.remove_unused_implicit_lease(old);
                 Ok(Reply::Ttl { lease: 0, ttl_ms: 0, revision: self.revision })
             }
             Command::Compact { revision } => {
@@ -311,7 +312,7 @@ impl Model {
             Command::Fenced { fences, command } => {
                 for fence in fences {
                     let first = self.first_claim(fence);
-                    if !self.holds(fence) {
+                    if !self.is_fence_held(fence) {
                         let holder = first.map(|kv| Holder { token: kv.create_revision, lease: kv.lease });
                         return Err(Rejection::Fenced { of: fence.of.clone(), token: fence.token, holder });
                     }
@@ -324,22 +325,22 @@ impl Model {
     }
 
     fn first_claim(&self, fence: &Fence) -> Option<&KeyValue> {
-        let claims = self.state.keys.values().filter(|kv| fence.of.claims().shows(&kv.key));
+        let claims = self.state.keys.values().filter(|kv| fence.of.claims_range().contains_visible(&kv.key));
         claims.min_by_key(|kv| (kv.create_revision, kv.key.clone()))
     }
 
-    fn holds(&self, fence: &Fence) -> bool {
+    fn is_fence_held(&self, fence: &Fence) -> bool {
         let first = self.first_claim(fence);
         first.is_some_and(|kv| kv.create_revision == fence.token && self.state.leases.contains_key(&kv.lease))
     }
 
-    fn grant(&mut self, id: LeaseId, ttl_ms: u64, label: &LeaseLabel) -> Result<Reply, Rejection> {
+    fn grant_lease(&mut self, id: LeaseId, ttl_ms: u64, label: &LeaseLabel) -> Result<Reply, Rejection> {
         if self.state.leases.contains_key(&id) {
             return Err(Rejection::LeaseExists(id));
         }
         let mut with = self.state.clone();
-        with.start(id, ttl_ms, false, label.clone());
-        if self.used() + lease_weight(&with.leases[&id]) > self.quota {
+        with.start_lease(id, ttl_ms, false, label.clone());
+        if self.used_bytes() + lease_quota_bytes(&with.leases[&id]) > self.quota {
             return Err(Rejection::QuotaExceeded { quota_bytes: self.quota });
         }
         self.state = with;
@@ -347,15 +348,15 @@ impl Model {
     }
 
     /// Ends a lease with its keys, at a revision of its own if it has any.
-    fn end(&mut self, id: LeaseId, reason: DeleteReason) -> u64 {
+    fn revoke_lease(&mut self, id: LeaseId, reason: DeleteReason) -> u64 {
         let before = self.state.keys.clone();
-        let mut run = self.run(&before);
+        let mut run = self.begin_txn(&before);
         let attached: Vec<Bytes> = before.values().filter(|kv| kv.lease == id).map(|kv| kv.key.clone()).collect();
         for key in &attached {
             run.delete(key, reason);
         }
         run.state.leases.remove(&id);
-        let Run { state, events, superseded, .. } = run;
+        let OpenTxn { state, events, superseded, .. } = run;
         self.commit(state, events, superseded);
         attached.len() as u64
     }
@@ -365,35 +366,35 @@ impl Model {
         let lease = match self.state.leases.get(&current) {
             Some(lease) if lease.implicit => current,
             Some(_) => return Err(Rejection::SharedLease { key: key.clone(), lease: current }),
-            None if self.used() + 64 > self.quota => {
+            None if self.used_bytes() + 64 > self.quota => {
                 return Err(Rejection::QuotaExceeded { quota_bytes: self.quota });
             }
             None if self.state.leases.contains_key(&id) => return Err(Rejection::LeaseExists(id)),
             None => id,
         };
-        self.state.start(lease, ttl_ms, true, LeaseLabel::default());
-        self.state.rehang(key, lease);
+        self.state.start_lease(lease, ttl_ms, true, LeaseLabel::default());
+        self.state.attach_lease(key, lease);
         Ok(Reply::Ttl { lease, ttl_ms, revision: self.revision })
     }
 
     /// Returns the keys at a readable revision, as a read would see them now.
-    pub(super) fn at(&self, revision: Revision) -> Option<Keys> {
-        self.seen_from(&self.state, revision)
+    pub(super) fn keys_at_revision(&self, revision: Revision) -> Option<Keys> {
+        self.keys_visible_to_txn(&self.state, revision)
     }
 
     /// Returns the keys at a revision as a transaction sees them after its writes so far: a version that it has
     /// replaced is no longer the newest.
-    fn seen_from(&self, state: &State, revision: Revision) -> Option<Keys> {
+    fn keys_visible_to_txn(&self, state: &State, revision: Revision) -> Option<Keys> {
         if revision <= 0 {
             return Some(state.keys.clone());
         }
         let keys = self.states.get(&revision).filter(|_| revision >= self.compacted)?;
-        Some(keys.iter().map(|(key, kv)| (key.clone(), state.shown(kv))).collect())
+        Some(keys.iter().map(|(key, kv)| (key.clone(), state.with_visible_lease(kv))).collect())
     }
 
-    fn run<'a>(&self, before: &'a Keys) -> Run<'a> {
+    fn begin_txn<'a>(&self, before: &'a Keys) -> OpenTxn<'a> {
         let (state, main) = (self.state.clone(), self.revision + 1);
-        Run { before, state, main, events: Vec::new(), superseded: 0, grew: false }
+        OpenTxn { before, state, main, events: Vec::new(), superseded: 0, grew: false }
     }
 
     fn commit(&mut self, state: State, events: Vec<ModelEvent>, superseded: u64) {
@@ -410,16 +411,16 @@ impl Model {
         }
     }
 
-    pub(super) fn read(&self, state: &State, op: &RangeOp) -> Result<RangeReply, Rejection> {
+    pub(super) fn read_range(&self, state: &State, op: &RangeOp) -> Result<RangeReply, Rejection> {
         let current = self.revision;
         let keys = match op.revision {
             requested if requested > current => return Err(Rejection::FutureRevision { requested, current }),
             requested if requested > 0 && requested < self.compacted => {
                 return Err(Rejection::Compacted { requested, compacted: self.compacted, current });
             }
-            revision => self.seen_from(state, revision).unwrap(),
+            revision => self.keys_visible_to_txn(state, revision).unwrap(),
         };
-        let mut found: Vec<KeyValue> = keys.values().filter(|kv| op.range.shows(&kv.key)).cloned().collect();
+        let mut found: Vec<KeyValue> = keys.values().filter(|kv| op.range.contains_visible(&kv.key)).cloned().collect();
         let count = found.len() as u64;
         if op.count_only {
             return Ok(RangeReply { kvs: vec![], count, more: false });
@@ -457,13 +458,13 @@ impl Model {
     }
 
     /// A key's readable versions, newest first.
-    pub(super) fn history(&self, key: &Bytes) -> Vec<HistoryItem> {
+    pub(super) fn key_history(&self, key: &Bytes) -> Vec<HistoryItem> {
         let mut items = Vec::new();
         let mut current = None;
         for (revision, events) in &self.events {
             let Some(event) = events.iter().find(|event| event.kv.key == *key) else { continue };
             let item = match event.kind {
-                EventKind::Put => HistoryItem::Put(self.state.shown(&event.kv), Stamp::default()),
+                EventKind::Put => HistoryItem::Put(self.state.with_visible_lease(&event.kv), Stamp::default()),
                 EventKind::Delete(reason) => {
                     HistoryItem::Delete { revision: *revision, reason, stamp: Stamp::default() }
                 }
@@ -482,41 +483,41 @@ impl Model {
 }
 
 /// A value above the limit may only become shorter.
-fn within(model: &Model, bytes: usize, before: usize) -> Result<(), Rejection> {
+fn check_value_size(model: &Model, bytes: usize, before: usize) -> Result<(), Rejection> {
     let limit = model.value_bytes_max.unwrap_or(u64::MAX);
     let allowed = bytes as u64 <= limit || bytes <= before;
     if allowed { Ok(()) } else { Err(Rejection::TooLarge { bytes: bytes as u64, limit }) }
 }
 
-fn in_term(proposed: u64, current: u64) -> Result<(), Rejection> {
+fn require_current_term(proposed: u64, current: u64) -> Result<(), Rejection> {
     if proposed == current { Ok(()) } else { Err(Rejection::StaleTerm { proposed, current }) }
 }
 
-fn stamp(reply: &mut TxnReply, revision: Revision) {
+fn set_reply_revision(reply: &mut TxnReply, revision: Revision) {
     reply.revision = revision;
     for result in &mut reply.results {
         if let OpReply::Txn(inner) = result {
-            stamp(inner, revision);
+            set_reply_revision(inner, revision);
         }
     }
 }
 
-impl Run<'_> {
+impl OpenTxn<'_> {
     /// Collects the operations that will run, flattening nested transactions.
-    fn path<'t>(&self, model: &Model, txn: &'t Txn, path: &mut Vec<&'t Op>) {
-        let succeeded = txn.compares.iter().all(|compare| self.holds(model, compare));
+    fn collect_planned_ops<'t>(&self, model: &Model, txn: &'t Txn, path: &mut Vec<&'t Op>) {
+        let succeeded = txn.compares.iter().all(|compare| self.evaluate_compare(model, compare));
         for op in if succeeded { &txn.success } else { &txn.failure } {
             match op {
-                Op::Txn(inner) => self.path(model, inner, path),
+                Op::Txn(inner) => self.collect_planned_ops(model, inner, path),
                 op => path.push(op),
             }
         }
     }
 
     /// Checks for errors up front: those of puts come first, then those of reads, and both before any others.
-    fn foresee(&self, model: &Model, txn: &Txn) -> Result<(), Rejection> {
+    fn precheck(&self, model: &Model, txn: &Txn) -> Result<(), Rejection> {
         let mut path = Vec::new();
-        self.path(model, txn, &mut path);
+        self.collect_planned_ops(model, txn, &mut path);
         let mut granted = Vec::new();
         for op in &path {
             match op {
@@ -554,23 +555,23 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn txn(&mut self, model: &Model, txn: &Txn, top: Option<u32>) -> Result<TxnReply, Rejection> {
+    fn run_txn(&mut self, model: &Model, txn: &Txn, top: Option<u32>) -> Result<TxnReply, Rejection> {
         let failed_if: Vec<u32> =
-            (0..).zip(&txn.compares).filter(|(_, c)| !self.holds(model, c)).map(|(at, _)| at).collect();
+            (0..).zip(&txn.compares).filter(|(_, c)| !self.evaluate_compare(model, c)).map(|(at, _)| at).collect();
         let succeeded = failed_if.is_empty();
         let mut results = Vec::new();
         for (position, op) in (0..).zip(if succeeded { &txn.success } else { &txn.failure }) {
-            results.push(self.op(model, op, top.unwrap_or(position))?);
+            results.push(self.apply_op(model, op, top.unwrap_or(position))?);
         }
         Ok(TxnReply { succeeded, failed_if, revision: 0, results })
     }
 
     /// Evaluates a compare against the state before the transaction.
-    fn holds(&self, model: &Model, compare: &Compare) -> bool {
+    fn evaluate_compare(&self, model: &Model, compare: &Compare) -> bool {
         if let CompareTarget::Holder(fence) = &compare.target {
-            return model.holds(fence);
+            return model.is_fence_held(fence);
         }
-        let found: Vec<&KeyValue> = self.before.values().filter(|kv| compare.range.shows(&kv.key)).collect();
+        let found: Vec<&KeyValue> = self.before.values().filter(|kv| compare.range.contains_visible(&kv.key)).collect();
         let one = |kv: Option<&KeyValue>| {
             let number = |actual: Option<i64>, wanted: i64| Some(actual.unwrap_or(0).cmp(&wanted));
             let ordering = match &compare.target {
@@ -593,13 +594,13 @@ impl Run<'_> {
         if found.is_empty() { one(None) } else { found.into_iter().all(|kv| one(Some(kv))) }
     }
 
-    fn op(&mut self, model: &Model, op: &Op, operation: u32) -> Result<OpReply, Rejection> {
+    fn apply_op(&mut self, model: &Model, op: &Op, operation: u32) -> Result<OpReply, Rejection> {
         match op {
-            Op::Txn(txn) => self.txn(model, txn, Some(operation)).map(OpReply::Txn),
-            Op::Range(range) => model.read(&self.state, range).map(OpReply::Range),
+            Op::Txn(txn) => self.run_txn(model, txn, Some(operation)).map(OpReply::Txn),
+            Op::Range(range) => model.read_range(&self.state, range).map(OpReply::Range),
             Op::Session { id, .. } if self.state.leases.contains_key(id) => Err(Rejection::LeaseExists(*id)),
             Op::Session { id, ttl_ms, label } => {
-                self.state.start(*id, *ttl_ms, true, label.clone());
+                self.state.start_lease(*id, *ttl_ms, true, label.clone());
                 self.grew = true;
                 Ok(OpReply::Session { lease: *id })
             }
@@ -631,7 +632,7 @@ impl Run<'_> {
                     (Some(old), true) => (old.value.clone(), old.content_type.clone()),
                     (None, true) => return Err(Rejection::KeyNotFound { key: put.key.clone() }),
                     (_, false) => {
-                        within(model, put.value.len(), 0)?;
+                        check_value_size(model, put.value.len(), 0)?;
                         (put.value.clone(), put.content_type.clone())
                     }
                 };
@@ -646,7 +647,7 @@ impl Run<'_> {
             }
             Op::Delete { range, prev_kv } => {
                 let found: Vec<KeyValue> =
-                    self.state.keys.values().filter(|kv| range.shows(&kv.key)).cloned().collect();
+                    self.state.keys.values().filter(|kv| range.contains_visible(&kv.key)).cloned().collect();
                 for kv in &found {
                     self.delete(&kv.key, DeleteReason::Deleted);
                 }
@@ -689,7 +690,7 @@ impl Run<'_> {
                 json_patch::merge(&mut value, &serde_json::from_slice(patch).unwrap());
                 let content_type = old.content_type.clone().or(Some("application/json".into()));
                 let value = value.to_string();
-                within(model, value.len(), old.value.len())?;
+                check_value_size(model, value.len(), old.value.len())?;
                 let kv = self.put(key, value.into(), content_type, *lease)?;
                 let prev = Some(old).filter(|_| *prev_kv);
                 Ok(OpReply::MergePatch { key: kv.key, version: kv.version, lease: kv.lease, prev })
@@ -714,7 +715,7 @@ impl Run<'_> {
                 return Err(Rejection::LeaseExists(id));
             }
             LeaseChoice::Implicit { id, ttl_ms } => {
-                self.state.start(id, ttl_ms, true, LeaseLabel::default());
+                self.state.start_lease(id, ttl_ms, true, LeaseLabel::default());
                 id
             }
         };
@@ -729,20 +730,20 @@ impl Run<'_> {
             lease,
         };
         self.state.keys.insert(key.clone(), kv.clone());
-        self.superseded += old.as_ref().map_or(0, weight);
+        self.superseded += old.as_ref().map_or(0, key_quota_bytes);
         self.grew = true;
         self.events.push(ModelEvent {
             kind: EventKind::Put,
             kv: kv.clone(),
-            prev: old.clone().map(|old| self.state.as_written(old)),
+            prev: old.clone().map(|old| self.state.with_original_lease(old)),
         });
-        self.state.drop_unused(old.map_or(0, |old| old.lease));
+        self.state.remove_unused_implicit_lease(old.map_or(0, |old| old.lease));
         Ok(kv)
     }
 
     fn delete(&mut self, key: &Bytes, reason: DeleteReason) {
         let old = self.state.keys.remove(key);
-        self.superseded += old.as_ref().map_or(0, weight) + 64 + key.len() as u64;
+        self.superseded += old.as_ref().map_or(0, key_quota_bytes) + 64 + key.len() as u64;
         let kv = KeyValue {
             key: key.clone(),
             value: Bytes::new(),
@@ -756,14 +757,14 @@ impl Run<'_> {
         self.events.push(ModelEvent {
             kind: EventKind::Delete(reason),
             kv,
-            prev: old.clone().map(|old| self.state.as_written(old)),
+            prev: old.clone().map(|old| self.state.with_original_lease(old)),
         });
-        self.state.drop_unused(old.map_or(0, |old| old.lease));
+        self.state.remove_unused_implicit_lease(old.map_or(0, |old| old.lease));
     }
 }
 
 /// Returns the keys and prefix groups of a complete listing, in the requested order.
-pub(super) fn listing<'a>(
+pub(super) fn expected_listing<'a>(
     keys: &'a Keys,
     range: &KeyRange,
     after: Revision,
@@ -771,7 +772,8 @@ pub(super) fn listing<'a>(
     order: SortOrder,
 ) -> Vec<Result<&'a KeyValue, Bytes>> {
     let mut listed: Vec<Result<&KeyValue, Bytes>> = Vec::new();
-    let found: Vec<&KeyValue> = keys.values().filter(|kv| range.shows(&kv.key) && kv.mod_revision > after).collect();
+    let found: Vec<&KeyValue> =
+        keys.values().filter(|kv| range.contains_visible(&kv.key) && kv.mod_revision > after).collect();
     for kv in found {
         let group = delimiter.and_then(|(bytes, prefix)| {
             let at = kv.key.get(prefix..)?.windows(bytes.len()).position(|window| window == bytes)?;

@@ -1,14 +1,14 @@
 //! Compares reads of the past (revision at a time, diffs, changes) and reverts with a record of every write, across
 //! compaction, trimming, restarts, and leaders whose clocks are behind log time.
 
-use super::generate::Dice;
-use super::support::{Rig, propose, put, put_with};
+use super::generate::TestRng;
+use super::support::{Rig, anonymous_proposal, put_op, put_op_with_lease};
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::{
     Caller, ChangesOp, Command, DeleteReason, DiffOp, HistoryItem, KeyRange, LeaseChoice, Op, Rejection, Reply, Revert,
     Reverted, Revision, TxnReply,
 };
-use crate::test_settings::size;
+use crate::test_settings::size_for_run;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -18,47 +18,52 @@ type Versions = BTreeMap<Revision, Option<Bytes>>;
 
 /// Every write, with its time.
 #[derive(Default)]
-struct Record {
+struct WriteLog {
     keys: BTreeMap<Bytes, Versions>,
     times: Vec<u64>,
     changes: BTreeMap<Revision, Vec<Bytes>>,
 }
 
-impl Record {
-    fn at(&self, key: &Bytes, revision: Revision) -> Option<&Bytes> {
+impl WriteLog {
+    fn value_at(&self, key: &Bytes, revision: Revision) -> Option<&Bytes> {
         self.keys.get(key)?.range(..=revision).next_back()?.1.as_ref()
     }
 
     /// Revisions begin at 1, the empty store.
-    fn revision_at(&self, at_ms: u64, oldest: Revision) -> Revision {
+    fn revision_at_time(&self, at_ms: u64, oldest: Revision) -> Revision {
         (self.times.partition_point(|time| *time <= at_ms) as Revision + 1).max(oldest)
     }
 
-    fn diff(&self, range: &KeyRange, from: Revision, to: Revision) -> Vec<(Bytes, Option<Bytes>, Option<Bytes>)> {
-        let keys = self.keys.keys().filter(|key| range.shows(key));
-        let states = keys.map(|key| (key.clone(), self.at(key, from).cloned(), self.at(key, to).cloned()));
+    fn expected_diff(
+        &self,
+        range: &KeyRange,
+        from: Revision,
+        to: Revision,
+    ) -> Vec<(Bytes, Option<Bytes>, Option<Bytes>)> {
+        let keys = self.keys.keys().filter(|key| range.contains_visible(key));
+        let states = keys.map(|key| (key.clone(), self.value_at(key, from).cloned(), self.value_at(key, to).cloned()));
         states.filter(|(_, before, after)| before != after).collect()
     }
 }
 
-struct Run {
+struct Scenario {
     rig: Rig,
-    record: Record,
-    dice: Dice,
+    record: WriteLog,
+    dice: TestRng,
     compacted: Revision,
 }
 
-impl Run {
-    fn current(&self) -> Revision {
+impl Scenario {
+    fn current_revision(&self) -> Revision {
         self.record.times.len() as Revision + 1
     }
 
     fn apply(&mut self, command: Command) -> Result<Reply, Rejection> {
-        let applied = self.rig.apply(vec![propose(command)]);
+        let applied = self.rig.apply(vec![anonymous_proposal(command)]);
         let now_ms = self.rig.machine.reader().view().now_ms();
         for revision in &applied.events {
             self.record.times.push(now_ms);
-            assert_eq!(revision.revision, self.current());
+            assert_eq!(revision.revision, self.current_revision());
             for event in revision.events.iter() {
                 let value = (event.kv.version > 0).then(|| event.kv.value.clone());
                 self.record.keys.entry(event.kv.key.clone()).or_default().insert(revision.revision, value);
@@ -68,42 +73,46 @@ impl Run {
         applied.outcomes.into_iter().next().unwrap().result
     }
 
-    fn key(&mut self) -> String {
+    fn random_key(&mut self) -> String {
         let number = self.dice.below(KEYS);
         // Half of the writes go to a few hot keys.
         let number = if self.dice.one_in(2) { number % 5 } else { number };
         format!("{}/{}", ["app", "app/db", "web"][number as usize % 3], number)
     }
 
-    fn range(&mut self) -> KeyRange {
+    fn random_range(&mut self) -> KeyRange {
         let prefix = self.dice.pick(&["", "app/", "app/db/", "web/1", "nothing"]);
         KeyRange::prefix(prefix)
     }
 
-    fn readable(&mut self) -> Revision {
+    fn random_readable_revision(&mut self) -> Revision {
         let oldest = self.compacted.max(1);
-        oldest + self.dice.below((self.current() - oldest) as u64 + 1) as Revision
+        oldest + self.dice.below((self.current_revision() - oldest) as u64 + 1) as Revision
     }
 
-    fn step(&mut self) {
+    fn apply_random_write(&mut self) {
         // The leader's clock may be behind what was applied: log time does not go back.
         self.rig.now_ms = match self.dice.below(50) {
             0 => self.rig.now_ms.saturating_sub(5_000),
             1 => self.rig.now_ms + 60_000,
             few => self.rig.now_ms + few % 3,
         };
-        let (key, other) = (self.key(), self.key());
+        let (key, other) = (self.random_key(), self.random_key());
         let value = self.dice.below(4).to_string();
         match self.dice.below(100) {
-            0..70 => drop(self.apply(one(put(&key, &value)))),
-            70..80 => drop(self.apply(one(Op::Delete { range: KeyRange::key(key), prev_kv: false }))),
+            0..70 => drop(self.apply(single_op_txn(put_op(&key, &value)))),
+            70..80 => drop(self.apply(single_op_txn(Op::Delete { range: KeyRange::key(key), prev_kv: false }))),
             80..90 if key != other => {
-                let ops = vec![put(&key, &value), put(&other, "both")];
+                let ops = vec![put_op(&key, &value), put_op(&other, "both")];
                 self.apply(Command::Txn(crate::model::Txn { success: ops, ..Default::default() })).unwrap();
             }
             90 => {
                 let id = self.dice.next() as i64 & i64::MAX;
-                drop(self.apply(one(put_with(&key, "leased", LeaseChoice::Implicit { id, ttl_ms: 5000 }))));
+                drop(self.apply(single_op_txn(put_op_with_lease(
+                    &key,
+                    "leased",
+                    LeaseChoice::Implicit { id, ttl_ms: 5000 },
+                ))));
                 if self.dice.one_in(2) {
                     drop(self.apply(Command::LeaseRevoke { id, reason: DeleteReason::Expired }));
                 }
@@ -112,30 +121,35 @@ impl Run {
         }
     }
 
-    fn compact(&mut self) {
-        let revision = self.readable();
+    fn compact_randomly(&mut self) {
+        let revision = self.random_readable_revision();
         if let Ok(Reply::Compact { compacted_revision, .. }) = self.apply(Command::Compact { revision }) {
             self.compacted = compacted_revision;
         }
         if self.dice.one_in(2) {
-            self.rig.trim();
+            self.rig.trim_fully();
         }
     }
 
-    fn check(&mut self) {
+    fn check_historical_reads(&mut self) {
         let view = self.rig.machine.reader().view();
         let oldest = self.compacted.max(1);
         let times = &self.record.times;
         let at_ms = times[self.dice.below(times.len() as u64) as usize] + self.dice.below(3) - 1;
-        assert_eq!(view.revision_at(at_ms).unwrap(), self.record.revision_at(at_ms, oldest), "at {at_ms}");
-        let (range, from, to) = (self.range(), self.readable(), self.readable());
-        let told = self.diff(&range, from, to);
-        assert_eq!(told, self.record.diff(&range, from, to), "{range:?} from {from} to {to}");
+        assert_eq!(view.revision_at(at_ms).unwrap(), self.record.revision_at_time(at_ms, oldest), "at {at_ms}");
+        let (range, from, to) = (self.random_range(), self.random_readable_revision(), self.random_readable_revision());
+        let told = self.read_paged_diff(&range, from, to);
+        assert_eq!(told, self.record.expected_diff(&range, from, to), "{range:?} from {from} to {to}");
         self.check_changes(&range);
     }
 
     /// Reads a diff in small pages.
-    fn diff(&mut self, range: &KeyRange, from: Revision, to: Revision) -> Vec<(Bytes, Option<Bytes>, Option<Bytes>)> {
+    fn read_paged_diff(
+        &mut self,
+        range: &KeyRange,
+        from: Revision,
+        to: Revision,
+    ) -> Vec<(Bytes, Option<Bytes>, Option<Bytes>)> {
         let view = self.rig.machine.reader().view();
         let limit = 1 + self.dice.below(40);
         let mut op = DiffOp { range: range.clone(), from, to, resume: None, limit, bytes_max: 4096 };
@@ -156,7 +170,7 @@ impl Run {
 
     fn check_changes(&mut self, range: &KeyRange) {
         let view = self.rig.machine.reader().view();
-        let before = Some((self.readable(), 0)).filter(|_| self.dice.one_in(2));
+        let before = Some((self.random_readable_revision(), 0)).filter(|_| self.dice.one_in(2));
         let mut op = ChangesOp { range: range.clone(), before, limit: 1 + self.dice.below(20), keys_only: false };
         let mut told = Vec::new();
         while told.len() < 60 {
@@ -174,26 +188,26 @@ impl Run {
         let kept = self.record.changes.range(self.compacted..below).rev();
         let changes = kept.flat_map(|(revision, keys)| keys.iter().rev().map(|key| (*revision, key.clone())));
         // Versions that were superseded at the compacted revision itself are not reported.
-        let wanted: Vec<_> = changes.filter(|(_, key)| range.shows(key)).take(told.len()).collect();
+        let wanted: Vec<_> = changes.filter(|(_, key)| range.contains_visible(key)).take(told.len()).collect();
         assert_eq!(told, wanted, "{range:?} before {before:?}");
     }
 
     /// Reverts a random range to an earlier revision. The record does not track leases, so leased keys are reverted
     /// too.
-    fn revert(&mut self) {
-        let (range, to, seen) = (self.range(), self.readable(), self.current());
-        let changes = self.record.diff(&range, seen, to).into_iter();
+    fn revert_randomly(&mut self) {
+        let (range, to, seen) = (self.random_range(), self.random_readable_revision(), self.current_revision());
+        let changes = self.record.expected_diff(&range, seen, to).into_iter();
         let changes =
             changes.map(|(key, _, value)| Reverted { key, value: value.map(|value| (value, None)) }).collect();
         if self.dice.one_in(4) {
-            self.step();
+            self.apply_random_write();
         }
-        let changed = self.record.diff(&range, seen, self.current());
+        let changed = self.record.expected_diff(&range, seen, self.current_revision());
         let command = Command::Revert(Revert { range: range.clone(), seen, leased: true, changes });
         match self.apply(command) {
             Ok(Reply::Reverted { revision, .. }) => {
                 assert!(changed.is_empty(), "{changed:?} was written since {seen}");
-                assert_eq!(self.record.diff(&range, revision, to), []);
+                assert_eq!(self.record.expected_diff(&range, revision, to), []);
             }
             Err(Rejection::ChangedMeanwhile { key, revision }) => {
                 assert!(revision > seen && self.record.keys[&key].contains_key(&revision));
@@ -203,42 +217,42 @@ impl Run {
     }
 }
 
-fn one(op: Op) -> Command {
+fn single_op_txn(op: Op) -> Command {
     Command::Txn(crate::model::Txn { success: vec![op], ..Default::default() })
 }
 
 #[test]
-fn any_instant_difference_and_revert_is_as_it_was_recorded() {
+fn time_lookups_diffs_and_reverts_match_the_recorded_writes() {
     let mut rig = Rig::new();
-    rig.command(Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
-    let mut run = Run { rig, record: Record::default(), dice: Dice(7), compacted: 0 };
-    run.apply(one(put("app/first", "1"))).unwrap();
-    for operation in 1..=size("TENURE_HISTORY_OPERATIONS", 4_000, 10_000) {
-        run.step();
+    rig.apply_command(Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
+    let mut run = Scenario { rig, record: WriteLog::default(), dice: TestRng(7), compacted: 0 };
+    run.apply(single_op_txn(put_op("app/first", "1"))).unwrap();
+    for operation in 1..=size_for_run("TENURE_HISTORY_OPERATIONS", 4_000, 10_000) {
+        run.apply_random_write();
         if operation % 25 == 0 {
-            run.check();
+            run.check_historical_reads();
         }
         if operation % 90 == 0 {
-            run.revert();
+            run.revert_randomly();
         }
         if operation % 1500 == 0 {
-            run.compact();
+            run.compact_randomly();
         }
         if operation % 4000 == 0 {
-            run.rig = run.rig.restored();
-            run.check();
+            run.rig = run.rig.restore_copy();
+            run.check_historical_reads();
         }
     }
-    assert!(run.current() > 1000);
+    assert!(run.current_revision() > 1000);
 }
 
 #[test]
-fn a_revert_leaves_alone_what_hangs_on_leases_and_is_refused_if_somebody_else_was_there() {
+fn revert_ignores_leased_keys_and_rejects_concurrent_changes() {
     let mut rig = Rig::new();
     rig.put("app/a", "old");
     let then = rig.put("app/b", "old");
     let lease = |id| LeaseChoice::Implicit { id, ttl_ms: 5000 };
-    rig.ops(vec![put("app/a", "new"), put_with("app/live", "1", lease(7))]).unwrap();
+    rig.apply_ops(vec![put_op("app/a", "new"), put_op_with_lease("app/live", "1", lease(7))]).unwrap();
     let seen = rig.machine.reader().view().revision();
     let back = |changes: &[(&str, Option<&str>)], leased| {
         let value = |value: &str| (Bytes::copy_from_slice(value.as_bytes()), None);
@@ -251,64 +265,70 @@ fn a_revert_leaves_alone_what_hangs_on_leases_and_is_refused_if_somebody_else_wa
     };
     let changes = [("app/a", Some("old"))];
     // Updating, expiring or creating a leased key does not block the revert, unless the revert includes leased keys.
-    rig.ops(vec![put_with("app/live", "2", LeaseChoice::Keep), put_with("app/other", "1", lease(8))]).unwrap();
-    rig.command(Command::LeaseRevoke { id: 7, reason: DeleteReason::Expired }).unwrap();
-    let refused = rig.command(back(&changes, true));
+    rig.apply_ops(vec![
+        put_op_with_lease("app/live", "2", LeaseChoice::Keep),
+        put_op_with_lease("app/other", "1", lease(8)),
+    ])
+    .unwrap();
+    rig.apply_command(Command::LeaseRevoke { id: 7, reason: DeleteReason::Expired }).unwrap();
+    let refused = rig.apply_command(back(&changes, true));
     assert!(matches!(refused, Err(Rejection::ChangedMeanwhile { .. })), "{refused:?}");
-    let Ok(Reply::Reverted { written: 1, deleted: 0, revision }) = rig.command(back(&changes, false)) else { panic!() };
+    let Ok(Reply::Reverted { written: 1, deleted: 0, revision }) = rig.apply_command(back(&changes, false)) else {
+        panic!()
+    };
     assert_eq!(revision, then + 4);
     // Now `app/a` itself has changed since `seen`.
-    let refused = rig.command(back(&changes, false));
+    let refused = rig.apply_command(back(&changes, false));
     assert_eq!(refused, Err(Rejection::ChangedMeanwhile { key: "app/a".into(), revision }));
     for wrong in [back(&[("app/b", None), ("app/a", None)], false), back(&[("web", None)], false)] {
-        assert!(matches!(rig.command(wrong), Err(Rejection::Invalid { .. })));
+        assert!(matches!(rig.apply_command(wrong), Err(Rejection::Invalid { .. })));
     }
 }
 
 #[test]
-fn a_revert_is_whole_or_not_at_all() {
+fn revert_is_atomic() {
     let mut rig = Rig::new();
     rig.put("a", "1");
     rig.put("b", "1");
     let seen = rig.machine.reader().view().revision();
     let (before, large) = (rig.machine.state_hash(), Bytes::from(vec![b'x'; 1000]));
-    rig.command(Command::SetQuota { bytes: 800 }).unwrap();
+    rig.apply_command(Command::SetQuota { bytes: 800 }).unwrap();
     let full = rig.machine.state_hash();
     let changes =
         vec![Reverted { key: "a".into(), value: None }, Reverted { key: "b".into(), value: Some((large, None)) }];
     let command = Command::Revert(Revert { range: KeyRange::all(), seen, leased: false, changes });
-    assert_eq!(rig.command(command), Err(Rejection::QuotaExceeded { quota_bytes: 800 }));
+    assert_eq!(rig.apply_command(command), Err(Rejection::QuotaExceeded { quota_bytes: 800 }));
     assert!(rig.machine.state_hash() == full && before != full);
-    let Ok(TxnReply { revision, .. }) = rig.ops(vec![super::support::get("a")]) else { panic!() };
+    let Ok(TxnReply { revision, .. }) = rig.apply_ops(vec![super::support::get_op("a")]) else { panic!() };
     assert_eq!(revision, seen);
 }
 
 #[test]
-fn what_is_tried_out_leaves_no_trace() {
+fn dry_run_does_not_change_the_state() {
     let mut rig = Rig::new();
     rig.put("a", "1");
     let view = rig.machine.reader().view();
     let (hash, held) = (rig.machine.state_hash(), view.stats().cached_value_bytes);
-    let txn = vec![put("a", "2"), put("b", "3")];
+    let txn = vec![put_op("a", "2"), put_op("b", "3")];
     let command = Command::Txn(crate::model::Txn { success: txn, ..Default::default() });
-    let trial = view.try_out(&propose(command.clone()), 0).unwrap();
+    let trial = view.dry_run(&anonymous_proposal(command.clone()), 0).unwrap();
     assert_eq!(trial.events[0].events.len(), 2);
     let view = rig.machine.reader().view();
     assert_eq!((rig.machine.state_hash(), view.stats().cached_value_bytes), (hash, held));
-    assert_eq!(trial.outcome.result, rig.command(command), "it says what would happen");
-    assert!(view.try_out(&propose(Command::Compact { revision: 9 }), 0).unwrap().outcome.result.is_err());
+    assert_eq!(trial.outcome.result, rig.apply_command(command), "it says what would happen");
+    assert!(view.dry_run(&anonymous_proposal(Command::Compact { revision: 9 }), 0).unwrap().outcome.result.is_err());
 }
 
 /// With this many keys, small pages come from the stored history and one large page comes from the index.
 #[test]
-fn small_pages_of_a_long_log_add_up_to_the_whole() {
+fn small_pages_of_changes_add_up_to_one_large_page() {
     let mut rig = Rig::new();
     for writes in 1..60 {
-        rig.ops((0..writes).map(|at| put(&format!("{}/{writes}/{at}", at % 2), "v")).collect()).unwrap();
+        rig.apply_ops((0..writes).map(|at| put_op(&format!("{}/{writes}/{at}", at % 2), "v")).collect()).unwrap();
     }
     rig.delete(KeyRange::prefix("0/"));
-    rig.command(Command::Compact { revision: 10 }).unwrap();
-    rig.trim();
+    rig.apply_command(Command::Compact { revision: 10 }).unwrap();
+    rig.trim_fully();
     let view = rig.machine.reader().view();
     let read = |before, limit| {
         view.changes(&Caller::System, &ChangesOp { range: KeyRange::prefix("0/"), before, limit, keys_only: false })

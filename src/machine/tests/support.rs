@@ -1,6 +1,6 @@
 //! Test support: a machine on an in-memory engine, and helpers that build requests.
 
-use crate::machine::image::restore::Restored;
+use crate::machine::image::restore::RestoredMachines;
 use crate::machine::{Applied, Machine, Options, Outcome, TrimStep};
 use crate::machine::{Machines, Spill, Verified};
 use crate::model::{
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-pub(super) fn store() -> Arc<BlockStore> {
+pub(super) fn new_block_store() -> Arc<BlockStore> {
     let fatal = Arc::new(|fault: &Fault| panic!("the block store failed: {fault}"));
     Arc::new(BlockStore::new(Arc::new(MemoryEngine::new()), BlockOptions::new(fatal)).unwrap())
 }
@@ -32,11 +32,11 @@ pub(super) struct Rig {
 
 impl Rig {
     pub(super) fn new() -> Self {
-        Self::with(Options::default())
+        Self::with_options(Options::default())
     }
 
-    pub(super) fn with(options: Options) -> Self {
-        Self { machine: Machine::new(store(), &options), term: 1, index: 0, now_ms: 1_000_000, options }
+    pub(super) fn with_options(options: Options) -> Self {
+        Self { machine: Machine::new(new_block_store(), &options), term: 1, index: 0, now_ms: 1_000_000, options }
     }
 
     pub(super) fn apply(&mut self, proposals: Vec<Proposal>) -> Applied {
@@ -46,54 +46,54 @@ impl Rig {
         self.machine.apply(at, &batch).unwrap()
     }
 
-    pub(super) fn outcome(&mut self, command: Command) -> Outcome {
-        self.apply(vec![propose(command)]).outcomes.remove(0)
+    pub(super) fn apply_for_outcome(&mut self, command: Command) -> Outcome {
+        self.apply(vec![anonymous_proposal(command)]).outcomes.remove(0)
     }
 
-    pub(super) fn command(&mut self, command: Command) -> Result<Reply, Rejection> {
-        self.outcome(command).result
+    pub(super) fn apply_command(&mut self, command: Command) -> Result<Reply, Rejection> {
+        self.apply_for_outcome(command).result
     }
 
-    pub(super) fn txn(&mut self, txn: Txn) -> Result<TxnReply, Rejection> {
-        match self.command(Command::Txn(txn))? {
+    pub(super) fn apply_txn(&mut self, txn: Txn) -> Result<TxnReply, Rejection> {
+        match self.apply_command(Command::Txn(txn))? {
             Reply::Txn(reply) => Ok(reply),
             other => panic!("a transaction was answered {other:?}"),
         }
     }
 
-    pub(super) fn ops(&mut self, ops: Vec<Op>) -> Result<TxnReply, Rejection> {
-        self.txn(Txn { success: ops, ..Txn::default() })
+    pub(super) fn apply_ops(&mut self, ops: Vec<Op>) -> Result<TxnReply, Rejection> {
+        self.apply_txn(Txn { success: ops, ..Txn::default() })
     }
 
     /// Puts a key and returns the revision.
     pub(super) fn put(&mut self, key: &str, value: &str) -> Revision {
-        self.ops(vec![put(key, value)]).unwrap().revision
+        self.apply_ops(vec![put_op(key, value)]).unwrap().revision
     }
 
     pub(super) fn delete(&mut self, range: KeyRange) -> Revision {
-        self.ops(vec![Op::Delete { range, prev_kv: false }]).unwrap().revision
+        self.apply_ops(vec![Op::Delete { range, prev_kv: false }]).unwrap().revision
     }
 
-    pub(super) fn trim(&mut self) {
+    pub(super) fn trim_fully(&mut self) {
         while self.machine.trim_step(3).unwrap() {}
     }
 
-    pub(super) fn range(&self, op: &RangeOp) -> crate::model::RangeReply {
+    pub(super) fn read_range(&self, op: &RangeOp) -> crate::model::RangeReply {
         self.machine.reader().view().range(&Caller::Anonymous, op).unwrap()
     }
 
-    pub(super) fn blocks(&self) -> Vec<Bytes> {
-        blocks(&self.machine)
+    pub(super) fn image_blocks(&self) -> Vec<Bytes> {
+        image_blocks(&self.machine)
     }
 
-    pub(super) fn restored(&self) -> Self {
-        let machine = restore(&self.options, self.blocks()).unwrap();
+    pub(super) fn restore_copy(&self) -> Self {
+        let machine = restore_machine(&self.options, self.image_blocks()).unwrap();
         Self { machine, options: self.options.clone(), ..*self }
     }
 }
 
 /// Returns the machine of `default`, whether or not its table lists other namespaces.
-fn first(restored: Restored) -> Machine {
+fn into_default_machine(restored: RestoredMachines) -> Machine {
     restored.machines.into_iter().next().unwrap().1
 }
 
@@ -103,16 +103,16 @@ impl Machine {
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
-        Restored::from(None, store, options, blocks).map(first)
+        RestoredMachines::load(None, store, options, blocks).map(into_default_machine)
     }
 
-    pub(super) fn restore_over(
+    pub(super) fn restore_from_file(
         file: SnapshotBytes,
         store: Arc<BlockStore>,
         options: &Options,
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
     ) -> Result<Self, Fault> {
-        Restored::from(Some(file), store, options, blocks).map(first)
+        RestoredMachines::load(Some(file), store, options, blocks).map(into_default_machine)
     }
 
     /// Runs one complete trim step. Returns true if more work is ready now.
@@ -126,12 +126,12 @@ impl Machine {
     }
 
     /// Whether anything is left to trim, possibly only after readers release it.
-    pub(super) fn trim_pending(&self) -> bool {
-        self.values.trimmed() < self.root.numbers.compacted
+    pub(super) fn has_pending_trim(&self) -> bool {
+        self.values.trimmed_revision() < self.root.numbers.compacted
     }
 }
 
-pub(super) fn blocks(machine: &Machine) -> Vec<Bytes> {
+pub(super) fn image_blocks(machine: &Machine) -> Vec<Bytes> {
     let mut blocks = Vec::new();
     let mut keep = |block: &[u8]| {
         blocks.push(Bytes::copy_from_slice(block));
@@ -142,11 +142,11 @@ pub(super) fn blocks(machine: &Machine) -> Vec<Bytes> {
 }
 
 /// Restores a machine from blocks in memory and from a file, and checks that both agree.
-pub(super) fn restore(options: &Options, blocks: Vec<Bytes>) -> Result<Machine, Fault> {
-    let file = snapshot_of(&blocks);
-    check_streaming_agrees(options, &blocks);
-    let from_memory = Machine::restore(store(), options, blocks.into_iter().map(Ok));
-    let from_file = Machine::restore_over(file.bytes(), store(), options, file);
+pub(super) fn restore_machine(options: &Options, blocks: Vec<Bytes>) -> Result<Machine, Fault> {
+    let file = write_snapshot_file(&blocks);
+    assert_verify_agrees_with_restore(options, &blocks);
+    let from_memory = Machine::restore(new_block_store(), options, blocks.into_iter().map(Ok));
+    let from_file = Machine::restore_from_file(file.random_access_handle(), new_block_store(), options, file);
     let [memory, file] = [&from_memory, &from_file].map(|restored| restored.as_ref().map(Machine::state_hash));
     assert_eq!(format!("{memory:?}"), format!("{file:?}"));
     from_file
@@ -167,38 +167,39 @@ impl Spill for MemorySpill {
 }
 
 /// Checking an image as a stream must accept, refuse and report the same as loading it.
-pub(super) fn check_streaming_agrees(options: &Options, blocks: &[Bytes]) {
+pub(super) fn assert_verify_agrees_with_restore(options: &Options, blocks: &[Bytes]) {
     let read = || blocks.iter().cloned().map(Ok);
-    let loaded = Machines::restore(store(), options, read()).ok();
-    let loaded = loaded.map(|all| Verified { applied: all.applied(), state_hash: all.state_hash(), keys: all.keys() });
-    assert_eq!(Machines::verify(store(), options, read(), &mut MemorySpill::default()).ok(), loaded);
+    let loaded = Machines::restore(new_block_store(), options, read()).ok();
+    let loaded =
+        loaded.map(|all| Verified { applied: all.applied(), state_hash: all.state_hash(), keys: all.count_keys() });
+    assert_eq!(Machines::verify(new_block_store(), options, read(), &mut MemorySpill::default()).ok(), loaded);
 }
 
-pub(super) fn snapshot_of(blocks: &[Bytes]) -> SnapshotReader {
+pub(super) fn write_snapshot_file(blocks: &[Bytes]) -> SnapshotReader {
     let snapshots = SnapshotStore::open(Arc::new(SimDisk::new()), "/snapshot").unwrap();
     let last = LogPosition { term: 1, node: 1, index: 1 };
     let (membership, extra) = (Bytes::new(), Bytes::new());
     let meta = SnapshotMeta { cluster_id: 1, last, membership, revision: 1, created_wall_ms: 0, extra };
-    let mut writer = snapshots.begin(meta).unwrap();
+    let mut writer = snapshots.begin_snapshot(meta).unwrap();
     blocks.iter().for_each(|block| writer.write_block(block).unwrap());
     writer.finish().unwrap();
     snapshots.newest_verified().unwrap().snapshot.unwrap().1
 }
 
-pub(super) fn propose(command: Command) -> Proposal {
+pub(super) fn anonymous_proposal(command: Command) -> Proposal {
     Proposal { caller: Caller::Anonymous, idempotency: None, command }
 }
 
-pub(super) fn keyed(key: &str, fingerprint: u8, command: Command) -> Proposal {
+pub(super) fn idempotent_proposal(key: &str, fingerprint: u8, command: Command) -> Proposal {
     let idempotency = Some(Idempotency { key: key.into(), fingerprint: [fingerprint; 16] });
     Proposal { caller: Caller::Anonymous, idempotency, command }
 }
 
-pub(super) fn put(key: &str, value: &str) -> Op {
-    put_with(key, value, LeaseChoice::Detach)
+pub(super) fn put_op(key: &str, value: &str) -> Op {
+    put_op_with_lease(key, value, LeaseChoice::Detach)
 }
 
-pub(super) fn put_with(key: &str, value: &str, lease: LeaseChoice) -> Op {
+pub(super) fn put_op_with_lease(key: &str, value: &str, lease: LeaseChoice) -> Op {
     Op::Put(PutOp {
         key: Bytes::copy_from_slice(key.as_bytes()),
         value: Bytes::copy_from_slice(value.as_bytes()),
@@ -209,19 +210,19 @@ pub(super) fn put_with(key: &str, value: &str, lease: LeaseChoice) -> Op {
     })
 }
 
-pub(super) fn delete(key: &str) -> Op {
-    Op::Delete { range: single(key), prev_kv: true }
+pub(super) fn delete_op(key: &str) -> Op {
+    Op::Delete { range: single_key_range(key), prev_kv: true }
 }
 
-pub(super) fn get(key: &str) -> Op {
-    Op::Range(RangeOp::newest(single(key)))
+pub(super) fn get_op(key: &str) -> Op {
+    Op::Range(RangeOp::at_latest_revision(single_key_range(key)))
 }
 
-pub(super) fn single(key: &str) -> KeyRange {
+pub(super) fn single_key_range(key: &str) -> KeyRange {
     KeyRange::key(Bytes::copy_from_slice(key.as_bytes()))
 }
 
-pub(super) fn add(key: &str, by: i64) -> Op {
+pub(super) fn add_op(key: &str, by: i64) -> Op {
     Op::Add {
         key: Bytes::copy_from_slice(key.as_bytes()),
         by,
@@ -233,10 +234,10 @@ pub(super) fn add(key: &str, by: i64) -> Op {
     }
 }
 
-pub(super) fn compare(key: &str, op: CompareOp, target: CompareTarget) -> Compare {
-    Compare { range: single(key), op, target }
+pub(super) fn build_compare(key: &str, op: CompareOp, target: CompareTarget) -> Compare {
+    Compare { range: single_key_range(key), op, target }
 }
 
-pub(super) fn txn(compares: Vec<Compare>, success: Vec<Op>, failure: Vec<Op>) -> Txn {
+pub(super) fn build_txn(compares: Vec<Compare>, success: Vec<Op>, failure: Vec<Op>) -> Txn {
     Txn { compares, success, failure }
 }

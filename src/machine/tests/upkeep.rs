@@ -5,35 +5,37 @@ use crate::machine::TrimStep;
 use crate::model::{Caller, Command, DeleteReason, EventKind, KeyRange, LeaseChoice, RangeOp, Rejection, Reply, Txn};
 
 #[test]
-fn former_values_are_at_hand_once_they_are_asked_for() {
+fn previous_values_are_cached_after_the_first_request() {
     let mut rig = Rig::new();
     let first = rig.put("a", "1");
     let second = rig.put("a", "2");
     let values = rig.machine.root.values.clone();
     let view = rig.machine.reader().view();
     let prev = view.events(second, 1).unwrap()[0].events[0].prev.unwrap();
-    assert_eq!(view.record(prev).unwrap().value, "1", "from the store");
+    assert_eq!(view.read_previous_version(prev).unwrap().value, "1", "from the store");
     let third = rig.put("a", "3");
-    assert!(values.former(first, 0).is_none(), "nobody had asked yet");
-    assert_eq!(values.former(second, 0).unwrap().slot.get().unwrap(), "2");
+    assert!(values.find_superseded(first, 0).is_none(), "nobody had asked yet");
+    assert_eq!(values.find_superseded(second, 0).unwrap().slot.get().unwrap(), "2");
     let view = rig.machine.reader().view();
     let prev = view.events(third, 1).unwrap()[0].events[0].prev.unwrap();
-    assert_eq!(view.record(prev).unwrap().value, "2");
+    assert_eq!(view.read_previous_version(prev).unwrap().value, "2");
 }
 
 #[test]
-fn compaction_follows_etcd() {
+fn compaction_matches_etcd_semantics() {
     let mut rig = Rig::new();
     for value in ["1", "2", "3"] {
         rig.put("a", value);
     }
     let compact = |revision| Command::Compact { revision };
-    assert!(matches!(rig.command(compact(5)), Err(Rejection::FutureRevision { .. })));
-    rig.command(compact(3)).unwrap();
-    assert!(matches!(rig.command(compact(3)), Err(Rejection::Compacted { compacted: 3, .. })));
-    assert!(matches!(rig.command(compact(2)), Err(Rejection::Compacted { .. })));
+    assert!(matches!(rig.apply_command(compact(5)), Err(Rejection::FutureRevision { .. })));
+    rig.apply_command(compact(3)).unwrap();
+    assert!(matches!(rig.apply_command(compact(3)), Err(Rejection::Compacted { compacted: 3, .. })));
+    assert!(matches!(rig.apply_command(compact(2)), Err(Rejection::Compacted { .. })));
     let view = rig.machine.reader().view();
-    let read = |revision| view.range(&Caller::Anonymous, &RangeOp { revision, ..RangeOp::newest(single("a")) });
+    let read = |revision| {
+        view.range(&Caller::Anonymous, &RangeOp { revision, ..RangeOp::at_latest_revision(single_key_range("a")) })
+    };
     assert!(read(2).is_err());
     assert_eq!(read(3).unwrap().kvs[0].value, "2", "the compacted revision itself stays readable");
     assert!(view.events(2, 10).is_err());
@@ -41,35 +43,35 @@ fn compaction_follows_etcd() {
 }
 
 #[test]
-fn compaction_at_a_delete_keeps_later_events_and_their_former_state() {
+fn compaction_at_a_delete_keeps_later_events_and_previous_values() {
     let mut rig = Rig::new();
     rig.put("a", "1");
-    let deleted = rig.delete(single("a"));
+    let deleted = rig.delete(single_key_range("a"));
     rig.put("a", "2");
     rig.put("a", "3");
-    rig.command(Command::Compact { revision: deleted }).unwrap();
-    rig.trim();
+    rig.apply_command(Command::Compact { revision: deleted }).unwrap();
+    rig.trim_fully();
     let view = rig.machine.reader().view();
     let events = view.events(deleted + 1, 10).unwrap();
     assert_eq!(events.len(), 2);
     assert_eq!(events[0].events[0].prev, None);
     let prev = events[1].events[0].prev.unwrap();
-    assert_eq!(view.record(prev).unwrap().value, "2");
+    assert_eq!(view.read_previous_version(prev).unwrap().value, "2");
 }
 
 /// A delete at exactly the compacted revision is reported until the next compaction, by this member and by one restored
 /// from its image, whether or not later writes exist. etcd lost it in #18089 and #19179.
 #[test]
-fn issue_19179_a_delete_at_the_compacted_revision_is_told_until_the_next() {
+fn issue_19179_delete_at_the_compacted_revision_is_still_reported() {
     for later in [false, true] {
         let mut rig = Rig::new();
         rig.put("a", "1");
         rig.put("b", "1");
-        let deleted = rig.delete(single("a"));
+        let deleted = rig.delete(single_key_range("a"));
         if later {
             rig.put("a", "2");
         }
-        rig.command(Command::Compact { revision: deleted }).unwrap();
+        rig.apply_command(Command::Compact { revision: deleted }).unwrap();
         let told = |rig: &Rig| {
             let events = rig.machine.reader().view().events(deleted, 1).unwrap();
             let event = &events[0].events[0];
@@ -77,13 +79,13 @@ fn issue_19179_a_delete_at_the_compacted_revision_is_told_until_the_next() {
             assert_eq!(event.prev, None, "the state before it may not be told any more");
         };
         told(&rig);
-        rig.trim();
+        rig.trim_fully();
         told(&rig);
-        told(&rig.restored());
+        told(&rig.restore_copy());
         assert!(rig.machine.reader().view().events(deleted - 1, 10).is_err());
         let next = rig.put("b", "2");
-        rig.command(Command::Compact { revision: next }).unwrap();
-        rig.trim();
+        rig.apply_command(Command::Compact { revision: next }).unwrap();
+        rig.trim_fully();
         let view = rig.machine.reader().view();
         assert!(view.events(deleted, 10).is_err());
         assert_eq!(view.stats().indexed_keys, 1 + u64::from(later), "the tombstone is gone with its key");
@@ -97,18 +99,18 @@ fn issue_17780_the_revision_outlives_the_compaction_of_its_deletes() {
     let mut rig = Rig::new();
     rig.put("a", "1");
     rig.put("b", "1");
-    rig.delete(single("b"));
-    let newest = rig.delete(single("a"));
+    rig.delete(single_key_range("b"));
+    let newest = rig.delete(single_key_range("a"));
     for steps in 0..5 {
         if steps == 1 {
-            rig.command(Command::Compact { revision: newest }).unwrap();
+            rig.apply_command(Command::Compact { revision: newest }).unwrap();
         }
         if steps > 1 {
             rig.machine.trim_step(1).unwrap();
         }
-        assert_eq!(rig.restored().machine.reader().view().revision(), newest, "after {steps} steps");
+        assert_eq!(rig.restore_copy().machine.reader().view().revision(), newest, "after {steps} steps");
     }
-    rig = rig.restored();
+    rig = rig.restore_copy();
     assert_eq!(rig.put("c", "1"), newest + 1);
 }
 
@@ -122,7 +124,7 @@ fn readers_keep_their_handle_when_an_image_is_installed() {
     }
     let reader = rig.machine.reader();
     let before = reader.view();
-    rig.machine.install(restore(&other.options, other.blocks()).unwrap());
+    rig.machine.install(restore_machine(&other.options, other.image_blocks()).unwrap());
     assert_eq!(reader.view().state_hash(), other.machine.reader().view().state_hash());
     assert!(reader.view().get(&Caller::Anonymous, &"b".into(), 0).unwrap().is_some());
     assert!(before.get(&Caller::Anonymous, &"a".into(), 0).unwrap().is_some(), "an old view goes on");
@@ -132,11 +134,11 @@ fn readers_keep_their_handle_when_an_image_is_installed() {
 }
 
 #[test]
-fn readers_see_whole_batches_and_never_a_hole() {
+fn concurrent_readers_see_whole_batches_and_no_missing_data() {
     let mut rig = Rig::new();
     rig.options.value_cache_bytes = 1000;
-    rig.machine = crate::machine::Machine::new(store(), &rig.options);
-    rig.ops(vec![put("a", "0"), put("b", "0")]).unwrap();
+    rig.machine = crate::machine::Machine::new(new_block_store(), &rig.options);
+    rig.apply_ops(vec![put_op("a", "0"), put_op("b", "0")]).unwrap();
     let stop = std::sync::atomic::AtomicBool::new(false);
     let reader = rig.machine.reader();
     let rig = parking_lot::Mutex::new(rig);
@@ -158,11 +160,12 @@ fn readers_see_whole_batches_and_never_a_hole() {
                     let mut reads = 0;
                     while !stop.load(std::sync::atomic::Ordering::Relaxed) || reads == 0 {
                         let view = reader.view();
-                        let all = view.range(&Caller::Anonymous, &RangeOp::newest(KeyRange::all())).unwrap();
+                        let all =
+                            view.range(&Caller::Anonymous, &RangeOp::at_latest_revision(KeyRange::all())).unwrap();
                         assert_eq!(all.kvs.len(), 2);
                         assert_eq!(all.kvs[0].value, all.kvs[1].value);
                         let old = view.compacted_revision().max(2);
-                        let op = RangeOp { revision: old, ..RangeOp::newest(KeyRange::all()) };
+                        let op = RangeOp { revision: old, ..RangeOp::at_latest_revision(KeyRange::all()) };
                         assert_eq!(view.range(&Caller::Anonymous, &op).unwrap().kvs.len(), 2);
                         for events in view.events(view.compacted_revision().max(1) + 1, 100).unwrap() {
                             assert_eq!(events.events.len(), 2);
@@ -176,9 +179,9 @@ fn readers_see_whole_batches_and_never_a_hole() {
         for n in 0..1500 {
             let value = format!("{n}{}", "x".repeat(500));
             let mut rig = rig.lock();
-            let revision = rig.ops(vec![put("b", &value), put("a", &value)]).unwrap().revision;
+            let revision = rig.apply_ops(vec![put_op("b", &value), put_op("a", &value)]).unwrap().revision;
             if n % 50 == 49 {
-                rig.command(Command::Compact { revision: revision - 10 }).unwrap();
+                rig.apply_command(Command::Compact { revision: revision - 10 }).unwrap();
             }
         }
         stop.store(true, std::sync::atomic::Ordering::Relaxed);
@@ -186,16 +189,16 @@ fn readers_see_whole_batches_and_never_a_hole() {
     });
     assert!(reads > 0 && steps > 0);
     let mut rig = rig.into_inner();
-    rig.trim();
+    rig.trim_fully();
     let stats = rig.machine.values.store.stats();
     assert!(stats.records + stats.tail_records < 200, "{stats:?}");
 }
 
 #[test]
-fn a_held_view_keeps_what_it_reads() {
+fn held_view_prevents_trimming_of_its_data() {
     let mut rig = Rig::new();
     rig.options.value_cache_bytes = 0;
-    rig.machine = crate::machine::Machine::new(store(), &rig.options);
+    rig.machine = crate::machine::Machine::new(new_block_store(), &rig.options);
     for n in 0..200 {
         rig.put(&format!("k{n:03}"), &"old".repeat(100));
     }
@@ -204,20 +207,20 @@ fn a_held_view_keeps_what_it_reads() {
         rig.put(&format!("k{n:03}"), &"new".repeat(100));
     }
     let current = rig.machine.reader().view().revision();
-    rig.command(Command::Compact { revision: current }).unwrap();
-    rig.trim();
-    assert!(rig.machine.trim_pending(), "the view holds it up");
-    let old = held.range(&Caller::Anonymous, &RangeOp::newest(KeyRange::all())).unwrap();
+    rig.apply_command(Command::Compact { revision: current }).unwrap();
+    rig.trim_fully();
+    assert!(rig.machine.has_pending_trim(), "the view holds it up");
+    let old = held.range(&Caller::Anonymous, &RangeOp::at_latest_revision(KeyRange::all())).unwrap();
     assert!(old.kvs.len() == 200 && old.kvs.iter().all(|kv| kv.value.starts_with(b"old")));
     drop(held);
-    rig.trim();
-    assert!(!rig.machine.trim_pending());
+    rig.trim_fully();
+    assert!(!rig.machine.has_pending_trim());
     let stats = rig.machine.values.store.stats();
     assert!(stats.records + stats.tail_records < 300, "{stats:?}");
 }
 
 #[test]
-fn a_write_takes_with_it_what_compaction_released() {
+fn write_drops_the_compacted_versions_of_its_key() {
     let mut rig = Rig::new();
     for n in 0..100 {
         rig.put("a", &n.to_string());
@@ -225,40 +228,43 @@ fn a_write_takes_with_it_what_compaction_released() {
     let held = rig.machine.reader().view();
     let versions = |rig: &Rig| rig.machine.root.index.get(b"a").unwrap().history.len() + 1;
     let newest = rig.put("a", "100");
-    rig.command(Command::Compact { revision: newest }).unwrap();
-    let refused = Txn { success: vec![put("a", "x"), put_with("b", "x", LeaseChoice::Attach(77))], ..Txn::default() };
-    rig.txn(refused).unwrap_err();
-    assert_eq!((versions(&rig), rig.machine.outlived.len()), (101, 0), "what was taken back took nothing");
+    rig.apply_command(Command::Compact { revision: newest }).unwrap();
+    let refused =
+        Txn { success: vec![put_op("a", "x"), put_op_with_lease("b", "x", LeaseChoice::Attach(77))], ..Txn::default() };
+    rig.apply_txn(refused).unwrap_err();
+    assert_eq!((versions(&rig), rig.machine.dead_versions.len()), (101, 0), "what was taken back took nothing");
     rig.put("a", "101");
-    assert_eq!((versions(&rig), rig.machine.outlived.len()), (2, 100), "without the trimmer");
-    let old = held.range(&Caller::Anonymous, &RangeOp { revision: 50, ..RangeOp::newest(single("a")) });
+    assert_eq!((versions(&rig), rig.machine.dead_versions.len()), (2, 100), "without the trimmer");
+    let old =
+        held.range(&Caller::Anonymous, &RangeOp { revision: 50, ..RangeOp::at_latest_revision(single_key_range("a")) });
     assert_eq!(old.unwrap().kvs[0].value, "48", "whoever reads the state before has it all");
-    rig.trim();
-    assert!(rig.machine.outlived.is_empty() && rig.machine.trim_pending());
-    let old = held.range(&Caller::Anonymous, &RangeOp { revision: 50, ..RangeOp::newest(single("a")) });
+    rig.trim_fully();
+    assert!(rig.machine.dead_versions.is_empty() && rig.machine.has_pending_trim());
+    let old =
+        held.range(&Caller::Anonymous, &RangeOp { revision: 50, ..RangeOp::at_latest_revision(single_key_range("a")) });
     assert_eq!(old.unwrap().kvs[0].value, "48", "in the block store too");
-    let at_compacted = RangeOp { revision: newest, ..RangeOp::newest(single("a")) };
-    assert_eq!(rig.range(&at_compacted).kvs[0].value, "100");
+    let at_compacted = RangeOp { revision: newest, ..RangeOp::at_latest_revision(single_key_range("a")) };
+    assert_eq!(rig.read_range(&at_compacted).kvs[0].value, "100");
     drop(held);
-    rig.trim();
-    assert!(!rig.machine.trim_pending());
-    assert_eq!(rig.range(&at_compacted).kvs[0].value, "100");
+    rig.trim_fully();
+    assert!(!rig.machine.has_pending_trim());
+    assert_eq!(rig.read_range(&at_compacted).kvs[0].value, "100");
 }
 
 #[test]
-fn an_image_holds_up_trims_until_it_is_dropped() {
+fn image_blocks_trimming_until_it_is_dropped() {
     let mut rig = Rig::new();
     for n in 0..300 {
         rig.put("a", &format!("{n}{}", "x".repeat(300)));
     }
-    rig.command(Command::Compact { revision: 301 }).unwrap();
-    while rig.machine.root.trimmed < 301 {
+    rig.apply_command(Command::Compact { revision: 301 }).unwrap();
+    while rig.machine.root.trimmed_revision < 301 {
         rig.machine.trim_step(10).unwrap();
     }
     // The image is of the newest root, so only its pin holds up trimming.
     let image = rig.machine.image();
-    rig.trim();
-    assert!(rig.machine.trim_pending());
+    rig.trim_fully();
+    assert!(rig.machine.has_pending_trim());
     let mut blocks = 0;
     let mut count = |_: &[u8]| {
         blocks += 1;
@@ -267,8 +273,8 @@ fn an_image_holds_up_trims_until_it_is_dropped() {
     image.write_to(&|| Ok(()), &mut count).unwrap();
     assert_eq!(blocks, 4, "the header, steps, records and the end");
     drop(image);
-    rig.trim();
-    assert!(!rig.machine.trim_pending());
+    rig.trim_fully();
+    assert!(!rig.machine.has_pending_trim());
     let stats = rig.machine.values.store.stats();
     assert!(stats.records + stats.tail_records < 150, "{stats:?}");
 }
@@ -276,36 +282,36 @@ fn an_image_holds_up_trims_until_it_is_dropped() {
 #[test]
 fn an_unknown_feature_level_is_a_fault() {
     let mut rig = Rig::new();
-    assert_eq!(rig.command(Command::RaiseFeatureLevel { level: 1 }), Ok(Reply::FeatureLevel { level: 1 }));
+    assert_eq!(rig.apply_command(Command::RaiseFeatureLevel { level: 1 }), Ok(Reply::FeatureLevel { level: 1 }));
     let batch = crate::model::Batch {
         proposed_at_ms: 0,
         wall_ms: 0,
-        proposals: vec![propose(Command::RaiseFeatureLevel { level: 99 })],
+        proposals: vec![anonymous_proposal(Command::RaiseFeatureLevel { level: 99 })],
     };
     let at = crate::model::LogPosition { term: 1, node: 1, index: 100 };
     assert!(rig.machine.apply(at, &batch).is_err());
 }
 
 #[test]
-fn a_damaged_image_is_refused() {
+fn damaged_image_is_rejected() {
     let mut rig = Rig::new();
-    rig.command(Command::LeaseGrant { id: 1, ttl_ms: 1000 }).unwrap();
-    rig.ops(vec![put_with("a", "1", LeaseChoice::Attach(1)), put("b", "2")]).unwrap();
-    let blocks = rig.blocks();
-    assert!(restore(&rig.options, blocks.clone()).is_ok());
+    rig.apply_command(Command::LeaseGrant { id: 1, ttl_ms: 1000 }).unwrap();
+    rig.apply_ops(vec![put_op_with_lease("a", "1", LeaseChoice::Attach(1)), put_op("b", "2")]).unwrap();
+    let blocks = rig.image_blocks();
+    assert!(restore_machine(&rig.options, blocks.clone()).is_ok());
     for at in 0..blocks.len() {
         let mut missing = blocks.clone();
         missing.remove(at);
-        assert!(restore(&rig.options, missing).is_err(), "without block {at}");
+        assert!(restore_machine(&rig.options, missing).is_err(), "without block {at}");
         let mut twice = blocks.clone();
         twice.insert(at, blocks[at].clone());
-        assert!(restore(&rig.options, twice).is_err(), "with block {at} twice");
+        assert!(restore_machine(&rig.options, twice).is_err(), "with block {at} twice");
         for bit in 0..blocks[at].len() * 8 {
             let mut flipped = blocks.clone();
             let mut bytes = blocks[at].to_vec();
             bytes[bit / 8] ^= 1 << (bit % 8);
             flipped[at] = bytes.into();
-            let Ok(machine) = restore(&rig.options, flipped) else { continue };
+            let Ok(machine) = restore_machine(&rig.options, flipped) else { continue };
             // The snapshot file's own digest protects what the hash does not cover (log position, bucket times).
             // Everything else must be unchanged.
             let (a, b) = (machine.reader().view(), rig.machine.reader().view());

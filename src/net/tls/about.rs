@@ -8,7 +8,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// A certificate's fields, for display and for identifying its subject.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct About {
+pub struct CertificateInfo {
     pub subject: String,
     /// The last common name in the subject, which is the one that Go's library, and so etcd, uses.
     pub common_name: Option<String>,
@@ -28,21 +28,21 @@ pub struct About {
 
 /// Returns the key hash of the chain's leaf certificate.
 #[must_use]
-pub(in crate::net) fn shown_key(chain: &[CertificateDer<'_>]) -> Option<u128> {
+pub(in crate::net) fn leaf_key_hash(chain: &[CertificateDer<'_>]) -> Option<u128> {
     chain.first().and_then(key_hash)
 }
 
 pub(super) fn key_hash(certificate: &CertificateDer<'_>) -> Option<u128> {
-    about(certificate).ok().map(|about| about.key_hash)
+    parse_certificate(certificate).ok().map(|about| about.key_hash)
 }
 
 /// Parses a certificate.
 ///
 /// # Errors
 /// The bytes are not a certificate.
-pub fn about(certificate: &CertificateDer<'_>) -> Result<About, String> {
+pub fn parse_certificate(certificate: &CertificateDer<'_>) -> Result<CertificateInfo, String> {
     let (_, parsed) = X509Certificate::from_der(certificate).map_err(|error| error.to_string())?;
-    let mut about = About {
+    let mut about = CertificateInfo {
         subject: parsed.subject().to_string(),
         common_name: parsed.subject().iter_common_name().last().and_then(|name| name.as_str().ok()).map(str::to_owned),
         issuer: parsed.issuer().to_string(),
@@ -51,14 +51,14 @@ pub fn about(certificate: &CertificateDer<'_>) -> Result<About, String> {
         ends: parsed.validity().not_after.timestamp(),
         is_authority: parsed.is_ca(),
         key_hash: hash_public_key(&parsed.public_key().subject_public_key.data),
-        ..About::default()
+        ..CertificateInfo::default()
     };
     let names = parsed.subject_alternative_name().map_err(|error| error.to_string())?;
     for name in names.iter().flat_map(|names| &names.value.general_names) {
         match name {
             GeneralName::DNSName(name) => about.dns.push((*name).to_owned()),
             GeneralName::URI(uri) => about.uris.push((*uri).to_owned()),
-            GeneralName::IPAddress(bytes) => about.addresses.extend(address(bytes)),
+            GeneralName::IPAddress(bytes) => about.addresses.extend(parse_ip_address(bytes)),
             _ => {}
         }
     }
@@ -71,17 +71,17 @@ pub(super) fn hash_public_key(public: &[u8]) -> u128 {
     hash.iter().take(16).fold(0, |number, byte| number << 8 | u128::from(*byte)) >> 2
 }
 
-fn address(bytes: &[u8]) -> Option<IpAddr> {
+fn parse_ip_address(bytes: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
 
 /// The end of the year 9999, which some CAs use for "never expires".
-const NEVER: u64 = 253_402_300_799;
+const NO_EXPIRY_SECONDS: u64 = 253_402_300_799;
 
 /// Formats seconds since 1970 as an RFC 3339 time in UTC.
 #[must_use]
-pub fn moment(seconds: i64) -> String {
-    let since = std::time::Duration::from_secs(u64::try_from(seconds).unwrap_or_default().min(NEVER));
+pub fn format_unix_seconds(seconds: i64) -> String {
+    let since = std::time::Duration::from_secs(u64::try_from(seconds).unwrap_or_default().min(NO_EXPIRY_SECONDS));
     humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + since).to_string()
 }

@@ -1,7 +1,7 @@
 //! Trusts a certificate bundle as OpenSSL's clients do: it may hold CAs, or a server's self-signed certificate.
 
 use super::files::read_certificates;
-use super::{ClientTls, TlsError, provider};
+use super::{ClientTls, TlsError, crypto_provider};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -19,16 +19,16 @@ impl ClientTls {
         roots.add_parsable_certificates(
             certificates.iter().cloned().chain(rustls_native_certs::load_native_certs().certs),
         );
-        let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build();
-        let authorities = authorities.map_err(|error| TlsError::of(path, error))?;
-        let mut config = Self::trusting_nobody()?.config();
-        config.dangerous().set_certificate_verifier(Arc::new(Bundle { certificates, authorities }));
-        Ok(Self::of(config))
+        let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), crypto_provider()).build();
+        let authorities = authorities.map_err(|error| TlsError::for_file(path, error))?;
+        let mut config = Self::with_no_roots()?.config();
+        config.dangerous().set_certificate_verifier(Arc::new(BundleVerifier { certificates, authorities }));
+        Ok(Self::from_config(config))
     }
 }
 
 #[derive(Debug)]
-struct Bundle {
+struct BundleVerifier {
     certificates: Vec<CertificateDer<'static>>,
     authorities: Arc<WebPkiServerVerifier>,
 }
@@ -38,7 +38,7 @@ fn is_valid_at(certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
     x509_parser::parse_x509_certificate(certificate).is_ok_and(|(_, parsed)| parsed.validity().is_valid_at(now))
 }
 
-impl ServerCertVerifier for Bundle {
+impl ServerCertVerifier for BundleVerifier {
     fn verify_server_cert(
         &self,
         shown: &CertificateDer<'_>,

@@ -1,7 +1,7 @@
 //! TLS for outgoing connections: which CAs to trust, and which certificate to present.
 
 use super::files::{read_certificates, read_key};
-use super::{TlsError, provider};
+use super::{TlsError, crypto_provider};
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
@@ -22,8 +22,8 @@ pub struct ClientFiles {
     pub key: Option<PathBuf>,
 }
 
-fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, TlsError> {
-    let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+fn new_config_builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, TlsError> {
+    let builder = ClientConfig::builder_with_provider(crypto_provider()).with_safe_default_protocol_versions();
     builder.map_err(|error| TlsError(format!("TLS cannot be spoken: {error}")))
 }
 
@@ -32,7 +32,7 @@ fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, TlsError> {
 pub struct ClientTls(Arc<ClientConfig>);
 
 impl ClientTls {
-    pub(super) fn of(config: ClientConfig) -> Self {
+    pub(super) fn from_config(config: ClientConfig) -> Self {
         Self(Arc::new(config))
     }
 
@@ -41,8 +41,8 @@ impl ClientTls {
     ///
     /// # Errors
     /// None are known.
-    pub fn trusting_nobody() -> Result<Self, TlsError> {
-        Ok(Self(Arc::new(builder()?.with_root_certificates(RootCertStore::empty()).with_no_client_auth())))
+    pub fn with_no_roots() -> Result<Self, TlsError> {
+        Ok(Self(Arc::new(new_config_builder()?.with_root_certificates(RootCertStore::empty()).with_no_client_auth())))
     }
 
     /// # Errors
@@ -51,22 +51,22 @@ impl ClientTls {
         let mut roots = RootCertStore::empty();
         if let Some(path) = &files.authorities {
             for certificate in read_certificates(path)? {
-                roots.add(certificate).map_err(|error| TlsError::of(path, error))?;
+                roots.add(certificate).map_err(|error| TlsError::for_file(path, error))?;
             }
         } else {
             // Some system trust stores contain certificates that cannot be parsed.
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
-        let builder = builder()?.with_root_certificates(roots);
+        let builder = new_config_builder()?.with_root_certificates(roots);
         let mut config = match (&files.certificate, &files.key) {
             (None, None) => builder.with_no_client_auth(),
             (Some(certificate), key) => {
                 // One file may hold both.
                 let key = key.as_ref().unwrap_or(certificate);
                 let shown = builder.with_client_auth_cert(read_certificates(certificate)?, read_key(key)?);
-                shown.map_err(|error| TlsError::of(key, format!("with {}: {error}", certificate.display())))?
+                shown.map_err(|error| TlsError::for_file(key, format!("with {}: {error}", certificate.display())))?
             }
-            (None, Some(key)) => return Err(TlsError::of(key, "a key takes its certificate, too")),
+            (None, Some(key)) => return Err(TlsError::for_file(key, "a key takes its certificate, too")),
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
         config.resumption = Resumption::disabled();
@@ -75,7 +75,7 @@ impl ClientTls {
 
     /// Returns a copy that negotiates HTTP/1.1 instead of HTTP/2.
     #[must_use]
-    pub fn http1(&self) -> Self {
+    pub fn to_http1(&self) -> Self {
         let mut config = self.config();
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         Self(Arc::new(config))

@@ -1,6 +1,6 @@
 //! Turns TLS handshake errors into messages that say what to do.
 
-use super::about::moment;
+use super::about::format_unix_seconds;
 use rustls::{AlertDescription, CertificateError, Error};
 use std::error::Error as StdError;
 use std::io;
@@ -8,18 +8,18 @@ use std::io;
 /// Explains a TLS error. Returns `None` for other errors.
 #[must_use]
 pub fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
-    find(error).map(explained)
+    find_rustls_error(error).map(describe_tls_error)
 }
 
 /// Whether the handshake failed because the peer does not speak TLS.
 #[must_use]
-pub fn speaks_no_tls(error: &io::Error) -> bool {
-    matches!(find(error), Some(Error::InvalidMessage(_)))
+pub fn is_plaintext_peer(error: &io::Error) -> bool {
+    matches!(find_rustls_error(error), Some(Error::InvalidMessage(_)))
 }
 
 /// Returns the reason if one end refused the other in the handshake. In that case no request got through.
 #[must_use]
-pub fn refusal(error: &(dyn StdError + 'static)) -> Option<String> {
+pub fn find_rejection_reason(error: &(dyn StdError + 'static)) -> Option<String> {
     let of_certificates = |alert: AlertDescription| {
         matches!(
             alert,
@@ -41,8 +41,8 @@ pub fn refusal(error: &(dyn StdError + 'static)) -> Option<String> {
     };
     let mut cause = Some(error);
     while let Some(error) = cause {
-        if let Some(refusal) = find(error).filter(is_refusal) {
-            return Some(explained(refusal));
+        if let Some(refusal) = find_rustls_error(error).filter(is_refusal) {
+            return Some(describe_tls_error(refusal));
         }
         cause = error.source();
     }
@@ -50,25 +50,25 @@ pub fn refusal(error: &(dyn StdError + 'static)) -> Option<String> {
 }
 
 /// Finds the rustls error inside an `io::Error`, which does not expose it as its source.
-fn find<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
+fn find_rustls_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
     match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
-        Some(inner) => find(inner),
+        Some(inner) => find_rustls_error(inner),
         None => error.downcast_ref(),
     }
 }
 
-fn explained(error: &Error) -> String {
+fn describe_tls_error(error: &Error) -> String {
     match error {
-        Error::InvalidCertificate(why) => certificate(why),
-        Error::AlertReceived(alert) => format!("the other end refuses: {}", meaning(*alert)),
+        Error::InvalidCertificate(why) => describe_certificate_error(why),
+        Error::AlertReceived(alert) => format!("the other end refuses: {}", describe_alert(*alert)),
         Error::NoCertificatesPresented => "no certificate was shown, and one is required".to_owned(),
         Error::InvalidMessage(_) => "this is not TLS".to_owned(),
         other => other.to_string(),
     }
 }
 
-fn certificate(error: &CertificateError) -> String {
-    let at = |seconds: u64| moment(i64::try_from(seconds).unwrap_or(i64::MAX));
+fn describe_certificate_error(error: &CertificateError) -> String {
+    let at = |seconds: u64| format_unix_seconds(i64::try_from(seconds).unwrap_or(i64::MAX));
     match error {
         CertificateError::ExpiredContext { time, not_after } => {
             format!("the certificate ended on {}; the clock here says {}", at(not_after.as_secs()), at(time.as_secs()))
@@ -98,7 +98,7 @@ fn certificate(error: &CertificateError) -> String {
 }
 
 /// Explains an alert from the receiver's point of view.
-fn meaning(alert: AlertDescription) -> String {
+fn describe_alert(alert: AlertDescription) -> String {
     match alert {
         AlertDescription::UnknownCA => "it does not trust the authority of the certificate shown to it".to_owned(),
         AlertDescription::CertificateRequired => "it requires a certificate".to_owned(),

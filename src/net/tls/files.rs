@@ -10,7 +10,7 @@ use std::path::Path;
 /// The revocation list of a large CA has millions of entries.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 /// The first byte of a DER file. No PEM file starts with it.
-const DER: u8 = 0x30;
+const DER_FIRST_BYTE: u8 = 0x30;
 
 type Section = (SectionKind, Vec<u8>);
 
@@ -19,13 +19,13 @@ type Section = (SectionKind, Vec<u8>);
 /// # Errors
 /// The file has none, or cannot be read.
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let bytes = read(path)?;
-    if bytes.first() == Some(&DER) {
+    let bytes = read_limited(path)?;
+    if bytes.first() == Some(&DER_FIRST_BYTE) {
         return Ok(vec![bytes.into()]);
     }
     let of_kind = |(kind, der): Section| (kind == SectionKind::Certificate).then(|| der.into());
-    let found: Vec<_> = sections(path, &bytes)?.into_iter().filter_map(of_kind).collect();
-    if found.is_empty() { Err(missing(path, &bytes, "certificate")) } else { Ok(found) }
+    let found: Vec<_> = parse_pem_sections(path, &bytes)?.into_iter().filter_map(of_kind).collect();
+    if found.is_empty() { Err(missing_section_error(path, &bytes, "certificate")) } else { Ok(found) }
 }
 
 /// Reads the first private key in a file: PKCS#1, PKCS#8 or SEC1.
@@ -33,39 +33,42 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Tl
 /// # Errors
 /// The file has none, the key is encrypted, or the file cannot be read.
 pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let bytes = read(path)?;
-    if bytes.first() == Some(&DER) {
-        return PrivateKeyDer::try_from(bytes).map_err(|why| TlsError::of(path, why));
+    let bytes = read_limited(path)?;
+    if bytes.first() == Some(&DER_FIRST_BYTE) {
+        return PrivateKeyDer::try_from(bytes).map_err(|why| TlsError::for_file(path, why));
     }
-    if text(&bytes).contains("ENCRYPTED") {
-        return Err(TlsError::of(path, "the key is encrypted; decrypt it by `openssl pkey -in FILE -out NEW`"));
+    if decode_text(&bytes).contains("ENCRYPTED") {
+        return Err(TlsError::for_file(path, "the key is encrypted; decrypt it by `openssl pkey -in FILE -out NEW`"));
     }
     let key = |(kind, der): Section| PrivateKeyDer::from_pem(kind, der);
-    sections(path, &bytes)?.into_iter().find_map(key).ok_or_else(|| missing(path, &bytes, "private key"))
+    parse_pem_sections(path, &bytes)?
+        .into_iter()
+        .find_map(key)
+        .ok_or_else(|| missing_section_error(path, &bytes, "private key"))
 }
 
 pub(super) fn read_revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
-    let bytes = read(path)?;
-    if bytes.first() == Some(&DER) {
+    let bytes = read_limited(path)?;
+    if bytes.first() == Some(&DER_FIRST_BYTE) {
         return Ok(vec![bytes.into()]);
     }
     let of_kind = |(kind, der): Section| (kind == SectionKind::Crl).then(|| der.into());
-    let found: Vec<_> = sections(path, &bytes)?.into_iter().filter_map(of_kind).collect();
-    if found.is_empty() { Err(missing(path, &bytes, "revocation list")) } else { Ok(found) }
+    let found: Vec<_> = parse_pem_sections(path, &bytes)?.into_iter().filter_map(of_kind).collect();
+    if found.is_empty() { Err(missing_section_error(path, &bytes, "revocation list")) } else { Ok(found) }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
+fn read_limited(path: &Path) -> Result<Vec<u8>, TlsError> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
-    read.map_err(|error| TlsError::of(path, error))?;
+    read.map_err(|error| TlsError::for_file(path, error))?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > FILE_BYTES_MAX {
-        return Err(TlsError::of(path, format!("it has more than {FILE_BYTES_MAX} bytes")));
+        return Err(TlsError::for_file(path, format!("it has more than {FILE_BYTES_MAX} bytes")));
     }
     Ok(bytes)
 }
 
 /// Decodes a file as text. Some editors add a byte order mark or save as UTF-16.
-fn text(bytes: &[u8]) -> Cow<'_, str> {
+fn decode_text(bytes: &[u8]) -> Cow<'_, str> {
     let utf16 = |order: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes[2..].chunks_exact(2).map(|pair| order([pair[0], pair[1]])).collect();
         Cow::Owned(String::from_utf16_lossy(&units))
@@ -79,18 +82,18 @@ fn text(bytes: &[u8]) -> Cow<'_, str> {
 }
 
 /// Parses the PEM sections. Lines are trimmed first, because PEM copied from YAML is indented.
-fn sections(path: &Path, bytes: &[u8]) -> Result<Vec<Section>, TlsError> {
-    let lines: Vec<String> = text(bytes).lines().map(|line| line.trim().to_owned() + "\n").collect();
+fn parse_pem_sections(path: &Path, bytes: &[u8]) -> Result<Vec<Section>, TlsError> {
+    let lines: Vec<String> = decode_text(bytes).lines().map(|line| line.trim().to_owned() + "\n").collect();
     let found: Result<Vec<Section>, _> = Section::pem_slice_iter(lines.concat().as_bytes()).collect();
-    found.map_err(|error| TlsError::of(path, format!("it is damaged: {error}")))
+    found.map_err(|error| TlsError::for_file(path, format!("it is damaged: {error}")))
 }
 
-fn missing(path: &Path, bytes: &[u8], what: &str) -> TlsError {
-    let text = text(bytes);
+fn missing_section_error(path: &Path, bytes: &[u8], what: &str) -> TlsError {
+    let text = decode_text(bytes);
     let begins = text.lines().filter_map(|line| line.trim().strip_prefix("-----BEGIN ")?.strip_suffix("-----"));
     let mut has: Vec<String> = begins.map(str::to_ascii_lowercase).collect();
     has.dedup();
-    TlsError::of(
+    TlsError::for_file(
         path,
         match has.as_slice() {
             [] if text.trim().is_empty() => format!("it is empty; expected a {what} as PEM"),

@@ -5,7 +5,7 @@
 
 use super::TlsError;
 use super::about::hash_public_key;
-use super::mint::{Validity, failed, params};
+use super::mint::{Validity, build_certificate_params, to_tls_error};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey as _};
@@ -17,24 +17,24 @@ use std::time::Duration;
 
 const NAME: &str = "tenure member";
 /// A validity that never ends in practice. The dates are not checked.
-const ALWAYS: Validity = Validity { now_ms: 0, lasts: Duration::from_secs(8_000 * 365 * 24 * 3_600) };
+const UNLIMITED_VALIDITY: Validity = Validity { now_ms: 0, lasts: Duration::from_secs(8_000 * 365 * 24 * 3_600) };
 
 /// The public half of a member's key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PublicKey(pub [u8; 32]);
 
-fn speaks_by(shown: u128) -> Vec<u8> {
+fn build_endorsement_payload(shown: u128) -> Vec<u8> {
     [&b"tenure: speaks by"[..], &shown.to_be_bytes()].concat()
 }
 
-/// Verifies an endorsement from `vouch_for`, and returns the hash of the member key that signed it. `shown` is the key
+/// Verifies an endorsement from `sign_endorsement`, and returns the hash of the member key that signed it. `shown` is the key
 /// hash of the certificate that the peer presented.
 #[must_use]
-pub fn known_by(vouched: &str, shown: u128) -> Option<u128> {
+pub fn verify_endorsement(vouched: &str, shown: u128) -> Option<u128> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(vouched).ok()?;
     let (public, signature) = bytes.split_first_chunk()?;
     let public = PublicKey(*public);
-    public.has_signed(&speaks_by(shown), signature.try_into().ok()?).then(|| public.hash())
+    public.has_signed(&build_endorsement_payload(shown), signature.try_into().ok()?).then(|| public.hash())
 }
 
 /// A member key's signature over a statement.
@@ -49,7 +49,7 @@ impl PublicKey {
     /// Whether `signature` is this key's valid signature over `statement`.
     #[must_use]
     pub fn has_signed(self, statement: &[u8], signature: &Signature) -> bool {
-        let algorithms = super::provider().signature_verification_algorithms.all;
+        let algorithms = super::crypto_provider().signature_verification_algorithms.all;
         let algorithm = algorithms.iter().find(|algorithm| algorithm.signature_alg_id() == alg_id::ED25519);
         algorithm.is_some_and(|algorithm| algorithm.verify_signature(&self.0, statement, signature).is_ok())
     }
@@ -73,8 +73,8 @@ impl MemberKey {
     ///
     /// # Errors
     /// No randomness is available.
-    pub fn make() -> Result<String, TlsError> {
-        KeyPair::generate_for(&PKCS_ED25519).map(|pair| pair.serialize_pem()).map_err(failed)
+    pub fn generate_pem() -> Result<String, TlsError> {
+        KeyPair::generate_for(&PKCS_ED25519).map(|pair| pair.serialize_pem()).map_err(to_tls_error)
     }
 
     /// # Errors
@@ -83,7 +83,8 @@ impl MemberKey {
         let no_key = || TlsError("this is no member's key".to_owned());
         let pair = KeyPair::from_pem(text).map_err(|_| no_key())?;
         let public = pair.public_key_raw().try_into().map_err(|_| no_key())?;
-        let certificate = params(NAME, &[], ALWAYS)?.self_signed(&pair).map_err(failed)?;
+        let certificate =
+            build_certificate_params(NAME, &[], UNLIMITED_VALIDITY)?.self_signed(&pair).map_err(to_tls_error)?;
         Ok(Self { pair, public: PublicKey(public), certificate: certificate.der().clone() })
     }
 
@@ -91,13 +92,13 @@ impl MemberKey {
     ///
     /// # Errors
     /// None are known.
-    pub(super) fn vouch_for(&self, shown: u128) -> Result<String, TlsError> {
-        let signature = self.sign(&speaks_by(shown))?;
+    pub(super) fn sign_endorsement(&self, shown: u128) -> Result<String, TlsError> {
+        let signature = self.sign(&build_endorsement_payload(shown))?;
         Ok(BASE64_URL_SAFE_NO_PAD.encode([&self.public.0[..], &signature].concat()))
     }
 
     #[cfg(test)]
-    pub(crate) fn pem(&self) -> String {
+    pub(crate) fn to_pem(&self) -> String {
         self.pair.serialize_pem()
     }
 
@@ -114,11 +115,11 @@ impl MemberKey {
     /// # Errors
     /// None are known.
     pub fn sign(&self, statement: &[u8]) -> Result<Signature, TlsError> {
-        let signature = self.pair.sign(statement).map_err(failed)?;
+        let signature = self.pair.sign(statement).map_err(to_tls_error)?;
         signature.try_into().map_err(|_| TlsError("a signature has another length".to_owned()))
     }
 
-    pub(super) fn certified(&self, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
+    pub(super) fn to_certified_key(&self, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
         let key = PrivateKeyDer::Pkcs8(self.pair.serialize_der().into());
         let certified = CertifiedKey::from_der(vec![self.certificate.clone()], key, provider);
         certified.map_err(|error| TlsError(format!("this member's key cannot be used: {error}")))

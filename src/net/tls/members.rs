@@ -3,11 +3,11 @@
 //! Invariants: member keys need no CA and never expire; a caller always presents a key, and other modules decide
 //! whether to accept it.
 
-use super::about::{About, key_hash};
+use super::about::{CertificateInfo, key_hash};
 use super::files::read_certificates;
 use super::keys::MemberKey;
-use super::server::{Calls, Served, ServerFiles, ServerTls};
-use super::{ClientTls, TlsError, provider};
+use super::server::{LoadedTls, OutgoingConfig, ServerFiles, ServerTls};
+use super::{ClientTls, TlsError, crypto_provider};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::verify_tls13_signature;
@@ -27,32 +27,42 @@ use tokio::sync::watch;
 #[derive(Debug, Clone)]
 pub struct MemberTls {
     key: Arc<MemberKey>,
-    served: watch::Receiver<Arc<Served>>,
+    config: watch::Receiver<Arc<LoadedTls>>,
     /// Only peers with a certificate from the CA are accepted.
     pub is_by_authority: bool,
 }
 
 /// The TLS configuration for outgoing calls. It is current until the certificates are reloaded.
 #[derive(Debug, Clone)]
-pub struct Calling {
+pub struct OutgoingTls {
     pub tls: ClientTls,
     /// The endorsement to send along if the presented key is not this member's own.
     pub vouched: Option<String>,
-    by: Arc<Served>,
+    source: Arc<LoadedTls>,
 }
 
-impl Served {
-    fn to_members(certified: CertifiedKey) -> Result<Self, TlsError> {
+impl LoadedTls {
+    fn from_member_key(certified: CertifiedKey) -> Result<Self, TlsError> {
         let shown = Arc::new(certified);
         let own = Arc::new(SingleCertAndKey::from(Arc::clone(&shown)));
-        let builder = ServerConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]);
-        let mut config = builder.map_err(unusable)?.with_client_cert_verifier(Arc::new(AnyKey)).with_cert_resolver(own);
+        let builder = ServerConfig::builder_with_provider(crypto_provider()).with_protocol_versions(&[&TLS13]);
+        let mut config = builder
+            .map_err(tls_setup_error)?
+            .with_client_cert_verifier(Arc::new(AnyKeyVerifier))
+            .with_cert_resolver(own);
         config.alpn_protocols = vec![b"h2".to_vec()];
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
-        let calls = Some(Calls { authority: None, vouched: None });
-        let (own, client_authorities) = (About::default(), Vec::new());
-        Ok(Self { config: Arc::new(config), shown, verifier: None, own, client_authorities, calls })
+        let calls = Some(OutgoingConfig { authority: None, endorsement: None });
+        let (own, client_authorities) = (CertificateInfo::default(), Vec::new());
+        Ok(Self {
+            config: Arc::new(config),
+            certified_key: shown,
+            verifier: None,
+            own,
+            client_authorities,
+            outgoing: calls,
+        })
     }
 
     /// Loads CA-issued certificates for use between members. `key` is this member's own key.
@@ -64,12 +74,12 @@ impl Served {
         let path = files.client_authorities.as_deref().unwrap_or(Path::new(""));
         let mut roots = RootCertStore::empty();
         for authority in read_certificates(path)? {
-            roots.add(authority).map_err(|error| TlsError::of(path, error))?;
+            roots.add(authority).map_err(|error| TlsError::for_file(path, error))?;
         }
-        let authority = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider()).build();
-        let authority = authority.map_err(|error| TlsError::of(path, error))?;
-        let vouched = Some(key.vouch_for(served.own.key_hash)?);
-        Ok(Self { calls: Some(Calls { authority: Some(authority), vouched }), ..served })
+        let authority = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), crypto_provider()).build();
+        let authority = authority.map_err(|error| TlsError::for_file(path, error))?;
+        let vouched = Some(key.sign_endorsement(served.own.key_hash)?);
+        Ok(Self { outgoing: Some(OutgoingConfig { authority: Some(authority), endorsement: vouched }), ..served })
     }
 }
 
@@ -79,14 +89,15 @@ impl MemberTls {
     /// # Errors
     /// The key cannot be used.
     pub fn new(key: Arc<MemberKey>) -> Result<Self, TlsError> {
-        let served = watch::Sender::new(Arc::new(Served::to_members(key.certified(&provider())?)?));
-        Ok(Self { key, served: served.subscribe(), is_by_authority: false })
+        let served =
+            watch::Sender::new(Arc::new(LoadedTls::from_member_key(key.to_certified_key(&crypto_provider())?)?));
+        Ok(Self { key, config: served.subscribe(), is_by_authority: false })
     }
 
     /// Creates a configuration that uses the certificates from `load_for_members`.
     #[must_use]
-    pub fn by_authority(key: Arc<MemberKey>, served: watch::Receiver<Arc<Served>>) -> Self {
-        Self { key, served, is_by_authority: true }
+    pub fn from_ca_config(key: Arc<MemberKey>, served: watch::Receiver<Arc<LoadedTls>>) -> Self {
+        Self { key, config: served, is_by_authority: true }
     }
 
     #[must_use]
@@ -97,8 +108,8 @@ impl MemberTls {
     /// Returns the TLS configuration of the peer port. Without a CA it also accepts plaintext, and other modules decide
     /// what such a peer may do.
     #[must_use]
-    pub fn port(&self) -> ServerTls {
-        ServerTls::new(self.served.clone(), !self.is_by_authority)
+    pub fn server_tls(&self) -> ServerTls {
+        ServerTls::new(self.config.clone(), !self.is_by_authority)
     }
 
     /// Returns the configuration for calling the member whose key hash is `known`. With `None` any key is accepted, and
@@ -106,61 +117,63 @@ impl MemberTls {
     ///
     /// # Errors
     /// None are known.
-    pub fn calling(&self, known: Option<u128>) -> Result<Calling, TlsError> {
-        let by = Arc::clone(&self.served.borrow());
-        let Some(Calls { authority, vouched }) = &by.calls else { return Err(unusable("there is no key")) };
-        let own = Arc::new(SingleCertAndKey::from(Arc::clone(&by.shown)));
+    pub fn build_outgoing_tls(&self, known: Option<u128>) -> Result<OutgoingTls, TlsError> {
+        let by = Arc::clone(&self.config.borrow());
+        let Some(OutgoingConfig { authority, endorsement: vouched }) = &by.outgoing else {
+            return Err(tls_setup_error("there is no key"));
+        };
+        let own = Arc::new(SingleCertAndKey::from(Arc::clone(&by.certified_key)));
         let verifier: Arc<dyn ServerCertVerifier> = match authority {
             Some(authority) => Arc::clone(authority) as _,
-            None => Arc::new(Known(known)),
+            None => Arc::new(PinnedKeyVerifier(known)),
         };
         let versions: &[_] = if authority.is_some() { ALL_VERSIONS } else { &[&TLS13] };
-        let builder = ClientConfig::builder_with_provider(provider()).with_protocol_versions(versions);
-        let builder = builder.map_err(unusable)?.dangerous().with_custom_certificate_verifier(verifier);
+        let builder = ClientConfig::builder_with_provider(crypto_provider()).with_protocol_versions(versions);
+        let builder = builder.map_err(tls_setup_error)?.dangerous().with_custom_certificate_verifier(verifier);
         let mut config = builder.with_client_cert_resolver(own);
         config.alpn_protocols = vec![b"h2".to_vec()];
         config.resumption = Resumption::disabled();
-        let (tls, vouched) = (ClientTls::of(config), vouched.clone());
-        Ok(Calling { tls, vouched, by })
+        let (tls, vouched) = (ClientTls::from_config(config), vouched.clone());
+        Ok(OutgoingTls { tls, vouched, source: by })
     }
 
     /// Returns the endorsement that links this member's certificate to its member key.
     #[must_use]
-    pub fn vouched(&self) -> Option<String> {
-        self.served.borrow().calls.as_ref().and_then(|calls| calls.vouched.clone())
+    pub fn endorsement(&self) -> Option<String> {
+        self.config.borrow().outgoing.as_ref().and_then(|calls| calls.endorsement.clone())
     }
 
-    /// Whether `calling` is still current, that is, the certificates have not been reloaded since.
+    /// Whether `build_outgoing_tls` is still current, that is, the certificates have not been reloaded since.
     #[must_use]
-    pub fn still_calls_by(&self, calling: &Calling) -> bool {
-        Arc::ptr_eq(&self.served.borrow(), &calling.by)
+    pub fn is_outgoing_tls_current(&self, calling: &OutgoingTls) -> bool {
+        Arc::ptr_eq(&self.config.borrow(), &calling.source)
     }
 }
 
-fn unusable(error: impl std::fmt::Display) -> TlsError {
+fn tls_setup_error(error: impl std::fmt::Display) -> TlsError {
     TlsError(format!("members cannot speak TLS: {error}"))
 }
 
-fn is_signed(
+fn verify_handshake_signature(
     message: &[u8],
     certificate: &CertificateDer<'_>,
     signed: &DigitallySignedStruct,
 ) -> Result<HandshakeSignatureValid, Error> {
-    verify_tls13_signature(message, certificate, signed, &provider().signature_verification_algorithms)
+    verify_tls13_signature(message, certificate, signed, &crypto_provider().signature_verification_algorithms)
 }
 
-fn not_offered() -> Result<HandshakeSignatureValid, Error> {
+fn reject_tls12() -> Result<HandshakeSignatureValid, Error> {
     Err(PeerIncompatible::Tls12NotOffered.into())
 }
 
-fn schemes() -> Vec<SignatureScheme> {
-    provider().signature_verification_algorithms.supported_schemes()
+fn supported_signature_schemes() -> Vec<SignatureScheme> {
+    crypto_provider().signature_verification_algorithms.supported_schemes()
 }
 
 #[derive(Debug)]
-struct AnyKey;
+struct AnyKeyVerifier;
 
-impl ClientCertVerifier for AnyKey {
+impl ClientCertVerifier for AnyKeyVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -180,7 +193,7 @@ impl ClientCertVerifier for AnyKey {
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        not_offered()
+        reject_tls12()
     }
 
     fn verify_tls13_signature(
@@ -189,19 +202,19 @@ impl ClientCertVerifier for AnyKey {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        is_signed(message, certificate, signed)
+        verify_handshake_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        schemes()
+        supported_signature_schemes()
     }
 }
 
 /// Verifies a server by its key hash. With `None` it accepts any key.
 #[derive(Debug)]
-struct Known(Option<u128>);
+struct PinnedKeyVerifier(Option<u128>);
 
-impl ServerCertVerifier for Known {
+impl ServerCertVerifier for PinnedKeyVerifier {
     fn verify_server_cert(
         &self,
         own: &CertificateDer<'_>,
@@ -222,7 +235,7 @@ impl ServerCertVerifier for Known {
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        not_offered()
+        reject_tls12()
     }
 
     fn verify_tls13_signature(
@@ -231,10 +244,10 @@ impl ServerCertVerifier for Known {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        is_signed(message, certificate, signed)
+        verify_handshake_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        schemes()
+        supported_signature_schemes()
     }
 }

@@ -1,7 +1,7 @@
 //! A built-in CA for users who have none. It creates the CA, and issues and revokes certificates.
 
 use super::files::{read_certificates, read_key};
-use super::{About, TlsError, about};
+use super::{CertificateInfo, TlsError, parse_certificate};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, RevokedCertParams, SanType, SerialNumber,
@@ -12,7 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
 /// Certificates are backdated by this much, so that they are valid at once despite clock skew.
-const CLOCKS_DIFFER: Duration = Duration::from_secs(3_600);
+const CLOCK_SKEW_ALLOWANCE: Duration = Duration::from_secs(3_600);
 
 /// A certificate's validity period.
 #[derive(Debug, Clone, Copy)]
@@ -48,7 +48,7 @@ impl std::fmt::Debug for Issued {
 #[derive(Debug)]
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
-    pub about: About,
+    pub about: CertificateInfo,
 }
 
 impl Authority {
@@ -56,24 +56,24 @@ impl Authority {
     ///
     /// # Errors
     /// The name is not valid in a certificate.
-    pub fn found(name: &str, validity: Validity) -> Result<Issued, TlsError> {
-        let mut params = params(name, &[], validity)?;
+    pub fn generate(name: &str, validity: Validity) -> Result<Issued, TlsError> {
+        let mut params = build_certificate_params(name, &[], validity)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages =
             vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
-        self_signed_by(&params)
+        self_sign_with_new_key(&params)
     }
 
     /// # Errors
     /// The files cannot be read, or do not belong to a CA.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
         let own = read_certificates(certificate)?.swap_remove(0);
-        let about = about(&own).map_err(|why| TlsError::of(certificate, why))?;
+        let about = parse_certificate(&own).map_err(|why| TlsError::for_file(certificate, why))?;
         if !about.is_authority {
-            return Err(TlsError::of(certificate, "this is no authority's certificate"));
+            return Err(TlsError::for_file(certificate, "this is no authority's certificate"));
         }
-        let pair = KeyPair::try_from(&read_key(key)?).map_err(|error| TlsError::of(key, error))?;
-        let issuer = Issuer::from_ca_cert_der(&own, pair).map_err(|error| TlsError::of(certificate, error))?;
+        let pair = KeyPair::try_from(&read_key(key)?).map_err(|error| TlsError::for_file(key, error))?;
+        let issuer = Issuer::from_ca_cert_der(&own, pair).map_err(|error| TlsError::for_file(certificate, error))?;
         Ok(Self { issuer, about })
     }
 
@@ -81,8 +81,8 @@ impl Authority {
     /// A name is not valid in a certificate.
     pub fn issue(&self, holder: Holder<'_>, validity: Validity) -> Result<Issued, TlsError> {
         let mut params = match holder {
-            Holder::Server { name, hosts } => params(name, hosts, validity)?,
-            Holder::Client { user } => params(user, &[], validity)?,
+            Holder::Server { name, hosts } => build_certificate_params(name, hosts, validity)?,
+            Holder::Client { user } => build_certificate_params(user, &[], validity)?,
         };
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -92,8 +92,8 @@ impl Authority {
             Holder::Client { .. } => vec![ExtendedKeyUsagePurpose::ClientAuth],
         };
         params.use_authority_key_identifier_extension = true;
-        let pair = new_pair()?;
-        let certificate = params.signed_by(&pair, &self.issuer).map_err(failed)?;
+        let pair = generate_key_pair()?;
+        let certificate = params.signed_by(&pair, &self.issuer).map_err(to_tls_error)?;
         Ok(Issued { certificate: certificate.pem(), key: pair.serialize_pem() })
     }
 
@@ -103,11 +103,11 @@ impl Authority {
     /// A file cannot be read, or its certificate was issued by another CA.
     pub fn revoke(&self, paths: &[PathBuf], former: Option<&Path>, validity: Validity) -> Result<String, TlsError> {
         let (begins, ends) = (UNIX_EPOCH + Duration::from_millis(validity.now_ms), validity.lasts);
-        let mut revoked = former.map(read_revoked).transpose()?.unwrap_or_default();
+        let mut revoked = former.map(read_revocation_entries).transpose()?.unwrap_or_default();
         for path in paths {
-            let serial = self.serial_of(path)?;
+            let serial = self.read_issued_serial(path)?;
             if !revoked.iter().any(|known| known.serial_number.as_ref() == serial) {
-                revoked.push(revocation(&serial, validity.now_ms / 1_000));
+                revoked.push(build_revocation_entry(&serial, validity.now_ms / 1_000));
             }
         }
         let params = CertificateRevocationListParams {
@@ -118,21 +118,21 @@ impl Authority {
             revoked_certs: revoked,
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        params.signed_by(&self.issuer).and_then(|list| list.pem()).map_err(failed)
+        params.signed_by(&self.issuer).and_then(|list| list.pem()).map_err(to_tls_error)
     }
 
-    fn serial_of(&self, path: &Path) -> Result<Vec<u8>, TlsError> {
+    fn read_issued_serial(&self, path: &Path) -> Result<Vec<u8>, TlsError> {
         let certificate = read_certificates(path)?.swap_remove(0);
-        let (_, parsed) = X509Certificate::from_der(&certificate).map_err(|error| TlsError::of(path, error))?;
+        let (_, parsed) = X509Certificate::from_der(&certificate).map_err(|error| TlsError::for_file(path, error))?;
         let issuer = parsed.issuer().to_string();
         if issuer != self.about.subject {
-            return Err(TlsError::of(path, format!("it was issued by {issuer}, not by {}", self.about.subject)));
+            return Err(TlsError::for_file(path, format!("it was issued by {issuer}, not by {}", self.about.subject)));
         }
         Ok(parsed.raw_serial().to_vec())
     }
 }
 
-fn revocation(serial: &[u8], at_s: u64) -> RevokedCertParams {
+fn build_revocation_entry(serial: &[u8], at_s: u64) -> RevokedCertParams {
     RevokedCertParams {
         serial_number: SerialNumber::from_slice(serial),
         revocation_time: (UNIX_EPOCH + Duration::from_secs(at_s)).into(),
@@ -141,13 +141,13 @@ fn revocation(serial: &[u8], at_s: u64) -> RevokedCertParams {
     }
 }
 
-fn read_revoked(path: &Path) -> Result<Vec<RevokedCertParams>, TlsError> {
+fn read_revocation_entries(path: &Path) -> Result<Vec<RevokedCertParams>, TlsError> {
     let mut found = Vec::new();
     for list in super::files::read_revocations(path)? {
-        let (_, list) = CertificateRevocationList::from_der(&list).map_err(|error| TlsError::of(path, error))?;
+        let (_, list) = CertificateRevocationList::from_der(&list).map_err(|error| TlsError::for_file(path, error))?;
         found.extend(list.iter_revoked_certificates().map(|entry| {
             let at = u64::try_from(entry.revocation_date.timestamp()).unwrap_or_default();
-            revocation(entry.raw_serial(), at)
+            build_revocation_entry(entry.raw_serial(), at)
         }));
     }
     Ok(found)
@@ -158,35 +158,39 @@ fn read_revoked(path: &Path) -> Result<Vec<RevokedCertParams>, TlsError> {
 /// # Errors
 /// A name is not valid in a certificate.
 pub fn self_signed(name: &str, hosts: &[String], validity: Validity) -> Result<Issued, TlsError> {
-    let mut params = params(name, hosts, validity)?;
+    let mut params = build_certificate_params(name, hosts, validity)?;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    self_signed_by(&params)
+    self_sign_with_new_key(&params)
 }
 
 /// Generates a P-256 key. Among the universally supported curves, it is by far the cheapest for clients and members.
-fn new_pair() -> Result<KeyPair, TlsError> {
-    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)
+fn generate_key_pair() -> Result<KeyPair, TlsError> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(to_tls_error)
 }
 
-fn self_signed_by(params: &CertificateParams) -> Result<Issued, TlsError> {
-    let pair = new_pair()?;
-    let certificate = params.self_signed(&pair).map_err(failed)?;
+fn self_sign_with_new_key(params: &CertificateParams) -> Result<Issued, TlsError> {
+    let pair = generate_key_pair()?;
+    let certificate = params.self_signed(&pair).map_err(to_tls_error)?;
     Ok(Issued { certificate: certificate.pem(), key: pair.serialize_pem() })
 }
 
-pub(super) fn params(name: &str, hosts: &[String], validity: Validity) -> Result<CertificateParams, TlsError> {
+pub(super) fn build_certificate_params(
+    name: &str,
+    hosts: &[String],
+    validity: Validity,
+) -> Result<CertificateParams, TlsError> {
     let now = UNIX_EPOCH + Duration::from_millis(validity.now_ms);
     let mut params = CertificateParams::default();
-    (params.not_before, params.not_after) = ((now - CLOCKS_DIFFER).into(), (now + validity.lasts).into());
+    (params.not_before, params.not_after) = ((now - CLOCK_SKEW_ALLOWANCE).into(), (now + validity.lasts).into());
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
-    params.subject_alt_names = hosts.iter().map(|host| alternative(host)).collect::<Result<_, _>>()?;
+    params.subject_alt_names = hosts.iter().map(|host| parse_subject_alt_name(host)).collect::<Result<_, _>>()?;
     Ok(params)
 }
 
 /// Parses a subject alternative name: an IP address, a URI, or else a host name.
-fn alternative(host: &str) -> Result<SanType, TlsError> {
+fn parse_subject_alt_name(host: &str) -> Result<SanType, TlsError> {
     let wrong = |error: rcgen::Error| TlsError(format!("{host:?} cannot stand in a certificate: {error}"));
     if let Ok(address) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
         return Ok(SanType::IpAddress(address));
@@ -195,6 +199,6 @@ fn alternative(host: &str) -> Result<SanType, TlsError> {
     Ok(if host.contains("://") { SanType::URI(text) } else { SanType::DnsName(text) })
 }
 
-pub(super) fn failed(error: rcgen::Error) -> TlsError {
+pub(super) fn to_tls_error(error: rcgen::Error) -> TlsError {
     TlsError(format!("no certificate could be made: {error}"))
 }

@@ -15,15 +15,17 @@ mod mint;
 mod server;
 mod suites;
 
-pub(super) use about::shown_key;
-pub use about::{About, about, moment};
+#[doc(hidden)]
+pub use crate::compat::renamed::net_tls::*;
+pub(super) use about::leaf_key_hash;
+pub use about::{CertificateInfo, format_unix_seconds, parse_certificate};
 pub use client::{ClientFiles, ClientTls};
-pub use explain::{explain, refusal, speaks_no_tls};
+pub use explain::{explain, find_rejection_reason, is_plaintext_peer};
 pub use files::{read_certificates, read_key};
-pub use keys::{MemberKey, PublicKey, Signature, known_by};
-pub use members::{Calling, MemberTls};
+pub use keys::{MemberKey, PublicKey, Signature, verify_endorsement};
+pub use members::{MemberTls, OutgoingTls};
 pub use mint::{Authority, Holder, Issued, Validity, self_signed};
-pub use server::{Certificate, ClientAuth, Naming, Served, ServerFiles, ServerTls};
+pub use server::{Certificate, ClientAuth, LoadedTls, Naming, ServerFiles, ServerTls};
 pub use suites::{Version, Versions};
 
 use rustls::crypto::CryptoProvider;
@@ -39,19 +41,19 @@ pub struct TlsError(String);
 
 impl TlsError {
     #[must_use]
-    pub fn of(path: &Path, why: impl std::fmt::Display) -> Self {
+    pub fn for_file(path: &Path, why: impl std::fmt::Display) -> Self {
         Self(format!("{}: {why}", path.display()))
     }
 }
 
 /// Installs the process-wide default crypto provider, for libraries that rely on it.
-pub fn provide() {
+pub fn install_crypto_provider() {
     // An error means that an earlier call has installed the same provider.
-    CryptoProvider::install_default(CryptoProvider::clone(&provider())).ok();
+    CryptoProvider::install_default(CryptoProvider::clone(&crypto_provider())).ok();
 }
 
 #[expect(deprecated, reason = "what it lacks, key exchange against quantum computers, ring has not")]
-fn provider() -> Arc<CryptoProvider> {
+fn crypto_provider() -> Arc<CryptoProvider> {
     static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
     // A rustls server picks P-384 whenever it can, which triples the cost of the handshake and adds a round trip. Every
     // TLS 1.3 implementation must support P-256.

@@ -4,8 +4,8 @@
 //! handshake, and again whenever the configuration is replaced.
 
 use super::files::{read_certificates, read_key, read_revocations};
-use super::suites::{Versions, restricted};
-use super::{About, TlsError, about, provider};
+use super::suites::{Versions, restrict_cipher_suites};
+use super::{CertificateInfo, TlsError, crypto_provider, parse_certificate};
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
@@ -62,54 +62,54 @@ impl ServerFiles {
 }
 
 /// A port's loaded TLS configuration.
-pub struct Served {
+pub struct LoadedTls {
     pub(super) config: Arc<ServerConfig>,
-    pub(super) shown: Arc<CertifiedKey>,
+    pub(super) certified_key: Arc<CertifiedKey>,
     pub(super) verifier: Option<Arc<dyn ClientCertVerifier>>,
     /// The fields of the certificate that the port presents.
-    pub own: About,
-    pub client_authorities: Vec<About>,
+    pub own: CertificateInfo,
+    pub client_authorities: Vec<CertificateInfo>,
     /// `None` on client ports.
-    pub(super) calls: Option<Calls>,
+    pub(super) outgoing: Option<OutgoingConfig>,
 }
 
 /// The TLS configuration for outgoing calls to other members.
 #[derive(Debug)]
-pub(super) struct Calls {
+pub(super) struct OutgoingConfig {
     /// Verifies the other member against the CA, if there is one.
     pub(super) authority: Option<Arc<WebPkiServerVerifier>>,
     /// Sent with the certificate, to prove which member's key stands behind it.
-    pub(super) vouched: Option<String>,
+    pub(super) endorsement: Option<String>,
 }
 
-impl fmt::Debug for Served {
+impl fmt::Debug for LoadedTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Served").field("own", &self.own).finish_non_exhaustive()
     }
 }
 
-impl Served {
+impl LoadedTls {
     /// # Errors
     /// A file cannot be read or has the wrong content, or two files do not match.
     pub fn load(files: &ServerFiles) -> Result<Self, TlsError> {
-        let provider = restricted(provider(), &files.suites).map_err(TlsError)?;
+        let provider = restrict_cipher_suites(crypto_provider(), &files.suites).map_err(TlsError)?;
         let chain = read_certificates(&files.certificate)?;
-        let own = about(&chain[0]).map_err(|why| TlsError::of(&files.certificate, why))?;
+        let own = parse_certificate(&chain[0]).map_err(|why| TlsError::for_file(&files.certificate, why))?;
         let key = CertifiedKey::from_der(chain, read_key(&files.key)?, &provider).map_err(|error| match error {
             Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
                 let certificate = files.certificate.display();
-                TlsError::of(&files.key, format!("this is not the key of the certificate in {certificate}"))
+                TlsError::for_file(&files.key, format!("this is not the key of the certificate in {certificate}"))
             }
-            Error::InvalidCertificate(_) => TlsError::of(&files.certificate, error),
-            error => TlsError::of(&files.key, format!("a key of a kind that is not supported: {error}")),
+            Error::InvalidCertificate(_) => TlsError::for_file(&files.certificate, error),
+            error => TlsError::for_file(&files.key, format!("a key of a kind that is not supported: {error}")),
         })?;
         let shown = Arc::new(key);
         let (verifier, client_authorities) = match files.client_auth {
             ClientAuth::None => (None, Vec::new()),
-            ClientAuth::Optional | ClientAuth::Required => client_verifier(files).map(|(v, a)| (Some(v), a))?,
+            ClientAuth::Optional | ClientAuth::Required => build_client_verifier(files).map(|(v, a)| (Some(v), a))?,
         };
         let builder = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&files.versions.offered())
+            .with_protocol_versions(&files.versions.to_rustls_versions())
             .map_err(|error| TlsError(format!("TLS cannot be offered: {error}")))?;
         let mut config = match &verifier {
             None => builder.with_no_client_auth(),
@@ -120,7 +120,7 @@ impl Served {
         // A client that resumes a session presents no certificate, so a revoked one would get in.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
-        Ok(Self { config: Arc::new(config), shown, verifier, own, client_authorities, calls: None })
+        Ok(Self { config: Arc::new(config), certified_key: shown, verifier, own, client_authorities, outgoing: None })
     }
 
     fn has_revoked(&self, chain: &[CertificateDer<'static>]) -> bool {
@@ -131,35 +131,35 @@ impl Served {
     }
 }
 
-fn client_verifier(files: &ServerFiles) -> Result<(Arc<dyn ClientCertVerifier>, Vec<About>), TlsError> {
+fn build_client_verifier(files: &ServerFiles) -> Result<(Arc<dyn ClientCertVerifier>, Vec<CertificateInfo>), TlsError> {
     let path = files.client_authorities.as_deref().unwrap_or(Path::new(""));
     let lists = files.revocations.as_deref().map(read_revocations).transpose()?.unwrap_or_default();
     let authorities = read_certificates(path)?;
     let verifier = |authority: &CertificateDer<'static>| {
         let mut roots = RootCertStore::empty();
-        roots.add(authority.clone()).map_err(|error| TlsError::of(path, error))?;
+        roots.add(authority.clone()).map_err(|error| TlsError::for_file(path, error))?;
         // A revocation list covers one CA. Other CAs and intermediates may have no list.
-        let lists = lists.iter().filter(|list| may_speak_for(list, authority)).cloned();
-        let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider())
+        let lists = lists.iter().filter(|list| is_crl_usable_for_ca(list, authority)).cloned();
+        let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), crypto_provider())
             .with_crls(lists)
             .allow_unknown_revocation_status();
         let builder = if files.client_auth == ClientAuth::Optional { builder.allow_unauthenticated() } else { builder };
         let named = files.revocations.as_deref().unwrap_or(path);
-        builder.build().map_err(|error| TlsError::of(named, error))
+        builder.build().map_err(|error| TlsError::for_file(named, error))
     };
     let verifiers = authorities.iter().map(verifier).collect::<Result<Vec<_>, _>>()?;
     let host = |host: &String| ServerName::try_from(host.clone()).map_err(|_| TlsError(format!("{host:?} is no host")));
     let hosts = files.client_hosts.iter().map(host).collect::<Result<_, _>>()?;
     let hints = verifiers.iter().flat_map(|verifier| verifier.root_hint_subjects()).cloned().collect();
-    let about = |own: &CertificateDer<'_>| about(own).map_err(|why| TlsError::of(path, why));
+    let about = |own: &CertificateDer<'_>| parse_certificate(own).map_err(|why| TlsError::for_file(path, why));
     let abouts = authorities.iter().map(about).collect::<Result<_, _>>()?;
     let names = files.client_names.clone();
-    Ok((Arc::new(Clients { verifiers, hosts, names, hints }), abouts))
+    Ok((Arc::new(ClientVerifier { verifiers, hosts, names, hints }), abouts))
 }
 
 /// Returns false if the list names this CA as its issuer but was not signed by it. A rotated CA often has a successor
 /// of the same name, which did not sign the old lists.
-fn may_speak_for(list: &CertificateRevocationListDer<'_>, authority: &CertificateDer<'_>) -> bool {
+fn is_crl_usable_for_ca(list: &CertificateRevocationListDer<'_>, authority: &CertificateDer<'_>) -> bool {
     let (Ok((_, list)), Ok((_, authority))) = (parse_x509_crl(list), parse_x509_certificate(authority)) else {
         return true;
     };
@@ -169,7 +169,7 @@ fn may_speak_for(list: &CertificateRevocationListDer<'_>, authority: &Certificat
 /// Verifies client certificates and checks their names. Each CA has its own verifier, so that one CA's revocation lists
 /// are never applied to another.
 #[derive(Debug)]
-struct Clients {
+struct ClientVerifier {
     /// Never empty.
     verifiers: Vec<Arc<dyn ClientCertVerifier>>,
     /// The allowed hosts. Empty allows any.
@@ -179,17 +179,18 @@ struct Clients {
     hints: Vec<DistinguishedName>,
 }
 
-impl Clients {
-    fn ensure_meant(&self, own: &CertificateDer<'_>) -> Result<(), Error> {
-        self.ensure_host(own)?;
-        let name = if self.names.is_empty() { None } else { about(own).ok().and_then(|about| about.common_name) };
+impl ClientVerifier {
+    fn require_allowed_client(&self, own: &CertificateDer<'_>) -> Result<(), Error> {
+        self.require_allowed_host(own)?;
+        let name =
+            if self.names.is_empty() { None } else { parse_certificate(own).ok().and_then(|about| about.common_name) };
         if self.names.is_empty() || name.is_some_and(|name| self.names.contains(&name)) {
             return Ok(());
         }
         Err(CertificateError::NotValidForName.into())
     }
 
-    fn ensure_host(&self, own: &CertificateDer<'_>) -> Result<(), Error> {
+    fn require_allowed_host(&self, own: &CertificateDer<'_>) -> Result<(), Error> {
         let parsed = ParsedCertificate::try_from(own)?;
         let mut refusal = None;
         for host in &self.hosts {
@@ -202,7 +203,7 @@ impl Clients {
     }
 }
 
-impl ClientCertVerifier for Clients {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.verifiers.iter().all(|verifier| verifier.client_auth_mandatory())
     }
@@ -220,7 +221,7 @@ impl ClientCertVerifier for Clients {
         let mut refusal = Error::InvalidCertificate(CertificateError::UnknownIssuer);
         for verifier in &self.verifiers {
             match verifier.verify_client_cert(own, between, now) {
-                Ok(verified) => return self.ensure_meant(own).map(|()| verified),
+                Ok(verified) => return self.require_allowed_client(own).map(|()| verified),
                 // Prefer the error from the CA that issued the certificate, which is more informative.
                 Err(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {}
                 Err(error) => refusal = error,
@@ -254,7 +255,7 @@ impl ClientCertVerifier for Clients {
 
 /// A request extension: the client's verified certificate.
 #[derive(Debug, Clone)]
-pub struct Certificate(pub Arc<About>);
+pub struct Certificate(pub Arc<CertificateInfo>);
 
 /// Which field of a certificate gives the client's name.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -283,22 +284,22 @@ impl Certificate {
 /// The TLS configuration of a port. It changes when certificate files are reloaded.
 #[derive(Debug, Clone)]
 pub struct ServerTls {
-    served: watch::Receiver<Arc<Served>>,
-    plaintext_too: bool,
+    config: watch::Receiver<Arc<LoadedTls>>,
+    allow_plaintext: bool,
 }
 
 /// A client's certificate chain, leaf first.
 type Chain = Vec<CertificateDer<'static>>;
 
 impl ServerTls {
-    /// With `plaintext_too`, the port also accepts connections without TLS.
+    /// With `allow_plaintext`, the port also accepts connections without TLS.
     #[must_use]
-    pub fn new(served: watch::Receiver<Arc<Served>>, plaintext_too: bool) -> Self {
-        Self { served, plaintext_too }
+    pub fn new(served: watch::Receiver<Arc<LoadedTls>>, plaintext_too: bool) -> Self {
+        Self { config: served, allow_plaintext: plaintext_too }
     }
 
-    pub(in crate::net) fn takes_plaintext(&self) -> bool {
-        self.plaintext_too
+    pub(in crate::net) fn allows_plaintext(&self) -> bool {
+        self.allow_plaintext
     }
 
     /// Runs the handshake and returns the client's certificate chain. An error comes with the TCP stream, so that the
@@ -307,17 +308,17 @@ impl ServerTls {
         &self,
         stream: TcpStream,
     ) -> Result<(TlsStream<TcpStream>, Chain), (io::Error, TcpStream)> {
-        let config = Arc::clone(&self.served.borrow().config);
+        let config = Arc::clone(&self.config.borrow().config);
         let stream = TlsAcceptor::from(config).accept(stream).into_fallible().await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         Ok((stream, chain))
     }
 
     /// Completes when the client's certificate is revoked.
-    pub(in crate::net) async fn revocation(mut self, chain: Chain) {
+    pub(in crate::net) async fn wait_for_revocation(mut self, chain: Chain) {
         // A client without a certificate can never be revoked.
-        while !chain.is_empty() && self.served.changed().await.is_ok() {
-            let served = Arc::clone(&self.served.borrow_and_update());
+        while !chain.is_empty() && self.config.changed().await.is_ok() {
+            let served = Arc::clone(&self.config.borrow_and_update());
             if served.has_revoked(&chain) {
                 return;
             }

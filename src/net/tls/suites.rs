@@ -23,7 +23,7 @@ impl Default for Versions {
 }
 
 impl Versions {
-    pub(super) fn offered(self) -> Vec<&'static SupportedProtocolVersion> {
+    pub(super) fn to_rustls_versions(self) -> Vec<&'static SupportedProtocolVersion> {
         let is_offered = |version: ProtocolVersion| match version {
             ProtocolVersion::TLSv1_2 => self.min == Version::Tls12,
             ProtocolVersion::TLSv1_3 => self.max == Version::Tls13,
@@ -39,58 +39,66 @@ fn is_weak(name: &str) -> bool {
 }
 
 /// Whether two names mean the same suite. Go has two names for some.
-fn same(ours: &str, name: &str) -> bool {
+fn is_same_suite(ours: &str, name: &str) -> bool {
     let ours = ours.replace("TLS13_", "TLS_");
     ours == name || ours.strip_suffix("_SHA256").is_some_and(|short| short.ends_with("POLY1305") && short == name)
 }
 
 /// Restricts TLS 1.2 to the named suites, ignoring weak ones. All TLS 1.3 suites always stay enabled.
-pub(super) fn restricted(provider: Arc<CryptoProvider>, names: &[String]) -> Result<Arc<CryptoProvider>, String> {
+pub(super) fn restrict_cipher_suites(
+    provider: Arc<CryptoProvider>,
+    names: &[String],
+) -> Result<Arc<CryptoProvider>, String> {
     if names.is_empty() {
         return Ok(provider);
     }
     let name_of = |suite: &rustls::SupportedCipherSuite| format!("{:?}", suite.suite());
     let known: Vec<String> = provider.cipher_suites.iter().map(name_of).collect();
-    let unknown = |name: &&String| !is_weak(name) && !known.iter().any(|ours| same(ours, name));
+    let unknown = |name: &&String| !is_weak(name) && !known.iter().any(|ours| is_same_suite(ours, name));
     if let Some(name) = names.iter().find(unknown) {
         let known = known.join(", ").replace("TLS13_", "TLS_");
         return Err(format!("there is no cipher suite {name:?}; there are {known}"));
     }
     let mut restricted = (*provider).clone();
     let is_tls13 = |suite: &rustls::SupportedCipherSuite| suite.tls13().is_some();
-    restricted.cipher_suites.retain(|suite| is_tls13(suite) || names.iter().any(|name| same(&name_of(suite), name)));
+    restricted
+        .cipher_suites
+        .retain(|suite| is_tls13(suite) || names.iter().any(|name| is_same_suite(&name_of(suite), name)));
     Ok(Arc::new(restricted))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::tls::provider;
+    use crate::net::tls::crypto_provider;
 
-    fn left(names: &[&str]) -> Result<Vec<String>, String> {
+    fn list_enabled_tls12_suites(names: &[&str]) -> Result<Vec<String>, String> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        let provider = restricted(provider(), &names)?;
+        let provider = restrict_cipher_suites(crypto_provider(), &names)?;
         let suites = provider.cipher_suites.iter().filter(|suite| suite.tls13().is_none());
         Ok(suites.map(|suite| format!("{:?}", suite.suite())).collect())
     }
 
     #[test]
-    fn suites_are_chosen_by_the_names_that_go_has() {
-        assert_eq!(left(&[]).unwrap().len(), 6);
+    fn cipher_suites_are_selected_by_their_go_names() {
+        assert_eq!(list_enabled_tls12_suites(&[]).unwrap().len(), 6);
         let both = ["TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305"];
         let expected = ["TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"];
-        assert_eq!(left(&both).unwrap(), expected);
-        assert_eq!(left(&["TLS_AES_128_GCM_SHA256", "TLS_RSA_WITH_AES_128_CBC_SHA"]).unwrap(), [""; 0]);
-        let wrong = left(&["TLS_ECDHE_RSA_WITH_AES_512"]).unwrap_err();
+        assert_eq!(list_enabled_tls12_suites(&both).unwrap(), expected);
+        assert_eq!(
+            list_enabled_tls12_suites(&["TLS_AES_128_GCM_SHA256", "TLS_RSA_WITH_AES_128_CBC_SHA"]).unwrap(),
+            [""; 0]
+        );
+        let wrong = list_enabled_tls12_suites(&["TLS_ECDHE_RSA_WITH_AES_512"]).unwrap_err();
         assert!(wrong.contains("AES_512") && wrong.contains("TLS_AES_256_GCM_SHA384"), "{wrong}");
     }
 
     #[test]
-    fn versions_are_offered_between_two() {
-        let count = |min, max| Versions { min, max }.offered().len();
+    fn only_versions_between_min_and_max_are_offered() {
+        let count = |min, max| Versions { min, max }.to_rustls_versions().len();
         assert_eq!((count(Version::Tls12, Version::Tls13), count(Version::Tls13, Version::Tls13)), (2, 1));
         assert_eq!(
-            Versions { min: Version::Tls12, max: Version::Tls12 }.offered()[0].version,
+            Versions { min: Version::Tls12, max: Version::Tls12 }.to_rustls_versions()[0].version,
             ProtocolVersion::TLSv1_2
         );
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::env::TaskSet;
-use crate::net::{Limits, Listener, Patience, Security, Unprotected, Wire, root_cause};
+use crate::net::{DialTimeouts, Limits, Listener, Security, Unprotected, Wire, root_cause};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use http_body_util::Full;
@@ -17,25 +17,25 @@ use tokio_util::sync::CancellationToken;
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 const LONG: Duration = Duration::from_secs(3_600);
-const PATIENCE: Patience = Patience { connect: Duration::from_secs(10), unacknowledged: LONG };
+const DIAL_TIMEOUTS: DialTimeouts = DialTimeouts { connect: Duration::from_secs(10), unacknowledged: LONG };
 
 #[expect(clippy::disallowed_methods, reason = "rustls looks at the real clock, too")]
-fn lasting(lasts: Duration) -> Validity {
+fn validity_from_now(lasts: Duration) -> Validity {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     Validity { now_ms: u64::try_from(since.as_millis()).unwrap(), lasts }
 }
 
 /// A CA and its directory.
-struct Office {
+struct TestCa {
     dir: TempDir,
     authority: Authority,
 }
 
-impl Office {
+impl TestCa {
     fn new(name: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let founded = Authority::found(name, lasting(DAY)).unwrap();
-        let (certificate, key) = save(&dir, "ca", &founded);
+        let founded = Authority::generate(name, validity_from_now(DAY)).unwrap();
+        let (certificate, key) = save_certificate_and_key(&dir, "ca", &founded);
         let authority = Authority::load(&certificate, &key).unwrap();
         Self { dir, authority }
     }
@@ -44,54 +44,55 @@ impl Office {
         self.dir.path().join(name)
     }
 
-    fn server(&self) -> ServerFiles {
+    fn issue_server_files(&self) -> ServerFiles {
         let hosts = ["localhost".to_owned(), "127.0.0.1".to_owned()];
-        let issued = self.authority.issue(Holder::Server { name: "n1", hosts: &hosts }, lasting(DAY)).unwrap();
-        let (certificate, key) = save(&self.dir, "server", &issued);
+        let issued =
+            self.authority.issue(Holder::Server { name: "n1", hosts: &hosts }, validity_from_now(DAY)).unwrap();
+        let (certificate, key) = save_certificate_and_key(&self.dir, "server", &issued);
         ServerFiles { certificate, key, ..ServerFiles::default() }
     }
 
-    fn mutual(&self) -> ServerFiles {
+    fn issue_mutual_tls_files(&self) -> ServerFiles {
         ServerFiles {
             client_authorities: Some(self.path("ca.crt")),
             client_auth: ClientAuth::Required,
-            ..self.server()
+            ..self.issue_server_files()
         }
     }
 
     /// Returns the files of a client that trusts this CA and presents a certificate issued by `of`.
-    fn client(&self, of: &Office, user: &str, lasts: Duration) -> ClientFiles {
-        let mut validity = lasting(DAY);
+    fn issue_client_files(&self, of: &TestCa, user: &str, lasts: Duration) -> ClientFiles {
+        let mut validity = validity_from_now(DAY);
         if lasts.is_zero() {
             validity.now_ms -= 2 * 24 * 3_600 * 1_000;
         }
         let issued = of.authority.issue(Holder::Client { user }, validity).unwrap();
-        let (certificate, key) = save(&of.dir, user, &issued);
-        ClientFiles { certificate: Some(certificate), key: Some(key), ..self.stranger() }
+        let (certificate, key) = save_certificate_and_key(&of.dir, user, &issued);
+        ClientFiles { certificate: Some(certificate), key: Some(key), ..self.anonymous_client_files() }
     }
 
-    fn stranger(&self) -> ClientFiles {
+    fn anonymous_client_files(&self) -> ClientFiles {
         ClientFiles { authorities: Some(self.path("ca.crt")), ..ClientFiles::default() }
     }
 }
 
-fn save(dir: &TempDir, name: &str, issued: &Issued) -> (PathBuf, PathBuf) {
+fn save_certificate_and_key(dir: &TempDir, name: &str, issued: &Issued) -> (PathBuf, PathBuf) {
     let (certificate, key) = (dir.path().join(format!("{name}.crt")), dir.path().join(format!("{name}.key")));
     std::fs::write(&certificate, &issued.certificate).unwrap();
     std::fs::write(&key, &issued.key).unwrap();
     (certificate, key)
 }
 
-struct Port {
+struct TestServer {
     address: SocketAddr,
-    served: watch::Sender<Arc<Served>>,
+    config: watch::Sender<Arc<LoadedTls>>,
     stop: CancellationToken,
     tasks: TaskSet,
 }
 
-impl Port {
-    async fn open(files: &ServerFiles, plaintext_too: bool) -> Self {
-        let served = watch::Sender::new(Arc::new(Served::load(files).unwrap()));
+impl TestServer {
+    async fn start(files: &ServerFiles, plaintext_too: bool) -> Self {
+        let served = watch::Sender::new(Arc::new(LoadedTls::load(files).unwrap()));
         let tls = ServerTls::new(served.subscribe(), plaintext_too);
         let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap().with_tls(Some(tls));
         let (address, stop, tasks) = (listener.address(), CancellationToken::new(), TaskSet::new());
@@ -112,27 +113,27 @@ impl Port {
         };
         let serving = listener.serve(handler, limits, tasks.clone(), stop.clone(), LONG);
         tasks.spawn("listener", serving.map(drop));
-        Self { address, served, stop, tasks }
+        Self { address, config: served, stop, tasks }
     }
 
     async fn connect(&self, security: Security) -> Result<Wire, String> {
-        let dialled = security.dial(&format!("localhost:{}", self.address.port()), PATIENCE).await;
+        let dialled = security.dial(&format!("localhost:{}", self.address.port()), DIAL_TIMEOUTS).await;
         dialled.map_err(|error| root_cause(&error))
     }
 
     /// Connects and returns the name that the port sees for this client, or the reason for the refusal.
-    async fn meets(&self, files: &ClientFiles) -> Result<String, String> {
-        let mut wire = self.connect(Security::Tls(ClientTls::load(files).unwrap().http1())).await?;
-        ask(&mut wire).await
+    async fn fetch_client_name(&self, files: &ClientFiles) -> Result<String, String> {
+        let mut wire = self.connect(Security::Tls(ClientTls::load(files).unwrap().to_http1())).await?;
+        send_request(&mut wire).await
     }
 
-    async fn end(self) {
+    async fn stop(self) {
         self.stop.cancel();
         assert!(self.tasks.stop(Duration::from_secs(10)).await);
     }
 }
 
-async fn ask(wire: &mut Wire) -> Result<String, String> {
+async fn send_request(wire: &mut Wire) -> Result<String, String> {
     let asked = async {
         wire.write_all(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n").await?;
         wire.flush().await?;
@@ -148,35 +149,36 @@ async fn ask(wire: &mut Wire) -> Result<String, String> {
 }
 
 #[tokio::test]
-async fn who_gets_in_by_a_certificate_and_who_does_not() {
-    let (ours, theirs) = (Office::new("ours"), Office::new("theirs"));
-    let ann = ours.client(&ours, "ann", DAY);
-    let bob = ours.client(&ours, "bob", DAY);
-    let list = ours.authority.revoke(&[ours.path("bob.crt")], None, lasting(DAY)).unwrap();
+async fn missing_foreign_expired_and_revoked_certificates_are_rejected() {
+    let (ours, theirs) = (TestCa::new("ours"), TestCa::new("theirs"));
+    let ann = ours.issue_client_files(&ours, "ann", DAY);
+    let bob = ours.issue_client_files(&ours, "bob", DAY);
+    let list = ours.authority.revoke(&[ours.path("bob.crt")], None, validity_from_now(DAY)).unwrap();
     std::fs::write(ours.path("ca.crl"), list).unwrap();
-    let files = ServerFiles { revocations: Some(ours.path("ca.crl")), ..ours.mutual() };
-    let port = Port::open(&files, false).await;
-    assert_eq!(port.meets(&ann).await.as_deref(), Ok("ann"));
+    let files = ServerFiles { revocations: Some(ours.path("ca.crl")), ..ours.issue_mutual_tls_files() };
+    let port = TestServer::start(&files, false).await;
+    assert_eq!(port.fetch_client_name(&ann).await.as_deref(), Ok("ann"));
     let refused = [
-        (ours.stranger(), "requires a certificate"),
-        (ours.client(&theirs, "ann", DAY), "does not trust the authority"),
-        (ours.client(&ours, "late", Duration::ZERO), "has ended"),
+        (ours.anonymous_client_files(), "requires a certificate"),
+        (ours.issue_client_files(&theirs, "ann", DAY), "does not trust the authority"),
+        (ours.issue_client_files(&ours, "late", Duration::ZERO), "has ended"),
         (bob, "was revoked"),
     ];
     for (files, why) in refused {
-        let refusal = port.meets(&files).await.unwrap_err();
+        let refusal = port.fetch_client_name(&files).await.unwrap_err();
         assert!(refusal.contains(why), "{refusal} instead of {why}");
     }
-    let unknown = port.meets(&ClientFiles { authorities: Some(theirs.path("ca.crt")), ..ann }).await.unwrap_err();
+    let unknown =
+        port.fetch_client_name(&ClientFiles { authorities: Some(theirs.path("ca.crt")), ..ann }).await.unwrap_err();
     assert!(unknown.contains("not trusted here"), "{unknown}");
-    port.end().await;
+    port.stop().await;
 }
 
 /// Other key exchange groups cost a server and its clients several times as much.
 #[tokio::test]
-async fn a_client_that_knows_every_key_exchange_gets_the_cheapest() {
-    let office = Office::new("ours");
-    let port = Port::open(&office.server(), false).await;
+async fn server_negotiates_the_cheapest_key_exchange() {
+    let office = TestCa::new("ours");
+    let port = TestServer::start(&office.issue_server_files(), false).await;
     let mut roots = rustls::RootCertStore::empty();
     roots.add(read_certificates(&office.path("ca.crt")).unwrap().remove(0)).unwrap();
     #[expect(deprecated, reason = "as `provider`")]
@@ -192,86 +194,89 @@ async fn a_client_that_knows_every_key_exchange_gets_the_cheapest() {
     let exchange = stream.get_ref().1.negotiated_key_exchange_group().unwrap().name();
     assert!([rustls::NamedGroup::X25519, rustls::NamedGroup::secp256r1].contains(&exchange), "{exchange:?}");
     drop(stream);
-    port.end().await;
+    port.stop().await;
 }
 
 #[tokio::test]
-async fn a_certificate_that_is_optional_still_has_to_be_right() {
-    let (ours, theirs) = (Office::new("ours"), Office::new("theirs"));
-    let port = Port::open(&ServerFiles { client_auth: ClientAuth::Optional, ..ours.mutual() }, false).await;
-    assert_eq!(port.meets(&ours.stranger()).await.as_deref(), Ok("nobody"));
-    assert_eq!(port.meets(&ours.client(&ours, "ann", DAY)).await.as_deref(), Ok("ann"));
-    assert!(port.meets(&ours.client(&theirs, "ann", DAY)).await.is_err());
-    port.end().await;
+async fn optional_client_certificate_must_be_valid_if_presented() {
+    let (ours, theirs) = (TestCa::new("ours"), TestCa::new("theirs"));
+    let port =
+        TestServer::start(&ServerFiles { client_auth: ClientAuth::Optional, ..ours.issue_mutual_tls_files() }, false)
+            .await;
+    assert_eq!(port.fetch_client_name(&ours.anonymous_client_files()).await.as_deref(), Ok("nobody"));
+    assert_eq!(port.fetch_client_name(&ours.issue_client_files(&ours, "ann", DAY)).await.as_deref(), Ok("ann"));
+    assert!(port.fetch_client_name(&ours.issue_client_files(&theirs, "ann", DAY)).await.is_err());
+    port.stop().await;
 }
 
 #[tokio::test]
-async fn a_revoked_client_is_cut_off_and_others_stay() {
-    let office = Office::new("ours");
-    let files = office.mutual();
-    let port = Port::open(&files, false).await;
+async fn revocation_disconnects_only_the_revoked_client() {
+    let office = TestCa::new("ours");
+    let files = office.issue_mutual_tls_files();
+    let port = TestServer::start(&files, false).await;
     let open = async |user: &str| {
-        let tls = ClientTls::load(&office.client(&office, user, DAY)).unwrap();
-        let mut wire = port.connect(Security::Tls(tls.http1())).await.unwrap();
-        assert_eq!(ask(&mut wire).await.as_deref(), Ok(user));
+        let tls = ClientTls::load(&office.issue_client_files(&office, user, DAY)).unwrap();
+        let mut wire = port.connect(Security::Tls(tls.to_http1())).await.unwrap();
+        assert_eq!(send_request(&mut wire).await.as_deref(), Ok(user));
         wire
     };
     let (mut ann, mut bob) = (open("ann").await, open("bob").await);
-    let list = office.authority.revoke(&[office.path("bob.crt")], None, lasting(DAY)).unwrap();
+    let list = office.authority.revoke(&[office.path("bob.crt")], None, validity_from_now(DAY)).unwrap();
     std::fs::write(office.path("ca.crl"), list).unwrap();
     let files = ServerFiles { revocations: Some(office.path("ca.crl")), ..files };
-    port.served.send_replace(Arc::new(Served::load(&files).unwrap()));
+    port.config.send_replace(Arc::new(LoadedTls::load(&files).unwrap()));
     let ended = tokio::time::timeout(Duration::from_secs(5), bob.read(&mut [0])).await.expect("it stays open");
     assert!(!matches!(ended, Ok(1..)));
-    assert_eq!(ask(&mut ann).await.as_deref(), Ok("ann"));
-    port.end().await;
+    assert_eq!(send_request(&mut ann).await.as_deref(), Ok("ann"));
+    port.stop().await;
 }
 
 #[tokio::test]
-async fn plaintext_is_served_where_it_may_be_and_told_off_elsewhere() {
-    let office = Office::new("ours");
+async fn plaintext_is_marked_unprotected_unless_the_port_allows_it() {
+    let office = TestCa::new("ours");
     for (plaintext_too, answer) in [(true, "nobody"), (false, "unprotected")] {
-        let port = Port::open(&office.server(), plaintext_too).await;
+        let port = TestServer::start(&office.issue_server_files(), plaintext_too).await;
         let mut plain = port.connect(Security::Plain).await.unwrap();
-        assert_eq!(ask(&mut plain).await.as_deref(), Ok(answer));
-        assert_eq!(port.meets(&office.stranger()).await.as_deref(), Ok("nobody"));
-        port.end().await;
+        assert_eq!(send_request(&mut plain).await.as_deref(), Ok(answer));
+        assert_eq!(port.fetch_client_name(&office.anonymous_client_files()).await.as_deref(), Ok("nobody"));
+        port.stop().await;
     }
 }
 
 #[tokio::test]
-async fn who_says_nothing_is_not_waited_for() {
-    let office = Office::new("ours");
-    let port = Port::open(&office.server(), false).await;
+async fn silent_client_times_out_during_the_handshake() {
+    let office = TestCa::new("ours");
+    let port = TestServer::start(&office.issue_server_files(), false).await;
     for begun in [&b""[..], b"\x16\x03\x01"] {
         let mut silent = port.connect(Security::Plain).await.unwrap();
         silent.write_all(begun).await.unwrap();
         let ended = tokio::time::timeout(Duration::from_secs(5), silent.read(&mut [0])).await;
         assert!(matches!(ended, Ok(Ok(0) | Err(_))), "{begun:?}");
     }
-    port.end().await;
+    port.stop().await;
 }
 
 #[tokio::test]
-async fn a_client_may_have_to_be_a_certain_host() {
-    let office = Office::new("ours");
+async fn client_certificate_must_match_an_allowed_host() {
+    let office = TestCa::new("ours");
     let host = |name: &str| {
         let hosts = [format!("{name}.example")];
-        let issued = office.authority.issue(Holder::Server { name, hosts: &hosts }, lasting(DAY)).unwrap();
-        let (certificate, key) = save(&office.dir, name, &issued);
-        ClientFiles { certificate: Some(certificate), key: Some(key), ..office.stranger() }
+        let issued = office.authority.issue(Holder::Server { name, hosts: &hosts }, validity_from_now(DAY)).unwrap();
+        let (certificate, key) = save_certificate_and_key(&office.dir, name, &issued);
+        ClientFiles { certificate: Some(certificate), key: Some(key), ..office.anonymous_client_files() }
     };
-    let files = ServerFiles { client_hosts: vec!["a.example".into(), "b.example".into()], ..office.mutual() };
-    let port = Port::open(&files, false).await;
-    assert_eq!(port.meets(&host("b")).await.as_deref(), Ok("b"));
-    assert!(port.meets(&host("c")).await.is_err());
-    port.end().await;
+    let files =
+        ServerFiles { client_hosts: vec!["a.example".into(), "b.example".into()], ..office.issue_mutual_tls_files() };
+    let port = TestServer::start(&files, false).await;
+    assert_eq!(port.fetch_client_name(&host("b")).await.as_deref(), Ok("b"));
+    assert!(port.fetch_client_name(&host("c")).await.is_err());
+    port.stop().await;
 }
 
 #[test]
-fn files_are_read_as_people_save_them() {
-    let office = Office::new("ours");
-    let path = office.server().certificate;
+fn certificate_files_load_in_common_encodings() {
+    let office = TestCa::new("ours");
+    let path = office.issue_server_files().certificate;
     let text = std::fs::read_to_string(&path).unwrap();
     let expected = read_certificates(&path).unwrap();
     let utf16: Vec<u8> = ("\u{feff}".to_owned() + &text).encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -290,26 +295,26 @@ fn files_are_read_as_people_save_them() {
 }
 
 #[test]
-fn keys_come_in_three_forms() {
-    let office = Office::new("ours");
-    let pkcs8 = office.server().key;
+fn pkcs1_pkcs8_and_sec1_keys_load() {
+    let office = TestCa::new("ours");
+    let pkcs8 = office.issue_server_files().key;
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("net/tls/tests");
     for path in [pkcs8, folder.join("rsa.pkcs1.pem"), folder.join("p256.sec1.pem")] {
         let key = read_key(&path).unwrap();
-        assert!(provider().key_provider.load_private_key(key).is_ok(), "{}", path.display());
+        assert!(crypto_provider().key_provider.load_private_key(key).is_ok(), "{}", path.display());
     }
 }
 
 #[test]
-fn what_is_wrong_with_a_file_is_said_with_its_name() {
-    let office = Office::new("ours");
-    let fine = office.server();
+fn load_errors_name_the_file_and_the_cause() {
+    let office = TestCa::new("ours");
+    let fine = office.issue_server_files();
     let wrong = |name: &str, text: &str| {
         std::fs::write(office.path(name), text).unwrap();
         office.path(name)
     };
-    let complaint = |files: ServerFiles| Served::load(&files).unwrap_err().to_string();
-    let other = office.server();
+    let complaint = |files: ServerFiles| LoadedTls::load(&files).unwrap_err().to_string();
+    let other = office.issue_server_files();
     let swapped = ServerFiles { certificate: office.path("ca.crt"), ..other };
     let cases = [
         (ServerFiles { certificate: office.path("none"), ..fine.clone() }, "none", "No such file"),
@@ -327,7 +332,7 @@ fn what_is_wrong_with_a_file_is_said_with_its_name() {
         ),
         (swapped, "server.key", "not the key of the certificate in"),
         (
-            ServerFiles { revocations: Some(fine.certificate.clone()), ..office.mutual() },
+            ServerFiles { revocations: Some(fine.certificate.clone()), ..office.issue_mutual_tls_files() },
             "server.crt",
             "no revocation list in it, but: certificate",
         ),
@@ -340,39 +345,49 @@ fn what_is_wrong_with_a_file_is_said_with_its_name() {
 
 /// A CA can be replaced by another of the same name. A revocation list applies only to the CA that signed it.
 #[tokio::test]
-async fn two_authorities_of_one_name_are_told_apart() {
-    let (former, next) = (Office::new("ca"), Office::new("ca"));
-    let (ann, bob) = (former.client(&former, "ann", DAY), former.client(&former, "bob", DAY));
-    let cat = former.client(&next, "cat", DAY);
-    let list = former.authority.revoke(&[former.path("bob.crt")], None, lasting(DAY)).unwrap();
+async fn revocation_list_applies_only_to_the_ca_that_signed_it() {
+    let (former, next) = (TestCa::new("ca"), TestCa::new("ca"));
+    let (ann, bob) = (former.issue_client_files(&former, "ann", DAY), former.issue_client_files(&former, "bob", DAY));
+    let cat = former.issue_client_files(&next, "cat", DAY);
+    let list = former.authority.revoke(&[former.path("bob.crt")], None, validity_from_now(DAY)).unwrap();
     std::fs::write(former.path("ca.crl"), list).unwrap();
     let both = [former.path("ca.crt"), next.path("ca.crt")].map(|path| std::fs::read(path).unwrap()).concat();
     std::fs::write(former.path("both.crt"), both).unwrap();
     let trusted = Some(former.path("both.crt"));
-    let files =
-        ServerFiles { client_authorities: trusted, revocations: Some(former.path("ca.crl")), ..former.mutual() };
-    let port = Port::open(&files, false).await;
-    assert_eq!(port.meets(&ann).await.as_deref(), Ok("ann"));
-    assert_eq!(port.meets(&cat).await.as_deref(), Ok("cat"));
-    let refusal = port.meets(&bob).await.unwrap_err();
+    let files = ServerFiles {
+        client_authorities: trusted,
+        revocations: Some(former.path("ca.crl")),
+        ..former.issue_mutual_tls_files()
+    };
+    let port = TestServer::start(&files, false).await;
+    assert_eq!(port.fetch_client_name(&ann).await.as_deref(), Ok("ann"));
+    assert_eq!(port.fetch_client_name(&cat).await.as_deref(), Ok("cat"));
+    let refusal = port.fetch_client_name(&bob).await.unwrap_err();
     assert!(refusal.contains("was revoked"), "{refusal}");
-    port.end().await;
+    port.stop().await;
 }
 
 #[test]
-fn a_list_keeps_what_was_revoked_before() {
-    let office = Office::new("ours");
-    let (ann, bob) = (office.client(&office, "ann", DAY), office.client(&office, "bob", DAY));
+fn new_revocation_list_keeps_earlier_entries() {
+    let office = TestCa::new("ours");
+    let (ann, bob) = (office.issue_client_files(&office, "ann", DAY), office.issue_client_files(&office, "bob", DAY));
     let list = office.path("ca.crl");
     for files in [ann, bob] {
         let former = Some(list.as_path()).filter(|list| list.exists());
-        let text = office.authority.revoke(&[files.certificate.unwrap()], former, lasting(DAY)).unwrap();
+        let text = office.authority.revoke(&[files.certificate.unwrap()], former, validity_from_now(DAY)).unwrap();
         std::fs::write(&list, text).unwrap();
     }
     let der = files::read_revocations(&list).unwrap();
     let (_, parsed) = x509_parser::parse_x509_crl(&der[0]).unwrap();
     assert_eq!(parsed.iter_revoked_certificates().count(), 2);
-    let theirs = Office::new("theirs");
-    let foreign = theirs.server().certificate;
-    assert!(office.authority.revoke(&[foreign], None, lasting(DAY)).unwrap_err().to_string().contains("issued by"));
+    let theirs = TestCa::new("theirs");
+    let foreign = theirs.issue_server_files().certificate;
+    assert!(
+        office
+            .authority
+            .revoke(&[foreign], None, validity_from_now(DAY))
+            .unwrap_err()
+            .to_string()
+            .contains("issued by")
+    );
 }

@@ -10,149 +10,149 @@ use std::collections::BTreeMap;
 
 /// How an etcd flag is handled.
 #[derive(Debug, Clone, Copy)]
-enum Meaning {
+enum FlagHandling {
     /// It maps to one of our settings. The function converts its value.
     Setting(&'static str, fn(&str) -> Result<String, String>),
     /// It is interpreted together with other flags, at the end of `translate`.
-    Joint,
+    Combined,
     /// It has no effect. The text says why.
-    Moot(&'static str),
+    Ignored(&'static str),
     /// It is rejected, because ignoring it would be wrong.
-    Refused(&'static str),
+    Rejected(&'static str),
 }
 
-use Meaning::{Joint, Moot, Refused, Setting};
+use FlagHandling::{Combined, Ignored, Rejected, Setting};
 
-const NO_ADDRESSES: &str = "a member's address is not compared with its certificate when it calls";
-const OWN_CARE: &str = "Tenure does this by itself";
+const NO_ADDRESS_CHECK: &str = "a member's address is not compared with its certificate when it calls";
+const HANDLED_AUTOMATICALLY: &str = "Tenure does this by itself";
 const NO_TRACES: &str = "there are no traces yet";
 const NO_DISCOVERY: &str = "it says something only with --discovery, which there is not";
 const NO_PROXY: &str = "Tenure is no proxy; let clients name several members";
-const JOIN: &str = "use --join and --bootstrap-expect instead";
+const USE_JOIN: &str = "use --join and --bootstrap-expect instead";
 const ONE_CERTIFICATE: &str = "a member shows the same certificate to those it calls";
 
 /// The etcd flags that we have no setting of the same name for. Each also exists as an `ETCD_` variable.
-const FLAGS: &[(&str, Meaning)] = &[
-    ("listen-client-urls", Setting("listen-client", listen)),
+const FLAGS: &[(&str, FlagHandling)] = &[
+    ("listen-client-urls", Setting("listen-client", convert_listen_urls)),
     ("advertise-client-urls", Setting("advertise-client", first_url)),
-    ("listen-peer-urls", Setting("listen-peer", listen_once)),
+    ("listen-peer-urls", Setting("listen-peer", convert_single_listen_url)),
     ("initial-advertise-peer-urls", Setting("advertise-peer", first_url)),
-    ("quota-backend-bytes", Setting("quota-bytes", quota)),
-    ("heartbeat-interval", Setting("heartbeat", millis)),
-    ("experimental-watch-progress-notify-interval", Setting("watch-progress-notify-interval", same)),
-    ("cert-file", Setting("tls-cert", same)),
-    ("key-file", Setting("tls-key", same)),
-    ("trusted-ca-file", Joint),
-    ("client-cert-auth", Joint),
-    ("client-crl-file", Setting("tls-client-crl", same)),
-    ("client-cert-allowed-hostname", Setting("tls-client-hosts", same)),
-    ("auto-tls", Setting("tls-auto", same)),
-    ("self-signed-cert-validity", Moot("a certificate that a member makes is renewed by itself")),
-    ("cipher-suites", Setting("tls-cipher-suites", same)),
-    ("initial-cluster-state", Joint),
-    ("auto-compaction-mode", Joint),
-    ("auto-compaction-retention", Joint),
-    ("initial-cluster-token", Moot("a cluster's id is random here, so that two are never taken for one")),
-    ("snapshot-count", Moot("--snapshot-bytes says how much log there may be")),
-    ("max-txn-ops", Moot("a transaction has at most 128 operations")),
-    ("max-snapshots", Moot(OWN_CARE)),
-    ("max-wals", Moot(OWN_CARE)),
-    ("pre-vote", Moot("members always ask before they stand for election")),
-    ("strict-reconfig-check", Moot("changes of the membership are always checked")),
-    ("enable-grpc-gateway", Moot("the gateway is always there")),
-    ("enable-v2", Moot("etcd's first API is not offered")),
-    ("enable-pprof", Moot("there are no profiles")),
-    ("metrics", Moot("/metrics tells everything")),
+    ("quota-backend-bytes", Setting("quota-bytes", convert_quota)),
+    ("heartbeat-interval", Setting("heartbeat", convert_millis)),
+    ("experimental-watch-progress-notify-interval", Setting("watch-progress-notify-interval", keep_value)),
+    ("cert-file", Setting("tls-cert", keep_value)),
+    ("key-file", Setting("tls-key", keep_value)),
+    ("trusted-ca-file", Combined),
+    ("client-cert-auth", Combined),
+    ("client-crl-file", Setting("tls-client-crl", keep_value)),
+    ("client-cert-allowed-hostname", Setting("tls-client-hosts", keep_value)),
+    ("auto-tls", Setting("tls-auto", keep_value)),
+    ("self-signed-cert-validity", Ignored("a certificate that a member makes is renewed by itself")),
+    ("cipher-suites", Setting("tls-cipher-suites", keep_value)),
+    ("initial-cluster-state", Combined),
+    ("auto-compaction-mode", Combined),
+    ("auto-compaction-retention", Combined),
+    ("initial-cluster-token", Ignored("a cluster's id is random here, so that two are never taken for one")),
+    ("snapshot-count", Ignored("--snapshot-bytes says how much log there may be")),
+    ("max-txn-ops", Ignored("a transaction has at most 128 operations")),
+    ("max-snapshots", Ignored(HANDLED_AUTOMATICALLY)),
+    ("max-wals", Ignored(HANDLED_AUTOMATICALLY)),
+    ("pre-vote", Ignored("members always ask before they stand for election")),
+    ("strict-reconfig-check", Ignored("changes of the membership are always checked")),
+    ("enable-grpc-gateway", Ignored("the gateway is always there")),
+    ("enable-v2", Ignored("etcd's first API is not offered")),
+    ("enable-pprof", Ignored("there are no profiles")),
+    ("metrics", Ignored("/metrics tells everything")),
     ("listen-metrics-urls", Setting("listen-metrics", first_url)),
-    ("logger", Moot("--log-format chooses")),
-    ("log-outputs", Moot("the log goes to standard error")),
-    ("backend-batch-limit", Moot(OWN_CARE)),
-    ("backend-batch-interval", Moot(OWN_CARE)),
-    ("bcrypt-cost", Moot("passwords are hashed by argon2id")),
-    ("grpc-keepalive-min-time", Moot("clients may ping as often as they like")),
-    ("grpc-keepalive-interval", Moot("idle connections are closed after five minutes")),
-    ("grpc-keepalive-timeout", Moot("idle connections are closed after five minutes")),
-    ("wal-dir", Refused("the log is below --data-dir; mount its `wal` directory where it should be")),
-    ("config-file", Refused("write the settings into a TOML file, and give it as --config")),
-    ("force-new-cluster", Refused("restore a snapshot into an empty data directory instead")),
-    ("discovery", Refused(JOIN)),
-    ("discovery-srv", Refused(JOIN)),
-    ("discovery-token", Refused(JOIN)),
-    ("discovery-endpoints", Refused(JOIN)),
-    ("discovery-cacert", Moot(NO_DISCOVERY)),
-    ("discovery-cert", Moot(NO_DISCOVERY)),
-    ("discovery-dial-timeout", Moot(NO_DISCOVERY)),
-    ("discovery-fallback", Moot(NO_DISCOVERY)),
-    ("discovery-insecure-skip-tls-verify", Moot(NO_DISCOVERY)),
-    ("discovery-insecure-transport", Moot(NO_DISCOVERY)),
-    ("discovery-keepalive-time", Moot(NO_DISCOVERY)),
-    ("discovery-keepalive-timeout", Moot(NO_DISCOVERY)),
-    ("discovery-key", Moot(NO_DISCOVERY)),
-    ("discovery-password", Moot(NO_DISCOVERY)),
-    ("discovery-proxy", Moot(NO_DISCOVERY)),
-    ("discovery-request-timeout", Moot(NO_DISCOVERY)),
-    ("discovery-srv-name", Moot(NO_DISCOVERY)),
-    ("discovery-user", Moot(NO_DISCOVERY)),
-    ("cors", Joint),
-    ("host-whitelist", Joint),
-    ("listen-client-http-urls", Refused("REST, gRPC and its gateway are all at --listen-client-urls")),
-    ("client-cert-file", Moot(ONE_CERTIFICATE)),
-    ("client-key-file", Moot(ONE_CERTIFICATE)),
-    ("peer-client-cert-file", Moot(ONE_CERTIFICATE)),
-    ("peer-client-key-file", Moot(ONE_CERTIFICATE)),
-    ("proxy", Joint),
-    ("proxy-dial-timeout", Moot(NO_PROXY)),
-    ("proxy-failure-wait", Moot(NO_PROXY)),
-    ("proxy-read-timeout", Moot(NO_PROXY)),
-    ("proxy-refresh-interval", Moot(NO_PROXY)),
-    ("proxy-write-timeout", Moot(NO_PROXY)),
-    ("unsafe-no-fsync", Moot("what is answered has always been flushed")),
-    ("feature-gates", Moot("there are no gates: what a release has is on")),
-    ("initial-election-tick-advance", Moot("members do not wait for a whole election timeout at their start")),
-    ("max-learners", Moot("there may be as many learners as members")),
-    ("compaction-batch-limit", Moot(OWN_CARE)),
-    ("compaction-sleep-interval", Moot(OWN_CARE)),
-    ("backend-bbolt-freelist-type", Moot("the store has no such list")),
-    ("bootstrap-defrag-threshold-megabytes", Moot("there is nothing to defragment")),
-    ("stop-grpc-service-on-defrag", Moot("there is nothing to defragment")),
-    ("memory-mlock", Moot("a host of a member should have no swap")),
-    ("snapshot-catchup-entries", Moot("--snapshot-bytes says how much log there may be")),
-    ("downgrade-check-time", Moot("the way back to a former release is a backup")),
-    ("enable-lease-checkpoint", Moot("leases always keep their remaining time")),
-    ("enable-lease-checkpoint-persist", Moot("leases always keep their remaining time")),
-    ("enable-v2v3", Moot("etcd's first API is not offered")),
-    ("v2-deprecation", Moot("etcd's first API is not offered")),
-    ("txn-mode-write-with-shared-buffer", Moot(OWN_CARE)),
-    ("wait-cluster-ready-timeout", Moot("a member waits for as long as it takes, and says so")),
-    ("warning-apply-duration", Moot("slow requests are in the metrics")),
-    ("warning-unary-request-duration", Moot("slow requests are in the metrics")),
-    ("raft-read-timeout", Moot("it follows from --election-timeout")),
-    ("raft-write-timeout", Moot("it follows from --election-timeout")),
-    ("socket-reuse-address", Moot("a restarted member takes its port back at once")),
-    ("socket-reuse-port", Moot("two members cannot share a port")),
-    ("set-member-localaddr", Moot(NO_ADDRESSES)),
-    ("initial-corrupt-check", Moot("snapshots and log are always checked at the start")),
-    ("corrupt-check-time", Moot("members compare their states by themselves")),
-    ("compact-hash-check-enabled", Moot("members compare their states by themselves")),
-    ("compact-hash-check-time", Moot("members compare their states by themselves")),
-    ("enable-distributed-tracing", Moot(NO_TRACES)),
-    ("distributed-tracing-address", Moot(NO_TRACES)),
-    ("distributed-tracing-instance-id", Moot(NO_TRACES)),
-    ("distributed-tracing-sampling-rate", Moot(NO_TRACES)),
-    ("distributed-tracing-service-name", Moot(NO_TRACES)),
-    ("debug", Moot("--log-level debug does this")),
-    ("log-package-levels", Moot("--log-level takes targets: `info,tenure::raft=debug`")),
-    ("enable-log-rotation", Moot("the log goes to standard error")),
-    ("log-rotation-config-json", Moot("the log goes to standard error")),
-    ("peer-cert-file", Setting("peer-tls-cert", same)),
-    ("peer-key-file", Setting("peer-tls-key", same)),
-    ("peer-trusted-ca-file", Setting("peer-tls-ca", same)),
-    ("peer-crl-file", Setting("peer-tls-crl", same)),
-    ("peer-cert-allowed-cn", Setting("peer-tls-names", same)),
-    ("peer-cert-allowed-hostname", Setting("peer-tls-hosts", same)),
-    ("peer-client-cert-auth", Moot("members always show each other who they are")),
-    ("peer-auto-tls", Moot("members always encrypt what they say to each other")),
-    ("peer-skip-client-san-verification", Moot(NO_ADDRESSES)),
+    ("logger", Ignored("--log-format chooses")),
+    ("log-outputs", Ignored("the log goes to standard error")),
+    ("backend-batch-limit", Ignored(HANDLED_AUTOMATICALLY)),
+    ("backend-batch-interval", Ignored(HANDLED_AUTOMATICALLY)),
+    ("bcrypt-cost", Ignored("passwords are hashed by argon2id")),
+    ("grpc-keepalive-min-time", Ignored("clients may ping as often as they like")),
+    ("grpc-keepalive-interval", Ignored("idle connections are closed after five minutes")),
+    ("grpc-keepalive-timeout", Ignored("idle connections are closed after five minutes")),
+    ("wal-dir", Rejected("the log is below --data-dir; mount its `wal` directory where it should be")),
+    ("config-file", Rejected("write the settings into a TOML file, and give it as --config")),
+    ("force-new-cluster", Rejected("restore a snapshot into an empty data directory instead")),
+    ("discovery", Rejected(USE_JOIN)),
+    ("discovery-srv", Rejected(USE_JOIN)),
+    ("discovery-token", Rejected(USE_JOIN)),
+    ("discovery-endpoints", Rejected(USE_JOIN)),
+    ("discovery-cacert", Ignored(NO_DISCOVERY)),
+    ("discovery-cert", Ignored(NO_DISCOVERY)),
+    ("discovery-dial-timeout", Ignored(NO_DISCOVERY)),
+    ("discovery-fallback", Ignored(NO_DISCOVERY)),
+    ("discovery-insecure-skip-tls-verify", Ignored(NO_DISCOVERY)),
+    ("discovery-insecure-transport", Ignored(NO_DISCOVERY)),
+    ("discovery-keepalive-time", Ignored(NO_DISCOVERY)),
+    ("discovery-keepalive-timeout", Ignored(NO_DISCOVERY)),
+    ("discovery-key", Ignored(NO_DISCOVERY)),
+    ("discovery-password", Ignored(NO_DISCOVERY)),
+    ("discovery-proxy", Ignored(NO_DISCOVERY)),
+    ("discovery-request-timeout", Ignored(NO_DISCOVERY)),
+    ("discovery-srv-name", Ignored(NO_DISCOVERY)),
+    ("discovery-user", Ignored(NO_DISCOVERY)),
+    ("cors", Combined),
+    ("host-whitelist", Combined),
+    ("listen-client-http-urls", Rejected("REST, gRPC and its gateway are all at --listen-client-urls")),
+    ("client-cert-file", Ignored(ONE_CERTIFICATE)),
+    ("client-key-file", Ignored(ONE_CERTIFICATE)),
+    ("peer-client-cert-file", Ignored(ONE_CERTIFICATE)),
+    ("peer-client-key-file", Ignored(ONE_CERTIFICATE)),
+    ("proxy", Combined),
+    ("proxy-dial-timeout", Ignored(NO_PROXY)),
+    ("proxy-failure-wait", Ignored(NO_PROXY)),
+    ("proxy-read-timeout", Ignored(NO_PROXY)),
+    ("proxy-refresh-interval", Ignored(NO_PROXY)),
+    ("proxy-write-timeout", Ignored(NO_PROXY)),
+    ("unsafe-no-fsync", Ignored("what is answered has always been flushed")),
+    ("feature-gates", Ignored("there are no gates: what a release has is on")),
+    ("initial-election-tick-advance", Ignored("members do not wait for a whole election timeout at their start")),
+    ("max-learners", Ignored("there may be as many learners as members")),
+    ("compaction-batch-limit", Ignored(HANDLED_AUTOMATICALLY)),
+    ("compaction-sleep-interval", Ignored(HANDLED_AUTOMATICALLY)),
+    ("backend-bbolt-freelist-type", Ignored("the store has no such list")),
+    ("bootstrap-defrag-threshold-megabytes", Ignored("there is nothing to defragment")),
+    ("stop-grpc-service-on-defrag", Ignored("there is nothing to defragment")),
+    ("memory-mlock", Ignored("a host of a member should have no swap")),
+    ("snapshot-catchup-entries", Ignored("--snapshot-bytes says how much log there may be")),
+    ("downgrade-check-time", Ignored("the way back to a former release is a backup")),
+    ("enable-lease-checkpoint", Ignored("leases always keep their remaining time")),
+    ("enable-lease-checkpoint-persist", Ignored("leases always keep their remaining time")),
+    ("enable-v2v3", Ignored("etcd's first API is not offered")),
+    ("v2-deprecation", Ignored("etcd's first API is not offered")),
+    ("txn-mode-write-with-shared-buffer", Ignored(HANDLED_AUTOMATICALLY)),
+    ("wait-cluster-ready-timeout", Ignored("a member waits for as long as it takes, and says so")),
+    ("warning-apply-duration", Ignored("slow requests are in the metrics")),
+    ("warning-unary-request-duration", Ignored("slow requests are in the metrics")),
+    ("raft-read-timeout", Ignored("it follows from --election-timeout")),
+    ("raft-write-timeout", Ignored("it follows from --election-timeout")),
+    ("socket-reuse-address", Ignored("a restarted member takes its port back at once")),
+    ("socket-reuse-port", Ignored("two members cannot share a port")),
+    ("set-member-localaddr", Ignored(NO_ADDRESS_CHECK)),
+    ("initial-corrupt-check", Ignored("snapshots and log are always checked at the start")),
+    ("corrupt-check-time", Ignored("members compare their states by themselves")),
+    ("compact-hash-check-enabled", Ignored("members compare their states by themselves")),
+    ("compact-hash-check-time", Ignored("members compare their states by themselves")),
+    ("enable-distributed-tracing", Ignored(NO_TRACES)),
+    ("distributed-tracing-address", Ignored(NO_TRACES)),
+    ("distributed-tracing-instance-id", Ignored(NO_TRACES)),
+    ("distributed-tracing-sampling-rate", Ignored(NO_TRACES)),
+    ("distributed-tracing-service-name", Ignored(NO_TRACES)),
+    ("debug", Ignored("--log-level debug does this")),
+    ("log-package-levels", Ignored("--log-level takes targets: `info,tenure::raft=debug`")),
+    ("enable-log-rotation", Ignored("the log goes to standard error")),
+    ("log-rotation-config-json", Ignored("the log goes to standard error")),
+    ("peer-cert-file", Setting("peer-tls-cert", keep_value)),
+    ("peer-key-file", Setting("peer-tls-key", keep_value)),
+    ("peer-trusted-ca-file", Setting("peer-tls-ca", keep_value)),
+    ("peer-crl-file", Setting("peer-tls-crl", keep_value)),
+    ("peer-cert-allowed-cn", Setting("peer-tls-names", keep_value)),
+    ("peer-cert-allowed-hostname", Setting("peer-tls-hosts", keep_value)),
+    ("peer-client-cert-auth", Ignored("members always show each other who they are")),
+    ("peer-auto-tls", Ignored("members always encrypt what they say to each other")),
+    ("peer-skip-client-san-verification", Ignored(NO_ADDRESS_CHECK)),
 ];
 
 /// These etcd flags mean the same as the flag without the `experimental-` prefix.
@@ -187,10 +187,10 @@ const EXPERIMENTAL: &[&str] = &[
 ];
 /// `ETCD_` variables that are ignored silently: those that Kubernetes injects for a service called `etcd`, and others
 /// that are not settings.
-const OTHERS_VARIABLES: &[&str] = &["SERVICE_", "PORT", "UNSUPPORTED_ARCH", "VERSION", "VER"];
+const IGNORED_VARIABLES: &[&str] = &["SERVICE_", "PORT", "UNSUPPORTED_ARCH", "VERSION", "VER"];
 
 /// Settings that have the same name in etcd. Their `ETCD_` variables are read too.
-const SHARED: &[&str] = &[
+const SHARED_SETTINGS: &[&str] = &[
     "name",
     "data-dir",
     "initial-cluster",
@@ -213,50 +213,50 @@ pub fn etcd_flags() -> impl Iterator<Item = &'static str> {
     FLAGS.iter().map(|(name, _)| *name).chain(EXPERIMENTAL.iter().copied())
 }
 
-fn find(name: &str) -> Option<&'static (&'static str, Meaning)> {
+fn find_flag(name: &str) -> Option<&'static (&'static str, FlagHandling)> {
     let plain = EXPERIMENTAL.contains(&name).then(|| name.trim_start_matches("experimental-"));
     FLAGS.iter().find(|(known, _)| *known == plain.unwrap_or(name))
 }
 
 pub(super) fn is_flag(name: &str) -> bool {
-    find(name).is_some()
+    find_flag(name).is_some()
 }
 
 /// The etcd flags and variables that were given, translated to our settings.
 #[derive(Debug, Default)]
-pub(super) struct Translated {
+pub(super) struct TranslatedFlags {
     pub(super) env: Vec<(&'static str, String)>,
     pub(super) flags: Vec<(&'static str, String)>,
     pub(super) warnings: Vec<String>,
     pub(super) problems: Vec<String>,
     /// The untranslated values, by etcd flag name.
-    given: BTreeMap<&'static str, (String, Source)>,
+    raw_values: BTreeMap<&'static str, (String, Source)>,
 }
 
-pub(super) fn translate(flags: &BTreeMap<String, String>, env: &BTreeMap<String, String>) -> Translated {
-    let mut found = Translated::default();
+pub(super) fn translate(flags: &BTreeMap<String, String>, env: &BTreeMap<String, String>) -> TranslatedFlags {
+    let mut found = TranslatedFlags::default();
     for (variable, text) in env {
         let Some(rest) = variable.strip_prefix(ENV_PREFIX).filter(|_| !text.is_empty()) else { continue };
         let name = rest.to_ascii_lowercase().replace('_', "-");
-        if let Some(shared) = SHARED.iter().find(|shared| **shared == name) {
-            found.env.push((shared, shared_value(shared, text)));
+        if let Some(shared) = SHARED_SETTINGS.iter().find(|shared| **shared == name) {
+            found.env.push((shared, convert_shared_value(shared, text)));
         } else if is_flag(&name) {
-            found.take(&name, text, variable, Source::Env);
-        } else if !OTHERS_VARIABLES.iter().any(|other| rest.starts_with(other)) {
+            found.translate_flag(&name, text, variable, Source::Env);
+        } else if !IGNORED_VARIABLES.iter().any(|other| rest.starts_with(other)) {
             found.warnings.push(format!("{variable} is no variable of etcd's that is known here, and is ignored"));
         }
     }
     for (name, text) in flags {
-        found.take(name, text, &format!("--{name}"), Source::Flag);
+        found.translate_flag(name, text, &format!("--{name}"), Source::Flag);
     }
-    found.retention();
-    found.encryption();
-    found.access();
+    found.translate_compaction();
+    found.translate_client_tls();
+    found.translate_access_flags();
     found
 }
 
 /// Converts the value of a shared setting from etcd's notation to ours.
-pub(super) fn shared_value(name: &str, text: &str) -> String {
+pub(super) fn convert_shared_value(name: &str, text: &str) -> String {
     match name {
         // etcd takes one number of milliseconds, and starts an election after one to two times that.
         "election-timeout" => match text.parse::<u64>() {
@@ -269,10 +269,10 @@ pub(super) fn shared_value(name: &str, text: &str) -> String {
     }
 }
 
-impl Translated {
-    fn take(&mut self, name: &str, text: &str, shown: &str, source: Source) {
-        let Some((name, meaning)) = find(name) else { return };
-        self.given.insert(name, (text.to_owned(), source));
+impl TranslatedFlags {
+    fn translate_flag(&mut self, name: &str, text: &str, shown: &str, source: Source) {
+        let Some((name, meaning)) = find_flag(name) else { return };
+        self.raw_values.insert(name, (text.to_owned(), source));
         let off = matches!(text, "false" | "");
         match meaning {
             Setting(key, words) => match words(text) {
@@ -281,17 +281,17 @@ impl Translated {
                 Ok(value) => self.env.push((key, value)),
                 Err(problem) => self.problems.push(format!("{shown} = {text:?}: {problem}")),
             },
-            Joint => {}
-            Refused(_) if off => {}
-            Refused(why) => self.problems.push(format!("{shown} is not supported: {why}")),
-            Moot(why) => self.warnings.push(format!("{shown} has no effect: {why}")),
+            Combined => {}
+            Rejected(_) if off => {}
+            Rejected(why) => self.problems.push(format!("{shown} is not supported: {why}")),
+            Ignored(why) => self.warnings.push(format!("{shown} has no effect: {why}")),
         }
     }
 
     /// Combines etcd's compaction mode and retention into `auto-compact`.
-    fn retention(&mut self) {
-        let Some((retention, source)) = self.given.get("auto-compaction-retention").cloned() else { return };
-        let mode = self.given.get("auto-compaction-mode").map_or("periodic", |(mode, _)| mode.as_str());
+    fn translate_compaction(&mut self) {
+        let Some((retention, source)) = self.raw_values.get("auto-compaction-retention").cloned() else { return };
+        let mode = self.raw_values.get("auto-compaction-mode").map_or("periodic", |(mode, _)| mode.as_str());
         let value = match (mode, retention.parse::<u64>()) {
             (_, Ok(0)) => "off".to_owned(),
             ("revision", Ok(count)) => count.to_string(),
@@ -306,8 +306,8 @@ impl Translated {
     }
 
     /// Handles the flags that restrict access. In etcd, an asterisk or an empty value allows anybody.
-    fn access(&mut self) {
-        let given = |name: &str| self.given.get(name).filter(|(text, _)| !text.is_empty()).cloned();
+    fn translate_access_flags(&mut self) {
+        let given = |name: &str| self.raw_values.get(name).filter(|(text, _)| !text.is_empty()).cloned();
         let (pages, hosts, proxy) = (given("cors"), given("host-whitelist"), given("proxy"));
         match pages {
             Some((text, _)) if text == "*" => {
@@ -328,28 +328,28 @@ impl Translated {
     }
 
     /// Returns whether `initial-cluster` names an existing cluster that this member should join.
-    pub(super) fn joins(&self) -> bool {
-        self.given.get("initial-cluster-state").is_some_and(|(state, _)| state == "existing")
+    pub(super) fn is_joining_existing(&self) -> bool {
+        self.raw_values.get("initial-cluster-state").is_some_and(|(state, _)| state == "existing")
     }
 }
 
 /// Returns the peer URLs of the other members in an `initial-cluster`.
-pub(super) fn others(initial_cluster: &str, name: &str) -> String {
+pub(super) fn list_other_peer_urls(initial_cluster: &str, name: &str) -> String {
     let members = initial_cluster.split(',').filter_map(|member| member.split_once('='));
     members.filter(|(member, _)| *member != name).map(|(_, url)| url).collect::<Vec<_>>().join(",")
 }
 
-fn same(text: &str) -> Result<String, String> {
+fn keep_value(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-fn millis(text: &str) -> Result<String, String> {
+fn convert_millis(text: &str) -> Result<String, String> {
     let ms: u64 = text.parse().map_err(|_| "expected a number of milliseconds".to_owned())?;
     Ok(format!("{ms}ms"))
 }
 
 /// In etcd, zero selects the default.
-fn quota(text: &str) -> Result<String, String> {
+fn convert_quota(text: &str) -> Result<String, String> {
     Ok(if text == "0" { String::new() } else { text.to_owned() })
 }
 
@@ -358,7 +358,7 @@ fn first_url(text: &str) -> Result<String, String> {
 }
 
 /// Converts listen URLs to addresses without duplicates. `0.0.0.0` replaces other addresses with the same port.
-fn listen(text: &str) -> Result<String, String> {
+fn convert_listen_urls(text: &str) -> Result<String, String> {
     let urls = text.split(',').map(str::trim).filter(|url| !url.is_empty());
     let mut addresses = Vec::new();
     for url in urls {
@@ -382,8 +382,8 @@ fn listen(text: &str) -> Result<String, String> {
     Ok(addresses.join(","))
 }
 
-fn listen_once(text: &str) -> Result<String, String> {
-    let addresses = listen(text)?;
+fn convert_single_listen_url(text: &str) -> Result<String, String> {
+    let addresses = convert_listen_urls(text)?;
     if addresses.contains(',') {
         return Err("members meet at one address; give one URL, or http://0.0.0.0:PORT for all".to_owned());
     }
@@ -394,14 +394,14 @@ fn listen_once(text: &str) -> Result<String, String> {
 mod tests {
     use super::*;
 
-    fn flags(given: &[(&str, &str)]) -> Translated {
+    fn translate_flags(given: &[(&str, &str)]) -> TranslatedFlags {
         let given = given.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect();
         translate(&given, &BTreeMap::new())
     }
 
     #[test]
-    fn the_lines_that_start_etcd_start_this() {
-        let found = flags(&[
+    fn common_etcd_flags_are_translated() {
+        let found = translate_flags(&[
             ("listen-client-urls", "http://0.0.0.0:2379"),
             ("advertise-client-urls", "http://10.0.0.1:2379,http://a:2379"),
             ("heartbeat-interval", "100"),
@@ -421,40 +421,43 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_done_is_refused_and_not_ignored() {
+    fn unsupported_flags_are_rejected() {
         for flag in ["discovery", "wal-dir"] {
-            assert_eq!(flags(&[(flag, "x")]).problems.len(), 1, "{flag}");
-            assert!(flags(&[(flag, "")]).problems.is_empty(), "{flag}");
+            assert_eq!(translate_flags(&[(flag, "x")]).problems.len(), 1, "{flag}");
+            assert!(translate_flags(&[(flag, "")]).problems.is_empty(), "{flag}");
         }
     }
 
     #[test]
-    fn what_has_no_meaning_is_said() {
-        let found = flags(&[("snapshot-count", "10000"), ("max-wals", "5")]);
+    fn flags_without_effect_cause_warnings() {
+        let found = translate_flags(&[("snapshot-count", "10000"), ("max-wals", "5")]);
         assert_eq!((found.warnings.len(), found.problems.len()), (2, 0));
     }
 
     #[test]
-    fn what_restricts_access_is_done_or_refused() {
-        assert_eq!(flags(&[("cors", "http://a.example")]).flags, [("cors-origin", "http://a.example".to_owned())]);
+    fn access_restrictions_are_applied_or_rejected() {
+        assert_eq!(
+            translate_flags(&[("cors", "http://a.example")]).flags,
+            [("cors-origin", "http://a.example".to_owned())]
+        );
         for (flag, any, some) in [("cors", "*", ""), ("host-whitelist", "*", "a.example"), ("proxy", "off", "on")] {
-            assert!(flags(&[(flag, any)]).problems.is_empty(), "{flag}");
-            assert_eq!(flags(&[(flag, some)]).problems.len(), usize::from(!some.is_empty()), "{flag}");
+            assert!(translate_flags(&[(flag, any)]).problems.is_empty(), "{flag}");
+            assert_eq!(translate_flags(&[(flag, some)]).problems.len(), usize::from(!some.is_empty()), "{flag}");
         }
     }
 
     #[test]
-    fn an_address_is_listened_on_once() {
-        let listens = |urls: &str| listen(urls).unwrap();
+    fn listen_urls_are_deduplicated() {
+        let listens = |urls: &str| convert_listen_urls(urls).unwrap();
         assert_eq!(listens("http://10.0.0.1:2379,http://localhost:2379"), "10.0.0.1:2379,127.0.0.1:2379");
         assert_eq!(listens("http://127.0.0.1:2379,https://0.0.0.0:2379/"), "0.0.0.0:2379");
         assert_eq!(listens("http://127.0.0.1:1,https://0.0.0.0:2"), "0.0.0.0:2,127.0.0.1:1");
-        assert!(listen("unix://localhost:1").unwrap_err().contains("Unix sockets"));
-        assert!(listen_once("http://a:1,http://b:1").is_err());
+        assert!(convert_listen_urls("unix://localhost:1").unwrap_err().contains("Unix sockets"));
+        assert!(convert_single_listen_url("http://a:1,http://b:1").is_err());
     }
 
     #[test]
-    fn a_variable_that_nobody_knows_is_told_of() {
+    fn unknown_etcd_variable_causes_a_warning() {
         let env = [("ETCD_QUOTA", "1"), ("ETCD_PORT", "tcp://10.0.0.1:2379"), ("ETCD_SERVICE_HOST", "10.0.0.1")];
         let env = env.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
         let warnings = translate(&BTreeMap::new(), &env).warnings;
@@ -462,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_are_read_as_flags_are() {
+    fn etcd_variables_are_translated_like_flags() {
         let env =
             [("ETCD_NAME", "a"), ("ETCD_ELECTION_TIMEOUT", "1000"), ("ETCD_LISTEN_PEER_URLS", "http://localhost:1")];
         let env = env.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
@@ -472,8 +475,8 @@ mod tests {
     }
 
     #[test]
-    fn an_existing_cluster_is_joined_by_the_others() {
-        assert!(flags(&[("initial-cluster-state", "existing")]).joins());
-        assert_eq!(others("a=http://a:1,b=http://b:1,c=http://c:1", "b"), "http://a:1,http://c:1");
+    fn existing_cluster_state_joins_through_the_other_members() {
+        assert!(translate_flags(&[("initial-cluster-state", "existing")]).is_joining_existing());
+        assert_eq!(list_other_peer_urls("a=http://a:1,b=http://b:1,c=http://c:1", "b"), "http://a:1,http://c:1");
     }
 }

@@ -1,7 +1,7 @@
 //! The one list of a member's settings. Flags, variables, file keys, help and the reference are all
 //! derived from it.
 
-use super::parse::distance;
+use super::parse::edit_distance;
 
 #[derive(Debug, Clone, Copy)]
 pub struct KeyDef {
@@ -20,7 +20,7 @@ const MASK: &str = "********";
 
 impl KeyDef {
     /// Returns the value for display and error messages, masked if it is secret.
-    pub(super) fn shown<'a>(&self, text: &'a str) -> &'a str {
+    pub(super) fn mask_if_secret<'a>(&self, text: &'a str) -> &'a str {
         if self.secret && !text.is_empty() { MASK } else { text }
     }
 }
@@ -29,11 +29,16 @@ const fn key(name: &'static str, value_name: &'static str, default: &'static str
     KeyDef { name, value_name, default, help, secret: false, live: false }
 }
 
-const fn secret(name: &'static str, value_name: &'static str, default: &'static str, help: &'static str) -> KeyDef {
+const fn secret_key(name: &'static str, value_name: &'static str, default: &'static str, help: &'static str) -> KeyDef {
     KeyDef { secret: true, ..key(name, value_name, default, help) }
 }
 
-const fn live(name: &'static str, value_name: &'static str, default: &'static str, help: &'static str) -> KeyDef {
+const fn reloadable_key(
+    name: &'static str,
+    value_name: &'static str,
+    default: &'static str,
+    help: &'static str,
+) -> KeyDef {
     KeyDef { live: true, ..key(name, value_name, default, help) }
 }
 
@@ -114,7 +119,7 @@ pub const KEYS: &[KeyDef] = &[
     key("peer-tls-crl", "FILE", "", "Revoked certificates of members"),
     key("peer-tls-hosts", "HOST,…", "", "Only certificates of members that are for one of these hosts"),
     key("peer-tls-names", "NAME,…", "", "Only certificates of members with one of these common names"),
-    secret(
+    secret_key(
         "join-token",
         "TOKEN",
         "",
@@ -126,8 +131,8 @@ pub const KEYS: &[KeyDef] = &[
         "",
         "A secret that all members have: who has another, or none, forms no cluster with them and joins none",
     ),
-    live("quota-bytes", "BYTES", "2GiB", "Size of live and retained data at which growth is refused"),
-    live(
+    reloadable_key("quota-bytes", "BYTES", "2GiB", "Size of live and retained data at which growth is refused"),
+    reloadable_key(
         "auto-compact",
         "auto|AGE|COUNT|off",
         "auto",
@@ -140,7 +145,12 @@ pub const KEYS: &[KeyDef] = &[
         "Log since the last snapshot that starts the next; an eighth more on each further member",
     ),
     key("value-cache-bytes", "BYTES", "512MiB", "Newest values kept in memory"),
-    live("admission-bytes", "BYTES", "256MiB", "Bytes of requests and answers in flight before new ones are refused"),
+    reloadable_key(
+        "admission-bytes",
+        "BYTES",
+        "256MiB",
+        "Bytes of requests and answers in flight before new ones are refused",
+    ),
     key("heartbeat", "DURATION", "100ms", "How often the leader is heard from"),
     key(
         "election-timeout",
@@ -155,13 +165,13 @@ pub const KEYS: &[KeyDef] = &[
         "Requests that one HTTP/2 connection may have open, watches among them",
     ),
     key("max-request-bytes", "BYTES", "1536KiB", "Largest request body"),
-    live(
+    reloadable_key(
         "disk-reserve-bytes",
         "BYTES",
         "256MiB",
         "Free disk space below which growth is refused; unless set, at most 5 % of the disk",
     ),
-    live(
+    reloadable_key(
         "disk-stall-abort",
         "DURATION",
         "60s",
@@ -201,7 +211,12 @@ pub const KEYS: &[KeyDef] = &[
     key("oidc-ca", "FILE", "", "Authorities to trust when the provider is asked, instead of this system's"),
     key("shutdown-timeout", "DURATION", "15s", "How long a graceful stop may take"),
     key("log-format", "auto|text|json", "auto", "Log lines; auto is text on a terminal, else JSON"),
-    live("log-level", "LEVEL", "info", "error, warn, info, debug or trace; also target=level, separated by commas"),
+    reloadable_key(
+        "log-level",
+        "LEVEL",
+        "info",
+        "error, warn, info, debug or trace; also target=level, separated by commas",
+    ),
     key(
         "audit-log",
         "FILE|stderr",
@@ -251,18 +266,18 @@ pub(super) const CLIENT_VARIABLES: &[&str] = &[
 ];
 
 /// The largest edit distance from a known key that still counts as a typo.
-const SLIP_MAX: usize = 3;
+const TYPO_DISTANCE_MAX: usize = 3;
 
 pub(super) fn find(name: &str) -> Option<&'static KeyDef> {
     KEYS.iter().find(|key| key.name == name)
 }
 
 /// Returns the key that `name` is probably a misspelling of.
-pub(super) fn suggestion(name: &str) -> Option<&'static str> {
+pub(super) fn suggest_similar_key(name: &str) -> Option<&'static str> {
     let name = name.replace('_', "-").to_ascii_lowercase();
     KEYS.iter()
-        .map(|key| (distance(&name, key.name), key.name))
-        .filter(|(steps, near)| *steps <= SLIP_MAX && steps * 2 <= near.len())
+        .map(|key| (edit_distance(&name, key.name), key.name))
+        .filter(|(steps, near)| *steps <= TYPO_DISTANCE_MAX && steps * 2 <= near.len())
         .min()
         .map(|(_, near)| near)
 }

@@ -39,13 +39,13 @@ pub fn bytes(text: &str) -> Result<u64, String> {
         "mb" => 1_000_000,
         "gb" => 1_000_000_000,
         "tb" => 1_000_000_000_000,
-        _ => return Err(size_expected()),
+        _ => return Err(invalid_size_message()),
     };
-    let number: u64 = number.parse().map_err(|_| size_expected())?;
+    let number: u64 = number.parse().map_err(|_| invalid_size_message())?;
     number.checked_mul(factor).ok_or_else(|| "the size does not fit 64 bits".to_owned())
 }
 
-fn size_expected() -> String {
+fn invalid_size_message() -> String {
     "expected a size such as 4096, 64MiB or 2GiB".to_owned()
 }
 
@@ -66,7 +66,7 @@ pub(super) fn addresses(text: &str) -> Result<Vec<SocketAddr>, String> {
 }
 
 /// Parses a stream limit. Values above the maximum are clamped to it.
-pub(super) fn streams(text: &str) -> Result<u32, String> {
+pub(super) fn stream_limit(text: &str) -> Result<u32, String> {
     match text.trim().parse::<u64>() {
         Ok(0) | Err(_) => Err("expected a number above 0".to_owned()),
         Ok(count) => Ok(u32::try_from(count).unwrap_or(u32::MAX).min(1 << 16)),
@@ -150,7 +150,7 @@ pub(super) fn name(text: &str) -> Result<String, String> {
 }
 
 /// Parses a comma-separated list of `NAME=HOST:PORT`.
-pub(super) fn namespaces(text: &str) -> Result<Vec<(String, SocketAddr)>, String> {
+pub(super) fn namespace_addresses(text: &str) -> Result<Vec<(String, SocketAddr)>, String> {
     let one = |text: &str| {
         let (name, at) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=HOST:PORT"))?;
         let name = name.trim();
@@ -171,7 +171,7 @@ pub(super) fn domain(text: &str) -> Result<Option<String>, String> {
 }
 
 pub(super) fn join_token(text: &str) -> Result<Option<(String, Invitation)>, String> {
-    if text.is_empty() { Ok(None) } else { Ok(Some((text.to_owned(), Invitation::read(text)?))) }
+    if text.is_empty() { Ok(None) } else { Ok(Some((text.to_owned(), Invitation::parse(text)?))) }
 }
 
 pub(super) fn path(text: &str) -> Result<PathBuf, String> {
@@ -240,7 +240,7 @@ pub(super) fn log_level(text: &str) -> Result<String, String> {
     }
 }
 
-pub(super) fn origins(text: &str) -> Result<Vec<String>, String> {
+pub(super) fn cors_origins(text: &str) -> Result<Vec<String>, String> {
     let origins: Vec<String> =
         text.split(',').map(str::trim).filter(|origin| !origin.is_empty()).map(str::to_owned).collect();
     for origin in &origins {
@@ -273,7 +273,7 @@ pub(super) fn boolean(text: &str) -> Result<bool, String> {
 }
 
 /// Returns the edit distance (Levenshtein) between two words.
-pub(super) fn distance(left: &str, right: &str) -> usize {
+pub(super) fn edit_distance(left: &str, right: &str) -> usize {
     let right: Vec<char> = right.chars().collect();
     let mut row: Vec<usize> = (0..=right.len()).collect();
     for (i, l) in left.chars().enumerate() {

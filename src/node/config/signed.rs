@@ -1,6 +1,6 @@
 //! Settings for signed tokens (JWT): those of an identity provider, and etcd-style tokens.
 
-use super::{Check, parse};
+use super::{SettingsParser, parse};
 use crate::service::auth::jwt::{ProviderSettings, Rules, SignMethod};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,17 +25,17 @@ pub struct Oidc {
 }
 
 /// The default lifetime of etcd-style JWTs.
-const TTL: Duration = Duration::from_secs(300);
+const DEFAULT_JWT_TTL: Duration = Duration::from_secs(300);
 
 /// Parses `auth-token`. Returns `None` for simple tokens, which are random and stored in the cluster.
-pub(super) fn auth_token(text: &str) -> Result<Option<OwnTokenFiles>, String> {
+pub(super) fn parse_auth_token(text: &str) -> Result<Option<OwnTokenFiles>, String> {
     let mut options = text.split(',');
     match options.next().map(str::trim) {
         None | Some("" | "simple") => return Ok(None),
         Some("jwt") => {}
         Some(other) => return Err(format!("{other:?} is neither simple nor jwt")),
     }
-    let (mut method, mut public, mut private, mut ttl) = (None, None, None, TTL);
+    let (mut method, mut public, mut private, mut ttl) = (None, None, None, DEFAULT_JWT_TTL);
     for option in options {
         let Some((name, value)) = option.trim().split_once('=').filter(|(_, value)| !value.is_empty()) else {
             return Err(format!("{option:?} is no NAME=VALUE"));
@@ -59,7 +59,7 @@ pub(super) fn auth_token(text: &str) -> Result<Option<OwnTokenFiles>, String> {
 }
 
 /// Checks the issuer URL and returns it unchanged. Plain HTTP is allowed only for this host.
-fn issuer(text: &str) -> Result<String, String> {
+fn parse_issuer_url(text: &str) -> Result<String, String> {
     let is_here = |rest: &str| {
         let host = rest.split('/').next().unwrap_or_default();
         let host = host
@@ -76,34 +76,34 @@ fn issuer(text: &str) -> Result<String, String> {
     }
 }
 
-impl Check<'_> {
-    pub(super) fn oidc(&mut self) -> Option<Oidc> {
-        const REST: [&str; 4] = ["oidc-client-id", "oidc-roles", "oidc-keys", "oidc-ca"];
-        if self.text("oidc-issuer").is_empty() {
-            for name in REST {
+impl SettingsParser<'_> {
+    pub(super) fn parse_oidc(&mut self) -> Option<Oidc> {
+        const DEPENDENT_SETTINGS: [&str; 4] = ["oidc-client-id", "oidc-roles", "oidc-keys", "oidc-ca"];
+        if self.setting_text("oidc-issuer").is_empty() {
+            for name in DEPENDENT_SETTINGS {
                 if self.is_set(name) {
-                    self.require(name, Err("needs oidc-issuer".to_owned()));
+                    self.record_if_invalid(name, Err("needs oidc-issuer".to_owned()));
                 }
             }
             return None;
         }
-        let issuer = self.value("oidc-issuer", issuer, String::new());
-        let ids = self.text("oidc-client-id").split(',').map(str::trim).filter(|id| !id.is_empty());
+        let issuer = self.parse_setting("oidc-issuer", parse_issuer_url, String::new());
+        let ids = self.setting_text("oidc-client-id").split(',').map(str::trim).filter(|id| !id.is_empty());
         let client_ids: Vec<String> = ids.map(str::to_owned).collect();
         if client_ids.is_empty() {
             let problem = "whom are the tokens for? Without this, one for any other program would count here, too";
-            self.require("oidc-client-id", Err(problem.to_owned()));
+            self.record_if_invalid("oidc-client-id", Err(problem.to_owned()));
         }
         let rules = |text: &str| text.parse::<Rules>().map_err(|error| error.to_string());
-        let rules = self.value("oidc-roles", rules, Rules::default());
-        if self.text("oidc-roles").is_empty() {
+        let rules = self.parse_setting("oidc-roles", rules, Rules::default());
+        if self.setting_text("oidc-roles").is_empty() {
             let problem = "who may do what? For example: groups=platform:root; sub=*:reader";
-            self.require("oidc-roles", Err(problem.to_owned()));
+            self.record_if_invalid("oidc-roles", Err(problem.to_owned()));
         }
         let (user_claim, user_prefix) =
-            (self.text("oidc-user-claim").to_owned(), self.text("oidc-user-prefix").to_owned());
+            (self.setting_text("oidc-user-claim").to_owned(), self.setting_text("oidc-user-prefix").to_owned());
         let settings = ProviderSettings { issuer, client_ids, user_claim, user_prefix, rules };
-        Some(Oidc { settings, keys: self.file("oidc-keys"), authorities: self.file("oidc-ca") })
+        Some(Oidc { settings, keys: self.optional_path("oidc-keys"), authorities: self.optional_path("oidc-ca") })
     }
 }
 
@@ -112,10 +112,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn etcds_words_for_tokens() {
-        assert_eq!((auth_token("simple"), auth_token("")), (Ok(None), Ok(None)));
+    fn etcd_auth_token_options_are_parsed() {
+        assert_eq!((parse_auth_token("simple"), parse_auth_token("")), (Ok(None), Ok(None)));
         let read =
-            auth_token("jwt,pub-key=/k/pub.pem,priv-key=/k/priv.pem,sign-method=RS256,ttl=10m").unwrap().unwrap();
+            parse_auth_token("jwt,pub-key=/k/pub.pem,priv-key=/k/priv.pem,sign-method=RS256,ttl=10m").unwrap().unwrap();
         let paths = (Some("/k/pub.pem".into()), Some("/k/priv.pem".into()));
         assert_eq!((read.public, read.private, read.ttl), (paths.0, paths.1, Duration::from_secs(600)));
         for (wrong, why) in [
@@ -127,13 +127,13 @@ mod tests {
             ("jwt,sign-method=RS256,priv-key=k,key=x", "\"key\""),
             ("basic", "neither"),
         ] {
-            let problem = auth_token(wrong);
+            let problem = parse_auth_token(wrong);
             assert!(problem.as_ref().is_err_and(|problem| problem.contains(why)), "{wrong}: {problem:?}");
         }
     }
 
     #[test]
-    fn a_provider_is_asked_over_tls_unless_it_is_here() {
+    fn issuer_must_use_https_unless_it_is_local() {
         for good in [
             "https://id.example",
             "https://id.example/realms/a",
@@ -141,12 +141,12 @@ mod tests {
             "http://[::1]:9",
             "http://localhost",
         ] {
-            assert_eq!(issuer(good).as_deref(), Ok(good));
+            assert_eq!(parse_issuer_url(good).as_deref(), Ok(good));
         }
         for bad in
             ["http://id.example", "http://localhost.example", "id.example", "https://", "http://127.0.0.1.example:9"]
         {
-            assert!(issuer(bad).is_err(), "{bad}");
+            assert!(parse_issuer_url(bad).is_err(), "{bad}");
         }
     }
 }

@@ -2,31 +2,31 @@
 
 use super::*;
 
-fn map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+fn to_string_map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
-fn layers(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>) -> Layers {
+fn build_layers(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>) -> Layers {
     let file = file.map(|text| ConfigFile { path: PathBuf::from("t.toml"), text: text.to_owned() });
-    Layers { flags: map(flags), env: map(env), file }
+    Layers { flags: to_string_map(flags), env: to_string_map(env), file }
 }
 
-fn checked(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>) -> Result<Checked, ConfigError> {
-    Config::layer(layers(flags, env, file))?.check()
+fn check_config(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>) -> Result<Checked, ConfigError> {
+    Config::from_layers(build_layers(flags, env, file))?.check()
 }
 
-fn problems(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>) -> Vec<String> {
-    checked(flags, env, file).map(|checked| format!("{checked:?}")).unwrap_err().problems
+fn collect_problems(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>) -> Vec<String> {
+    check_config(flags, env, file).map(|checked| format!("{checked:?}")).unwrap_err().problems
 }
 
-fn source_of(checked: &Checked, key: &str) -> (String, Source) {
+fn value_and_source(checked: &Checked, key: &str) -> (String, Source) {
     let shown = checked.shown.iter().find(|shown| shown.name == key).unwrap();
     (shown.value.clone(), shown.source)
 }
 
 #[test]
 fn defaults_are_the_documented_limits() {
-    let checked = checked(&[], &[], None).unwrap();
+    let checked = check_config(&[], &[], None).unwrap();
     assert_eq!(checked.name, "n1");
     assert_eq!(checked.listen_client.to_string(), "127.0.0.1:2379");
     assert_eq!(checked.advertise_client, "http://127.0.0.1:2379");
@@ -49,24 +49,24 @@ fn defaults_are_the_documented_limits() {
 fn flag_beats_env_beats_file_beats_default() {
     let file = "quota-bytes = \"1GiB\"\nname = \"from-file\"\nheartbeat = \"50ms\"\n";
     let env = [("TENURE_QUOTA_BYTES", "3GiB"), ("TENURE_NAME", "from-env"), ("HOME", "/")];
-    let checked = checked(&[("quota-bytes", "4GiB")], &env, Some(file)).unwrap();
+    let checked = check_config(&[("quota-bytes", "4GiB")], &env, Some(file)).unwrap();
     assert_eq!(checked.quota_bytes, 4 << 30);
-    assert_eq!(source_of(&checked, "quota-bytes"), ("4GiB".to_owned(), Source::Flag));
-    assert_eq!(source_of(&checked, "name"), ("from-env".to_owned(), Source::Env));
-    assert_eq!(source_of(&checked, "heartbeat"), ("50ms".to_owned(), Source::File));
-    assert_eq!(source_of(&checked, "log-level"), ("info".to_owned(), Source::Default));
+    assert_eq!(value_and_source(&checked, "quota-bytes"), ("4GiB".to_owned(), Source::Flag));
+    assert_eq!(value_and_source(&checked, "name"), ("from-env".to_owned(), Source::Env));
+    assert_eq!(value_and_source(&checked, "heartbeat"), ("50ms".to_owned(), Source::File));
+    assert_eq!(value_and_source(&checked, "log-level"), ("info".to_owned(), Source::Default));
 }
 
 #[test]
 fn an_empty_variable_counts_as_unset() {
-    let checked = checked(&[], &[("TENURE_NAME", "")], Some("name = \"f\"")).unwrap();
-    assert_eq!(source_of(&checked, "name"), ("f".to_owned(), Source::File));
+    let checked = check_config(&[], &[("TENURE_NAME", "")], Some("name = \"f\"")).unwrap();
+    assert_eq!(value_and_source(&checked, "name"), ("f".to_owned(), Source::File));
 }
 
 #[test]
 fn file_values_may_be_numbers_flags_and_lists() {
     let file = "quota-bytes = 1048576\netcd-metrics = false\ncors-origin = [\"http://a\", \"https://b:8443\"]\nauto-compact = 500";
-    let checked = checked(&[], &[], Some(file)).unwrap();
+    let checked = check_config(&[], &[], Some(file)).unwrap();
     assert_eq!(checked.quota_bytes, 1 << 20);
     assert!(!checked.etcd_metrics);
     assert_eq!(checked.cors_origin, ["http://a", "https://b:8443"]);
@@ -74,27 +74,31 @@ fn file_values_may_be_numbers_flags_and_lists() {
 }
 
 #[test]
-fn unknown_keys_are_refused_with_a_suggestion() {
-    assert_eq!(problems(&[], &[], Some("data_dir = \"x\"")), ["t.toml: unknown key data_dir; did you mean data-dir?"]);
+fn unknown_keys_are_rejected_with_a_suggestion() {
     assert_eq!(
-        problems(&[], &[], Some("qouta-bytes = 1")),
+        collect_problems(&[], &[], Some("data_dir = \"x\"")),
+        ["t.toml: unknown key data_dir; did you mean data-dir?"]
+    );
+    assert_eq!(
+        collect_problems(&[], &[], Some("qouta-bytes = 1")),
         ["t.toml: unknown key qouta-bytes; did you mean quota-bytes?"]
     );
-    assert_eq!(problems(&[], &[], Some("colour = 1")), ["t.toml: unknown key colour"]);
-    assert_eq!(problems(&[("nmae", "x")], &[], None), ["unknown key --nmae; did you mean --name?"]);
-    assert!(problems(&[], &[], Some("[server]\nname = \"x\""))[0].contains("unknown key server"));
+    assert_eq!(collect_problems(&[], &[], Some("colour = 1")), ["t.toml: unknown key colour"]);
+    assert_eq!(collect_problems(&[("nmae", "x")], &[], None), ["unknown key --nmae; did you mean --name?"]);
+    assert!(collect_problems(&[], &[], Some("[server]\nname = \"x\""))[0].contains("unknown key server"));
 }
 
 #[test]
-fn an_almost_known_variable_warns_and_an_unrelated_one_does_not() {
+fn misspelled_variable_warns_and_an_unrelated_one_does_not() {
     let env = [("TENURE_DATADIR", "x"), ("TENURE_PORT_2379_TCP_ADDR", "10.0.0.1"), ("TENURE_TIMEOUT", "3s")];
-    let config = Config::layer(layers(&[], &env, None)).unwrap();
+    let config = Config::from_layers(build_layers(&[], &env, None)).unwrap();
     assert_eq!(config.warnings, ["TENURE_DATADIR is not a setting and is ignored; did you mean TENURE_DATA_DIR?"]);
 }
 
 #[test]
 fn every_problem_is_reported_with_its_source() {
-    let found = problems(&[("heartbeat", "fast")], &[("TENURE_QUOTA_BYTES", "lots")], Some("log-format = \"xml\""));
+    let found =
+        collect_problems(&[("heartbeat", "fast")], &[("TENURE_QUOTA_BYTES", "lots")], Some("log-format = \"xml\""));
     assert_eq!(found.len(), 3, "{found:?}");
     assert!(found[0].starts_with("quota-bytes = \"lots\" (from TENURE_QUOTA_BYTES):"), "{}", found[0]);
     assert!(found[1].starts_with("heartbeat = \"fast\" (from flag --heartbeat):"), "{}", found[1]);
@@ -102,7 +106,7 @@ fn every_problem_is_reported_with_its_source() {
 }
 
 #[test]
-fn wrong_values_are_refused() {
+fn invalid_values_are_rejected() {
     let wrong = [
         ("name", ""),
         ("name", "a\nb"),
@@ -132,7 +136,7 @@ fn wrong_values_are_refused() {
         ("etcd-metrics", "yes"),
     ];
     for (key, value) in wrong {
-        let found = checked(&[(key, value)], &[], None);
+        let found = check_config(&[(key, value)], &[], None);
         assert!(found.as_ref().is_err_and(|error| error.problems.len() == 1), "{key}={value}: {found:?}");
         let message = found.unwrap_err().to_string();
         assert!(message.contains(key), "{key}={value}: {message}");
@@ -140,7 +144,7 @@ fn wrong_values_are_refused() {
 }
 
 #[test]
-fn right_values_are_taken() {
+fn valid_values_are_accepted() {
     let right = [
         ("listen-client", "[::1]:0"),
         ("listen-client", "localhost:2379"),
@@ -154,24 +158,27 @@ fn right_values_are_taken() {
         ("disk-stall-abort", "2s"),
     ];
     for (key, value) in right {
-        assert!(checked(&[(key, value)], &[], None).is_ok(), "{key}={value}");
+        assert!(check_config(&[(key, value)], &[], None).is_ok(), "{key}={value}");
     }
 }
 
 #[test]
 fn port_0_becomes_the_bound_one_unless_another_url_is_advertised() {
     let bound = "127.0.0.1:4711".parse().unwrap();
-    let free = checked(&[("listen-client", "127.0.0.1:0")], &[], None).unwrap().bound(bound);
+    let free = check_config(&[("listen-client", "127.0.0.1:0")], &[], None).unwrap().with_bound_port(bound);
     assert_eq!((free.advertise_client.as_str(), free.listen_client), ("http://127.0.0.1:4711", bound));
-    assert_eq!(source_of(&free, "advertise-client"), ("http://127.0.0.1:4711".to_owned(), Source::Default));
+    assert_eq!(value_and_source(&free, "advertise-client"), ("http://127.0.0.1:4711".to_owned(), Source::Default));
     let named = [("listen-client", "127.0.0.1:0"), ("advertise-client", "http://db.example:80")];
-    assert_eq!(checked(&named, &[], None).unwrap().bound(bound).advertise_client, "http://db.example:80");
-    let fixed = checked(&[("listen-client", "127.0.0.1:2379")], &[], None).unwrap().bound(bound);
+    assert_eq!(
+        check_config(&named, &[], None).unwrap().with_bound_port(bound).advertise_client,
+        "http://db.example:80"
+    );
+    let fixed = check_config(&[("listen-client", "127.0.0.1:2379")], &[], None).unwrap().with_bound_port(bound);
     assert_eq!(fixed.advertise_client, "http://127.0.0.1:2379");
 }
 
 #[test]
-fn sizes_and_durations() {
+fn sizes_and_durations_are_parsed() {
     assert_eq!(parse::bytes("1536KiB"), Ok(limits::REQUEST_BYTES_MAX as u64));
     assert_eq!(parse::bytes("10 MB"), Ok(10_000_000));
     assert_eq!(parse::bytes("2g"), Ok(2 << 30));
@@ -183,30 +190,30 @@ fn sizes_and_durations() {
 
 #[test]
 fn advertise_follows_listen_unless_set() {
-    let followed = checked(&[("listen-client", "10.1.1.1:99")], &[], None).unwrap();
-    assert_eq!(source_of(&followed, "advertise-client"), ("http://10.1.1.1:99".to_owned(), Source::Default));
-    let set = checked(&[("advertise-client", "http://n1.example:2379")], &[], None).unwrap();
-    assert_eq!(source_of(&set, "advertise-client"), ("http://n1.example:2379".to_owned(), Source::Flag));
+    let followed = check_config(&[("listen-client", "10.1.1.1:99")], &[], None).unwrap();
+    assert_eq!(value_and_source(&followed, "advertise-client"), ("http://10.1.1.1:99".to_owned(), Source::Default));
+    let set = check_config(&[("advertise-client", "http://n1.example:2379")], &[], None).unwrap();
+    assert_eq!(value_and_source(&set, "advertise-client"), ("http://n1.example:2379".to_owned(), Source::Flag));
 }
 
 #[test]
 fn a_named_file_must_exist_and_be_toml() {
     let missing = Layers::gather(BTreeMap::new(), BTreeMap::new(), Some(Path::new("/nonexistent/t.toml")));
     assert!(missing.unwrap_err().to_string().contains("/nonexistent/t.toml"));
-    assert!(problems(&[], &[], Some("name = "))[0].starts_with("t.toml: "));
+    assert!(collect_problems(&[], &[], Some("name = "))[0].starts_with("t.toml: "));
 }
 
 #[test]
-fn edit_distance() {
-    assert_eq!(parse::distance("", "abc"), 3);
-    assert_eq!(parse::distance("qouta", "quota"), 2);
-    assert_eq!(parse::distance("same", "same"), 0);
+fn edit_distance_counts_character_edits() {
+    assert_eq!(parse::edit_distance("", "abc"), 3);
+    assert_eq!(parse::edit_distance("qouta", "quota"), 2);
+    assert_eq!(parse::edit_distance("same", "same"), 0);
 }
 
 #[test]
 fn secrets_are_masked() {
     let secret = KeyDef { name: "x", value_name: "X", default: "", help: "", secret: true, live: false };
-    assert_eq!(secret.shown("hunter2"), "********");
-    assert_eq!(secret.shown(""), "");
-    assert_eq!(KeyDef { secret: false, ..secret }.shown("open"), "open");
+    assert_eq!(secret.mask_if_secret("hunter2"), "********");
+    assert_eq!(secret.mask_if_secret(""), "");
+    assert_eq!(KeyDef { secret: false, ..secret }.mask_if_secret("open"), "open");
 }

@@ -1,6 +1,6 @@
 //! Parses the TLS settings and checks the constraints between them.
 
-use super::{Check, parse};
+use super::{SettingsParser, parse};
 use crate::net::tls::{ClientAuth, Naming, ServerFiles, Version, Versions};
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ pub struct Tls {
 
 impl Tls {
     /// Returns the scheme of the advertised client URL.
-    pub(super) fn scheme(tls: Option<&Self>) -> &'static str {
+    pub(super) fn url_scheme(tls: Option<&Self>) -> &'static str {
         match tls.map(|tls| tls.mode) {
             None | Some(TlsMode::Allow) => "http",
             Some(TlsMode::Prefer | TlsMode::Require) => "https",
@@ -35,21 +35,22 @@ impl Tls {
     }
 }
 
-impl Check<'_> {
-    pub(super) fn file(&self, name: &'static str) -> Option<PathBuf> {
-        Some(PathBuf::from(self.text(name))).filter(|path| !path.as_os_str().is_empty())
+impl SettingsParser<'_> {
+    pub(super) fn optional_path(&self, name: &'static str) -> Option<PathBuf> {
+        Some(PathBuf::from(self.setting_text(name))).filter(|path| !path.as_os_str().is_empty())
     }
 
-    pub(super) fn tls(&mut self) -> Option<Tls> {
-        let mode = self.value("tls-mode", mode, None);
-        let (certificate, key) = (self.file("tls-cert"), self.file("tls-key"));
-        let (client_authorities, revocations) = (self.file("tls-client-ca"), self.file("tls-client-crl"));
-        let client_auth = self.value("tls-client-auth", client_auth, None);
+    pub(super) fn parse_client_tls(&mut self) -> Option<Tls> {
+        let mode = self.parse_setting("tls-mode", parse_mode, None);
+        let (certificate, key) = (self.optional_path("tls-cert"), self.optional_path("tls-key"));
+        let (client_authorities, revocations) =
+            (self.optional_path("tls-client-ca"), self.optional_path("tls-client-crl"));
+        let client_auth = self.parse_setting("tls-client-auth", parse_client_auth, None);
         let versions = Versions {
-            min: self.value("tls-min-version", version, Version::Tls12),
-            max: self.value("tls-max-version", version, Version::Tls13),
+            min: self.parse_setting("tls-min-version", parse_version, Version::Tls12),
+            max: self.parse_setting("tls-max-version", parse_version, Version::Tls13),
         };
-        let makes_own = self.value("tls-auto", parse::boolean, false);
+        let makes_own = self.parse_setting("tls-auto", parse::boolean, false);
         let files = ServerFiles {
             key: key.clone().or_else(|| certificate.clone()).unwrap_or_default(),
             certificate: certificate.clone().unwrap_or_default(),
@@ -59,54 +60,58 @@ impl Check<'_> {
             }),
             client_authorities,
             revocations,
-            client_hosts: list(self.text("tls-client-hosts")),
+            client_hosts: split_list(self.setting_text("tls-client-hosts")),
             client_names: Vec::new(),
             versions,
-            suites: list(self.text("tls-cipher-suites")),
+            suites: split_list(self.setting_text("tls-cipher-suites")),
         };
         if versions.min > versions.max {
-            self.require("tls-min-version", Err("is above tls-max-version".to_owned()));
+            self.record_if_invalid("tls-min-version", Err("is above tls-max-version".to_owned()));
         }
         if certificate.is_none() && !makes_own {
             let needless =
                 ["tls-key", "tls-mode", "tls-client-ca", "tls-client-auth", "tls-client-crl", "tls-client-hosts"];
-            let given: Vec<_> = needless.into_iter().filter(|name| !self.text(name).is_empty()).collect();
+            let given: Vec<_> = needless.into_iter().filter(|name| !self.setting_text(name).is_empty()).collect();
             for name in given {
-                self.require(name, Err("needs tls-cert, or tls-auto".to_owned()));
+                self.record_if_invalid(name, Err("needs tls-cert, or tls-auto".to_owned()));
             }
             return None;
         }
         let asks_clients = files.client_auth != ClientAuth::None;
         if asks_clients && files.client_authorities.is_none() {
             let problem = "needs tls-client-ca: whose certificates may clients show?".to_owned();
-            self.require("tls-client-auth", Err(problem));
+            self.record_if_invalid("tls-client-auth", Err(problem));
         }
         for name in ["tls-client-crl", "tls-client-hosts"] {
-            if !asks_clients && !self.text(name).is_empty() {
-                self.require(name, Err("needs tls-client-ca: without it clients show no certificate".to_owned()));
+            if !asks_clients && !self.setting_text(name).is_empty() {
+                self.record_if_invalid(
+                    name,
+                    Err("needs tls-client-ca: without it clients show no certificate".to_owned()),
+                );
             }
         }
         Some(Tls { mode: mode.unwrap_or(TlsMode::Require), files, makes_own: certificate.is_none() })
     }
 }
 
-impl Check<'_> {
-    pub(super) fn peer_tls(&mut self) -> Option<ServerFiles> {
+impl SettingsParser<'_> {
+    pub(super) fn parse_peer_tls(&mut self) -> Option<ServerFiles> {
         let [certificate, key, authorities, revocations] =
-            ["peer-tls-cert", "peer-tls-key", "peer-tls-ca", "peer-tls-crl"].map(|name| self.file(name));
-        let (client_hosts, client_names) = (list(self.text("peer-tls-hosts")), list(self.text("peer-tls-names")));
+            ["peer-tls-cert", "peer-tls-key", "peer-tls-ca", "peer-tls-crl"].map(|name| self.optional_path(name));
+        let (client_hosts, client_names) =
+            (split_list(self.setting_text("peer-tls-hosts")), split_list(self.setting_text("peer-tls-names")));
         let (Some(certificate), Some(authorities)) = (&certificate, &authorities) else {
             let of_both =
                 ["peer-tls-cert", "peer-tls-key", "peer-tls-ca", "peer-tls-crl", "peer-tls-hosts", "peer-tls-names"];
-            if let Some(name) = of_both.into_iter().find(|name| !self.text(name).is_empty()) {
+            if let Some(name) = of_both.into_iter().find(|name| !self.setting_text(name).is_empty()) {
                 let problem =
                     "needs both peer-tls-cert and peer-tls-ca; without any of them members know each other by keys";
-                self.require(name, Err(problem.to_owned()));
+                self.record_if_invalid(name, Err(problem.to_owned()));
             }
             return None;
         };
-        if !self.text("cluster-secret-file").is_empty() {
-            self.require(
+        if !self.setting_text("cluster-secret-file").is_empty() {
+            self.record_if_invalid(
                 "cluster-secret-file",
                 Err("is needless with peer-tls-ca: members have certificates".to_owned()),
             );
@@ -125,7 +130,7 @@ impl Check<'_> {
     }
 }
 
-fn mode(text: &str) -> Result<Option<TlsMode>, String> {
+fn parse_mode(text: &str) -> Result<Option<TlsMode>, String> {
     match text {
         "" => Ok(None),
         "allow" => Ok(Some(TlsMode::Allow)),
@@ -135,7 +140,7 @@ fn mode(text: &str) -> Result<Option<TlsMode>, String> {
     }
 }
 
-fn client_auth(text: &str) -> Result<Option<ClientAuth>, String> {
+fn parse_client_auth(text: &str) -> Result<Option<ClientAuth>, String> {
     match text {
         "" => Ok(None),
         "none" => Ok(Some(ClientAuth::None)),
@@ -145,7 +150,7 @@ fn client_auth(text: &str) -> Result<Option<ClientAuth>, String> {
     }
 }
 
-pub(super) fn naming(text: &str) -> Result<Naming, String> {
+pub(super) fn parse_user_naming(text: &str) -> Result<Naming, String> {
     match text {
         "cn" => Ok(Naming::CommonName),
         "dns" => Ok(Naming::Dns),
@@ -156,7 +161,7 @@ pub(super) fn naming(text: &str) -> Result<Naming, String> {
 }
 
 /// Parses a TLS version. Also accepts etcd's spelling, such as `TLS1.2`.
-fn version(text: &str) -> Result<Version, String> {
+fn parse_version(text: &str) -> Result<Version, String> {
     match text.strip_prefix("TLS").unwrap_or(text) {
         "1.2" => Ok(Version::Tls12),
         "1.3" => Ok(Version::Tls13),
@@ -164,6 +169,6 @@ fn version(text: &str) -> Result<Version, String> {
     }
 }
 
-fn list(text: &str) -> Vec<String> {
+fn split_list(text: &str) -> Vec<String> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }

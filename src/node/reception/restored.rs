@@ -4,8 +4,8 @@
 //! never filled. Having the backup admits a member only under a name that is still awaited. This module must not know
 //! how the founder is chosen.
 
-use super::{Answer, Card, JOIN, Reception, Told, Visitor};
-use crate::node::error::{NodeError, setting};
+use super::{Answer, Card, JOIN_TIMEOUT, JoinHandler, Requester, Told};
+use crate::node::error::{NodeError, setting_error};
 use crate::node::restore_mark::{Mark, Phase};
 use crate::node::secret::Proof;
 use crate::raft::MemberId;
@@ -42,37 +42,40 @@ pub(in crate::node) struct RestoreState {
     mark: Option<Mark>,
     has_initial_cluster: bool,
     is_founding: bool,
-    /// A member of another cluster with the same origin, if one was seen since the last `take_twin`.
-    twin: Option<Card>,
+    /// A member of another cluster with the same origin, if one was seen since the last `take_split_cluster_member`.
+    split_cluster_member: Option<Card>,
 }
 
 impl RestoreState {
     pub(in crate::node) fn new(mark: Option<Mark>, has_initial_cluster: bool) -> Self {
-        Self { mark, has_initial_cluster, is_founding: false, twin: None }
+        Self { mark, has_initial_cluster, is_founding: false, split_cluster_member: None }
     }
 }
 
 impl Card {
     /// Returns the id that a restored cluster gives to this member. Copies of one restored directory share their random
     /// id, but each generates its own key.
-    pub(in crate::node) fn restored_id(&self, key: u128) -> MemberId {
+    pub(in crate::node) fn restored_member_id(&self, key: u128) -> MemberId {
         (self.node_id ^ u64::try_from(key >> 76).unwrap_or_default()) | 1
     }
 }
 
-impl Reception {
-    pub(in crate::node) fn mark(&self) -> Option<Mark> {
+impl JoinHandler {
+    pub(in crate::node) fn restore_mark(&self) -> Option<Mark> {
         self.0.restore.lock().mark.clone()
     }
 
     /// Saves the mark, and carries out the decision in it.
-    pub(in crate::node) async fn update_mark(&self, mut mark: Mark) -> Result<(), NodeError> {
+    pub(in crate::node) async fn save_and_apply_mark(&self, mut mark: Mark) -> Result<(), NodeError> {
         let joined = if let Phase::Joining { identity, .. } = &mark.phase { Some(identity.clone()) } else { None };
         let data = self.0.data.clone();
-        let saved = self.0.tasks.blocking(move || mark.save(&data).and_then(|()| mark.carry_out(&data)).map(|()| mark));
-        let mark = saved.await.ok_or_else(|| setting("saving the restore's progress panicked".to_owned()))??;
+        let saved = self
+            .0
+            .tasks
+            .run_blocking(move || mark.save(&data).and_then(|()| mark.apply_decision(&data)).map(|()| mark));
+        let mark = saved.await.ok_or_else(|| setting_error("saving the restore's progress panicked".to_owned()))??;
         if let Some(identity) = joined {
-            self.become_(identity);
+            self.set_identity(identity);
         }
         self.0.restore.lock().mark = Some(mark);
         Ok(())
@@ -82,12 +85,12 @@ impl Reception {
         self.0.restore.lock().is_founding = is_founding;
     }
 
-    pub(in crate::node) fn take_twin(&self) -> Option<Card> {
-        self.0.restore.lock().twin.take()
+    pub(in crate::node) fn take_split_cluster_member(&self) -> Option<Card> {
+        self.0.restore.lock().split_cluster_member.take()
     }
 
-    pub(in crate::node) fn report(&self) -> Report {
-        let (card, state) = (self.card(), self.0.restore.lock());
+    pub(in crate::node) fn restore_report(&self) -> Report {
+        let (card, state) = (self.own_card(), self.0.restore.lock());
         let stage = match &state.mark {
             None if state.has_initial_cluster && card.cluster_id == 0 => Stage::Empty,
             None => Stage::Other,
@@ -97,56 +100,59 @@ impl Reception {
         };
         let origin = state.mark.as_ref().map(|mark| &mark.origin);
         let label = origin.map(|origin| origin.label.clone()).unwrap_or_default();
-        let proof = origin.and_then(|origin| origin.prove(self.0.pass.key.hash()));
+        let proof = origin.and_then(|origin| origin.create_proof(self.0.credentials.key.hash()));
         Report { card, stage, label, proof, is_awaiting_you: false }
     }
 
     /// Returns whether the member with this key has the same origin, and remembers it if it serves another cluster.
     pub(in crate::node) fn compare_origin(&self, other: &Report, key: u128) -> bool {
-        let is_same = self.mark().is_some_and(|mark| mark.origin.is_proven(other.proof, key));
-        let own = self.report();
+        let is_same = self.restore_mark().is_some_and(|mark| mark.origin.verify_proof(other.proof, key));
+        let own = self.restore_report();
         if is_same && [own.stage, other.stage] == [Stage::Serving; 2] && own.card.cluster_id != other.card.cluster_id {
-            self.0.restore.lock().twin = Some(other.card.clone());
+            self.0.restore.lock().split_cluster_member = Some(other.card.clone());
         }
         is_same
     }
 
-    pub(super) fn answer_report(&self, other: &Report, visitor: Visitor) -> Told {
+    pub(super) fn handle_restore_report(&self, other: &Report, visitor: Requester) -> Told {
         if let Some(key) = visitor.key {
             self.compare_origin(other, key);
         }
-        let is_awaiting_you = self.mark().is_some_and(|mark| mark.is_awaiting(&other.card.name));
-        Told::of(Answer::Report(Report { is_awaiting_you, ..self.report() }))
+        let is_awaiting_you = self.restore_mark().is_some_and(|mark| mark.is_awaiting_member(&other.card.name));
+        Told::new(Answer::Report(Report { is_awaiting_you, ..self.restore_report() }))
     }
 
     /// Admits a restored or empty member to this cluster, and answers with its member id.
     ///
     /// A member that the founder has registered with its key needs no membership change, so it can join before there
     /// is a leader. Admitting any other member takes a leader.
-    pub(super) async fn welcome_restored(&self, other: Report, visitor: Visitor) -> Result<Told, String> {
-        let (Some(consensus), Some(mark), Some(key)) = (self.0.consensus.get(), self.mark(), visitor.key) else {
+    pub(super) async fn handle_restored_join(&self, other: Report, visitor: Requester) -> Result<Told, String> {
+        let (Some(consensus), Some(mark), Some(key)) = (self.0.consensus.get(), self.restore_mark(), visitor.key)
+        else {
             return Err(format!("{} serves no restored cluster", self.0.card.name));
         };
-        let (members, mut member) = (consensus.roster().list(), other.card.member(Some(key)));
-        let (mut node_id, is_awaited) = (other.card.restored_id(key), mark.is_awaiting(&member.name));
-        match members.iter().find(|(_, known)| known.name == member.name && !known.incarnation.is_expected()) {
+        let (members, mut member) = (consensus.roster().list(), other.card.to_member(Some(key)));
+        let (mut node_id, is_awaited) = (other.card.restored_member_id(key), mark.is_awaiting_member(&member.name));
+        match members.iter().find(|(_, known)| known.name == member.name && !known.incarnation.is_awaiting_join()) {
             // A late member keeps the id of the slot that it filled. It may be retrying after a lost response.
-            Some((id, known)) if known.incarnation.is(member.incarnation) && (*id == node_id || is_awaited) => {
+            Some((id, known))
+                if known.incarnation.is_same_directory(member.incarnation) && (*id == node_id || is_awaited) =>
+            {
                 node_id = *id
             }
-            Some(_) => return Ok(Told::of(Answer::NameTaken)),
+            Some(_) => return Ok(Told::new(Answer::NameTaken)),
             None => {
-                if !(is_awaited && mark.origin.is_proven(other.proof, key)) {
-                    self.let_in(None, visitor, consensus, &members).await?;
+                if !(is_awaited && mark.origin.verify_proof(other.proof, key)) {
+                    self.authorize_join(None, visitor, consensus, &members).await?;
                 }
                 if is_awaited {
-                    member.incarnation = member.incarnation.to_vote();
+                    member.incarnation = member.incarnation.with_auto_promote();
                 }
-                let added = consensus.membership().add_joining(node_id, member, JOIN).await;
+                let added = consensus.membership().add_joining(node_id, member, JOIN_TIMEOUT).await;
                 node_id = added.map_err(|failure| failure.to_string())?;
             }
         }
-        let met = self.introduce(consensus, node_id, key).await?;
-        Ok(Told { met, ..Told::of(Answer::Welcome { cluster_id: self.identity().cluster_id, node_id }) })
+        let met = self.build_introduction(consensus, node_id, key).await?;
+        Ok(Told { met, ..Told::new(Answer::Welcome { cluster_id: self.identity().cluster_id, node_id }) })
     }
 }

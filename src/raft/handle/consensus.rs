@@ -18,8 +18,8 @@ use crate::raft::handle::restore::Restores;
 use crate::raft::handle::roster::Roster;
 use crate::raft::handle::storage::Storage;
 use crate::raft::link::agreement::Agreement;
-use crate::raft::link::network::{Directory, Network};
-use crate::raft::link::{Heard, Link, stall};
+use crate::raft::link::network::{AddressBook, Network};
+use crate::raft::link::{LeaderContact, Link, stall};
 use crate::raft::log::store::LogStore;
 use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::transport::Transport;
@@ -27,7 +27,7 @@ use crate::raft::settings::{self, Options};
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::state_machine::StateMachine;
 use crate::raft::state::applier::{Applier, ApplierOptions, Publisher};
-use crate::raft::state::restored::{NewStore, Restorer};
+use crate::raft::state::restored::{MachineFactory, NewStore};
 use crate::raft::state::trimmer;
 use crate::storage::Fatal;
 use crate::storage::snapshot::SnapshotStore;
@@ -43,9 +43,9 @@ use thiserror::Error;
 use tokio::sync::watch;
 
 /// How long a leader may be silent before it is considered lost, in multiples of the longest election timeout.
-const LEADER_SILENCE: u32 = 2;
+const LEADER_SILENCE_FACTOR: u32 = 2;
 /// How long shutdown waits for the batcher and barrier tasks to stop.
-const ENDED: Duration = Duration::from_secs(1);
+const TASK_STOP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The dependencies of `Consensus::start`.
 pub struct Parts {
@@ -117,24 +117,24 @@ impl Consensus {
     pub async fn start(options: Options, parts: Parts) -> Result<Self, StartError> {
         let Parts { wal, recovered, snapshots, new_store, machine, transport, publisher, clock, metrics, tasks, fatal } =
             parts;
-        let raft_config = settings::build(&options)?;
+        let raft_config = settings::build_raft_config(&options)?;
         let log = LogStore::new(wal.clone(), &recovered)?;
         let snapshots = Snapshots::new(
             &options,
             snapshots,
-            Restorer { new_store, machine },
+            MachineFactory { new_store, machine },
             tasks.clone(),
             clock.clone(),
             metrics.clone(),
         );
         let (restored, from_leader) = snapshots.restore_newest().await?;
-        let agreement = Agreement::new(snapshots.was_suspect()?);
-        check_fit(&log, &restored.machine, from_leader)?;
+        let agreement = Agreement::new(snapshots.load_suspect_flag()?);
+        check_log_matches_snapshot(&log, &restored.machine, from_leader)?;
         let applier = Arc::new(Applier::new(
             restored,
             ApplierOptions {
-                flushed: log.flushed().clone(),
-                tail: snapshots.tail().clone(),
+                flush_tracker: log.flush_tracker().clone(),
+                tail: snapshots.log_tail().clone(),
                 mutant: options.mutant,
                 publisher,
                 clock: clock.clone(),
@@ -142,7 +142,7 @@ impl Consensus {
                 fatal: fatal.clone(),
             },
         ));
-        let directory = Directory::default();
+        let directory = AddressBook::default();
         let network = Network::new(transport.clone(), directory.clone(), log.clone(), metrics.peers.clone());
         let start_raft = || {
             let state_machine = StateMachine { applier: applier.clone(), snapshots: snapshots.clone() };
@@ -158,17 +158,17 @@ impl Consensus {
             }
         };
         let raft = raft.map_err(|error| Fault::Invariant(format!("raft did not start: {error}")))?;
-        directory.open(raft.server_metrics());
-        let heard = Heard::new(clock.clone(), LEADER_SILENCE * options.election_max);
+        directory.attach_metrics(raft.server_metrics());
+        let heard = LeaderContact::new(clock.clone(), LEADER_SILENCE_FACTOR * options.election_max);
         let link = Arc::new(Link {
             id: options.id,
-            server: raft.server_metrics(),
+            server_metrics: raft.server_metrics(),
             raft,
             applier,
             log,
             transport,
-            heard,
-            unheard: AtomicBool::new(false),
+            leader_contact: heard,
+            has_lost_quorum: AtomicBool::new(false),
             agreement,
             confirmed_by: Mutex::default(),
         });
@@ -177,7 +177,17 @@ impl Consensus {
         let batcher = Batcher::start(link.clone(), clock, metrics.clone(), &answering);
         let (done, recovered) = watch::channel(false);
         let ending = AtomicBool::new(false);
-        let replica = Replica { options, link, snapshots, batcher, recovered, ending, metrics, tasks, answering };
+        let replica = Replica {
+            options,
+            link,
+            snapshots,
+            batcher,
+            recovered,
+            shutting_down: ending,
+            metrics,
+            tasks,
+            request_tasks: answering,
+        };
         Ok(Self::start_tasks(Arc::new(replica), wal, done, fatal))
     }
 
@@ -187,23 +197,26 @@ impl Consensus {
         let reads = Reads::start(replica.clone());
         tasks.spawn_until_stop("recovery", report_recovery(link.clone(), recovered));
         tasks.spawn_until_stop("trimmer", trimmer::run(link.applier.clone(), replica.clock().clone(), tasks.clone()));
-        tasks.spawn_until_stop("snapshot keeper", snapshots.clone().keep(link.raft.clone()));
+        tasks.spawn_until_stop("snapshot keeper", snapshots.clone().run_snapshot_and_purge_loop(link.raft.clone()));
         if let Some(disk) = options.disk.clone() {
-            tasks.spawn_until_stop("stall watch", stall::watch(disk, link.clone(), metrics.clone(), fatal.clone()));
+            tasks.spawn_until_stop(
+                "stall watch",
+                stall::run_watchdog(disk, link.clone(), metrics.clone(), fatal.clone()),
+            );
         }
         let (lead, leading) = watch::channel(None);
-        tasks.spawn_until_stop("raft watch", leadership::observe(replica.clone(), lead, fatal));
+        tasks.spawn_until_stop("raft watch", leadership::monitor_raft_state(replica.clone(), lead, fatal));
         let roster = Arc::new(Roster::new(replica.clone()));
         let leadership = Arc::new(Leadership::new(replica.clone(), roster.clone(), leading));
         let membership = Arc::new(Membership::new(replica.clone(), roster.clone(), leadership.clone()));
         let integrity = Integrity { replica: replica.clone(), roster: roster.clone(), leadership: leadership.clone() };
         let restores = Restores { replica: replica.clone(), roster: roster.clone(), leadership: leadership.clone() };
         let (integrity, restores) = (Arc::new(integrity), Arc::new(restores));
-        tasks.spawn_until_stop("membership", membership.clone().reconcile());
-        tasks.spawn_until_stop("comparison", integrity.clone().compare_states());
-        tasks.spawn_until_stop("staged backups", restores.clone().fetch_missing());
-        tasks.spawn_until_stop("past restores", restores.clone().sweep());
-        tasks.spawn_until_stop("repair", integrity.clone().repair());
+        tasks.spawn_until_stop("membership", membership.clone().run_reconcile_loop());
+        tasks.spawn_until_stop("comparison", integrity.clone().run_comparison_loop());
+        tasks.spawn_until_stop("staged backups", restores.clone().fetch_missing_backups());
+        tasks.spawn_until_stop("past restores", restores.clone().run_cleanup_loop());
+        tasks.spawn_until_stop("repair", integrity.clone().run_repair_loop());
         let questions = Questions::new(replica.clone(), roster.clone());
         let storage = Storage { replica: replica.clone() };
         let inner =
@@ -261,7 +274,7 @@ impl Consensus {
     /// Returns a reader of this member's applied state. It also sees what is applied later.
     #[must_use]
     pub fn reader(&self) -> Reader {
-        self.0.replica.link.applier.reader()
+        self.0.replica.link.applier.default_reader()
     }
 
     /// The readers of all namespaces.
@@ -286,11 +299,11 @@ impl Consensus {
     pub async fn shutdown(&self) {
         self.0.leadership.resign().await;
         self.0.replica.batcher.drain(self.0.replica.options.election_max).await;
-        self.0.replica.ending.store(true, Ordering::SeqCst);
+        self.0.replica.shutting_down.store(true, Ordering::SeqCst);
         drop(self.0.replica.link.raft.shutdown().await);
-        self.0.replica.answering.stop(ENDED).await;
+        self.0.replica.request_tasks.stop(TASK_STOP_TIMEOUT).await;
         let wal = self.0.wal.clone();
-        self.0.replica.tasks.blocking(move || wal.close()).await;
+        self.0.replica.tasks.run_blocking(move || wal.close()).await;
     }
 
     #[must_use]
@@ -344,7 +357,7 @@ impl Consensus {
         &self.0.replica.link
     }
 
-    pub(in crate::raft) fn raft(&self) -> &crate::raft::snapshots::state_machine::Core {
+    pub(in crate::raft) fn raft(&self) -> &crate::raft::snapshots::state_machine::RaftNode {
         &self.0.replica.link.raft
     }
 
@@ -362,10 +375,10 @@ impl Consensus {
 /// State never runs ahead of the log on disk, so a snapshot beyond the log's end means that the log has lost entries.
 /// The exception is a snapshot received from a leader: it replaces an older log, and a crash may come between the two
 /// steps.
-fn check_fit(log: &LogStore, machine: &Machines, from_leader: bool) -> Result<(), StartError> {
+fn check_log_matches_snapshot(log: &LogStore, machine: &Machines, from_leader: bool) -> Result<(), StartError> {
     let snapshot = machine.applied().map(|at| at.index);
-    let last = log.last().map(|at| at.index);
-    if let Some(purged) = log.purged().map(|at| at.index)
+    let last = log.last_position().map(|at| at.index);
+    if let Some(purged) = log.purged_position().map(|at| at.index)
         && snapshot.is_none_or(|snapshot| snapshot < purged)
     {
         return Err(StartError::LogBeginsTooLate { first: purged + 1, snapshot });
@@ -383,7 +396,7 @@ async fn report_recovery(link: Arc<Link>, recovered: watch::Sender<bool>) {
     // An error means that Raft has stopped, so this member never becomes ready.
     if link.raft.wait_for_recovery(None).await.is_ok() {
         // Raft counts a long command as applied when it starts, but stale reads must not go back to before it.
-        link.applier.all_back().await;
+        link.applier.wait_for_long_commands().await;
         recovered.send_replace(true);
     }
     recovered.closed().await;

@@ -16,8 +16,8 @@ use crate::model::{Failure, Fault, LogPosition, Why};
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
-use crate::raft::link::agreement::{Standing, judge};
-use crate::raft::link::{millis, offer};
+use crate::raft::link::agreement::{DivergenceStatus, compute_verdicts};
+use crate::raft::link::{offer, to_millis};
 use crate::raft::protocol::message::{Call, Purpose, Verdict};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::MemberId;
@@ -28,11 +28,11 @@ use std::time::Duration;
 
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
 /// How long a member may take to apply the entry that it is asked about.
-const ANSWER: Duration = Duration::from_secs(1);
+const HASH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause after a failed repair.
-const ASK_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The time for writing, sending, checking and loading a peer's snapshot. After that it is requested again.
-const IMAGE: Duration = Duration::from_secs(600);
+const REPAIR_SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Detects and repairs divergence of this member's state.
 #[derive(Debug)]
@@ -45,37 +45,39 @@ pub struct Integrity {
 impl Integrity {
     /// Returns whether this member's state matches the majority's, according to the comparisons so far.
     #[must_use]
-    pub fn standing(&self) -> Standing {
-        self.replica.link.agreement.standing()
+    pub fn divergence_status(&self) -> DivergenceStatus {
+        self.replica.link.agreement.divergence_status()
     }
 
     /// The hash of the state at `at`. Returns `None` if that entry is too old, or is not applied in time.
     pub(super) async fn wait_for_hash(&self, at: LogPosition) -> Option<u128> {
-        let mut progress = self.replica.link.applier.watch();
-        tokio::time::timeout(ANSWER, progress.wait_for(|progress| progress.covers(at.index))).await.ok()?.ok()?;
-        self.replica.link.applier.marks().at(at)
+        let mut progress = self.replica.link.applier.watch_progress();
+        tokio::time::timeout(HASH_TIMEOUT, progress.wait_for(|progress| progress.covers(at.index))).await.ok()?.ok()?;
+        self.replica.link.applier.hash_history().hash_at(at)
     }
 
     pub(super) fn accept_verdict(&self, verdict: &Verdict) {
-        self.replica.link.agreement.take(verdict);
+        self.replica.link.agreement.apply_verdict(verdict);
         let metrics = &self.replica.metrics;
-        metrics.state_agreed_index.set(i64::try_from(self.replica.link.agreement.known().agreed).unwrap_or(i64::MAX));
-        metrics.corrupt.set(i64::from(self.standing() != Standing::Sound));
+        metrics
+            .state_agreed_index
+            .set(i64::try_from(self.replica.link.agreement.findings().agreed_index).unwrap_or(i64::MAX));
+        metrics.corrupt.set(i64::from(self.divergence_status() != DivergenceStatus::Sound));
     }
 
     /// Compares the states periodically while this member leads.
-    pub(super) async fn compare_states(self: Arc<Self>) {
+    pub(super) async fn run_comparison_loop(self: Arc<Self>) {
         loop {
             tokio::time::sleep(COMPARE_EVERY).await;
-            if self.replica.link.leads() {
-                self.compare_once().await;
+            if self.replica.link.is_leader() {
+                self.compare_state_hashes().await;
             }
         }
     }
 
-    async fn compare_once(&self) {
+    async fn compare_state_hashes(&self) {
         let (link, own) = (&self.replica.link, self.replica.link.id);
-        let Some((at, hash)) = link.applier.marks().newest() else { return };
+        let Some((at, hash)) = link.applier.hash_history().newest() else { return };
         let voters = self.roster.voters();
         let mut others = self.roster.list();
         others.remove(&own);
@@ -83,21 +85,22 @@ impl Integrity {
             let peer = Peer { id, member: member.clone() };
             async move {
                 let question = Call::StateHash(at);
-                let asked = link.call(peer, Lane::Control, &question, 2 * ANSWER);
+                let asked = link.call(peer, Lane::Control, &question, 2 * HASH_TIMEOUT);
                 Some((id, asked.await.ok().flatten()?))
             }
         });
         let answers: Vec<Option<(MemberId, u128)>> = join_all(asked).await;
         let hashes = answers.into_iter().flatten().chain([(own, hash)]).collect();
         self.replica.metrics.state_comparisons.inc();
-        let told = judge(at.index, &voters, &hashes).into_iter().map(|(id, verdict)| {
+        let told = compute_verdicts(at.index, &voters, &hashes).into_iter().map(|(id, verdict)| {
             let member = others.get(&id).cloned();
             async move {
                 match member {
                     // An unreachable member gets its verdict after the next comparison.
-                    Some(member) => {
-                        drop(link.call::<()>(Peer { id, member }, Lane::Control, &Call::Verdict(verdict), ANSWER).await)
-                    }
+                    Some(member) => drop(
+                        link.call::<()>(Peer { id, member }, Lane::Control, &Call::Verdict(verdict), HASH_TIMEOUT)
+                            .await,
+                    ),
                     None => self.accept_verdict(&verdict),
                 }
             }
@@ -106,20 +109,20 @@ impl Integrity {
     }
 
     /// Rebuilds this member's state whenever it is outvoted.
-    pub(super) async fn repair(self: Arc<Self>) {
-        let mut standing = self.replica.link.agreement.watch();
+    pub(super) async fn run_repair_loop(self: Arc<Self>) {
+        let mut standing = self.replica.link.agreement.watch_status();
         loop {
             let now = *standing.borrow_and_update();
             match now {
-                Standing::Outvoted => {
-                    if let Err(why) = self.rebuild().await {
+                DivergenceStatus::Outvoted => {
+                    if let Err(why) = self.rebuild_from_peer().await {
                         tracing::warn!("failed to rebuild this member's state, retrying: {why}");
-                        tokio::time::sleep(ASK_PAUSE).await;
+                        tokio::time::sleep(RETRY_PAUSE).await;
                     }
                     continue;
                 }
-                Standing::Sound => self.replica.snapshots.suspect(false).await,
-                Standing::Undecided | Standing::Rebuilt => {}
+                DivergenceStatus::Sound => self.replica.snapshots.store_suspect_flag(false).await,
+                DivergenceStatus::Undecided | DivergenceStatus::Rebuilt => {}
             }
             if standing.changed().await.is_err() {
                 return;
@@ -127,23 +130,23 @@ impl Integrity {
         }
     }
 
-    async fn rebuild(&self) -> Result<(), String> {
+    async fn rebuild_from_peer(&self) -> Result<(), String> {
         let link = &self.replica.link;
-        self.replica.snapshots.suspect(true).await;
-        if link.leads() {
+        self.replica.snapshots.store_suspect_flag(true).await;
+        if link.is_leader() {
             self.leadership.transfer().await;
-            if link.leads() {
+            if link.is_leader() {
                 return Err("no other voter takes the lead from it".to_owned());
             }
         }
-        let at_least = link.applier.hold();
+        let at_least = link.applier.pause();
         let mut problems = Vec::new();
-        let known = link.agreement.known();
-        for id in known.sound.into_iter().filter(|id| *id != link.id) {
+        let known = link.agreement.findings();
+        for id in known.majority_members.into_iter().filter(|id| *id != link.id) {
             let Some(member) = self.roster.get(id) else { continue };
             let name = member.name.clone();
-            let call = Call::SendImage { to: link.id, at_least, remaining_ms: millis(IMAGE) };
-            let asked = link.call(Peer { id, member }, Lane::Snapshot, &call, IMAGE).await;
+            let call = Call::SendImage { to: link.id, at_least, remaining_ms: to_millis(REPAIR_SNAPSHOT_TIMEOUT) };
+            let asked = link.call(Peer { id, member }, Lane::Snapshot, &call, REPAIR_SNAPSHOT_TIMEOUT).await;
             match asked {
                 Ok(Ok(())) => return Ok(()),
                 Ok(Err::<(), Failure>(failure)) => problems.push(format!("{name}: {failure}")),
@@ -154,8 +157,13 @@ impl Integrity {
     }
 
     /// Sends an outvoted member a snapshot that reaches at least entry `at_least`.
-    pub(super) async fn send_image(&self, to: MemberId, at_least: u64, within: Duration) -> Result<(), Failure> {
-        if self.standing() != Standing::Sound {
+    pub(super) async fn send_repair_snapshot(
+        &self,
+        to: MemberId,
+        at_least: u64,
+        within: Duration,
+    ) -> Result<(), Failure> {
+        if self.divergence_status() != DivergenceStatus::Sound {
             return Err(Failure::not_proposed(Why::Diverged));
         }
         let Some(member) = self.roster.get(to) else {
@@ -163,47 +171,47 @@ impl Integrity {
         };
         let link = &self.replica.link;
         let sending = async {
-            link.applied(at_least).await?;
-            self.replica.snapshots.now(&link.raft, &link.applier, within).await?;
-            let Some(snapshot) = self.replica.snapshots.current() else {
+            link.wait_until_applied(at_least).await?;
+            self.replica.snapshots.snapshot_applied_state(&link.raft, &link.applier, within).await?;
+            let Some(snapshot) = self.replica.snapshots.newest_snapshot() else {
                 return Err(Failure::not_proposed(Why::NotReady));
             };
             let peer = Peer { id: to, member };
-            let sent = offer::send::<()>(&*link.transport, peer, Purpose::Repair, snapshot, within).await;
+            let sent = offer::send_snapshot::<()>(&*link.transport, peer, Purpose::Repair, snapshot, within).await;
             sent.map_err(|error| Failure::Fault(error.to_string()))
         };
         tokio::time::timeout(within, sending).await.unwrap_or(Err(Failure::not_proposed(Why::Timeout)))
     }
 
     /// Replaces this member's state with a sound peer's.
-    pub(super) async fn install_image(&self, import: Box<VerifiedImport>) -> Result<(), Fault> {
+    pub(super) async fn install_repair_snapshot(&self, import: Box<VerifiedImport>) -> Result<(), Fault> {
         let (applier, snapshots) = (self.replica.link.applier.clone(), self.replica.snapshots.clone());
         let at = import.summary().meta.last;
         let loading = snapshots.clone();
         let (restored, local, import) = snapshots
-            .blocking(move || {
+            .run_blocking(move || {
                 let (restored, local) =
-                    loading.restore(import.summary().clone(), import.read()?, loading.new_store()?)?;
+                    loading.restore_from_file(import.summary().clone(), import.read()?, loading.new_block_store()?)?;
                 Ok((restored, local, import))
             })
             .await?;
-        applier.allow_up_to(at.index);
-        let mut progress = applier.watch();
+        applier.resume_up_to(at.index);
+        let mut progress = applier.watch_progress();
         if progress.wait_for(|progress| progress.covers(at.index)).await.is_err() {
             return Err(Fault::Invariant("this member is ending".into()));
         }
-        applier.all_back().await;
-        let agreed = self.replica.link.agreement.known().agreed;
+        applier.wait_for_long_commands().await;
+        let agreed = self.replica.link.agreement.findings().agreed_index;
         let publishing = snapshots.clone();
         let replaced = snapshots
-            .blocking(move || {
-                if !applier.replace_at(at, restored) {
+            .run_blocking(move || {
+                if !applier.replace_state_if_at(at, restored) {
                     return Ok(false);
                 }
                 import.publish()?;
                 publishing.store().discard(|id| id.index > agreed && id.index != at.index)?;
-                publishing.published(local);
-                applier.allow_all();
+                publishing.set_newest(local);
+                applier.resume();
                 Ok(true)
             })
             .await?;
@@ -211,7 +219,7 @@ impl Integrity {
             return Err(Fault::Invariant(format!("this member has gone past entry {}", at.index)));
         }
         tracing::info!(at = at.index, agreed, "rebuilt this member's state from a peer's snapshot");
-        self.replica.link.agreement.rebuilt();
+        self.replica.link.agreement.mark_rebuilt();
         Ok(())
     }
 }

@@ -3,8 +3,8 @@
 use crate::model::{Failure, Fault, Why};
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
-use crate::raft::link::heirs::Passed;
-use crate::raft::link::quorum_age;
+use crate::raft::link::time_since_quorum_ack;
+use crate::raft::link::transfer::TransferOutcome;
 use crate::raft::protocol::types::{LogId, MemberId};
 use crate::storage::Fatal;
 use openraft::ServerState;
@@ -16,11 +16,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// The pause before a member that declined to lead is asked again.
-const ASK_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How many voters `transfer` asks, one after the other.
 const CANDIDATES_MAX: usize = 2;
 /// How long to wait for a new leader after a transfer, in multiples of the longest election timeout.
-const SETTLE: u32 = 3;
+const NEW_LEADER_WAIT_FACTOR: u32 = 3;
 /// How often `wait_until_leaderless` looks for a leader within the longest election timeout.
 const LEADERLESS_POLLS: u32 = 8;
 
@@ -37,7 +37,7 @@ struct NamedLeader {
 pub struct Leadership {
     replica: Arc<Replica>,
     roster: Arc<Roster>,
-    leading: watch::Receiver<Option<u64>>,
+    leader_term: watch::Receiver<Option<u64>>,
     /// The leader's name, cached because every response carries it.
     leader_name: Mutex<Option<NamedLeader>>,
     /// Whether this member declines all further transfers.
@@ -48,28 +48,35 @@ pub struct Leadership {
 
 impl Leadership {
     pub(super) fn new(replica: Arc<Replica>, roster: Arc<Roster>, leading: watch::Receiver<Option<u64>>) -> Self {
-        Self { replica, roster, leading, leader_name: Mutex::new(None), resigned: false.into(), offered: false.into() }
+        Self {
+            replica,
+            roster,
+            leader_term: leading,
+            leader_name: Mutex::new(None),
+            resigned: false.into(),
+            offered: false.into(),
+        }
     }
 
     /// Watches the term in which this member leads. The value is `None` while it does not lead.
     #[must_use]
     pub fn watch_term(&self) -> watch::Receiver<Option<u64>> {
-        self.leading.clone()
+        self.leader_term.clone()
     }
 
     /// Returns the term and the leader: the part of `Consensus::state` that every response carries.
     #[must_use]
     pub fn term_and_leader(&self) -> (u64, Option<MemberId>) {
-        let (link, server) = (&self.replica.link, self.replica.link.server.borrow_watched());
-        let counts = |leader: &MemberId| *leader != link.id || !link.unheard.load(Ordering::Relaxed);
+        let (link, server) = (&self.replica.link, self.replica.link.server_metrics.borrow_watched());
+        let counts = |leader: &MemberId| *leader != link.id || !link.has_lost_quorum.load(Ordering::Relaxed);
         (server.vote.leader_id.term, server.current_leader.filter(counts))
     }
 
     /// The leader's name, if it is another member and was heard from recently.
     #[must_use]
     pub fn name(&self) -> Option<Arc<str>> {
-        let server = self.replica.link.server.borrow_watched();
-        let leader = server.current_leader.filter(|_| self.replica.link.heard.is_recent())?;
+        let server = self.replica.link.server_metrics.borrow_watched();
+        let leader = server.current_leader.filter(|_| self.replica.link.leader_contact.is_recent())?;
         let membership = *server.membership_config.log_id();
         let mut known = self.leader_name.lock();
         if let Some(known) = &*known
@@ -84,7 +91,7 @@ impl Leadership {
 
     /// Waits until this member has known no leader for an election timeout. Requests that need one may then wait long.
     pub async fn wait_until_leaderless(&self) {
-        let (clock, patience) = (&self.replica.link.heard.clock, self.replica.options.election_max);
+        let (clock, patience) = (&self.replica.link.leader_contact.clock, self.replica.options.election_max);
         let mut known = clock.monotonic();
         loop {
             let now = clock.monotonic();
@@ -98,7 +105,7 @@ impl Leadership {
         }
     }
 
-    pub(super) fn note_offer(&self) {
+    pub(super) fn record_transfer_offer(&self) {
         self.offered.store(true, Ordering::Relaxed);
     }
 
@@ -109,7 +116,7 @@ impl Leadership {
     }
 
     /// Whether this member would accept a transfer.
-    pub(super) fn is_willing(&self) -> bool {
+    pub(super) fn can_accept_transfer(&self) -> bool {
         !self.resigned.load(Ordering::SeqCst) && self.replica.ensure_ready().is_ok()
     }
 
@@ -123,19 +130,21 @@ impl Leadership {
     pub async fn transfer(&self) {
         let (link, options) = (&self.replica.link, &self.replica.options);
         let mut asked = None;
-        for heir in link.heirs().into_iter().take(CANDIDATES_MAX) {
+        for heir in link.transfer_candidates().into_iter().take(CANDIDATES_MAX) {
             let name = self.display_name(heir);
-            match link.pass_to(heir, options.election_max).await {
-                Passed::Taken => return,
-                Passed::NotTaken => {
+            match link.transfer_leadership_to(heir, options.election_max).await {
+                TransferOutcome::SteppedDown => return,
+                TransferOutcome::Incomplete => {
                     tracing::warn!(heir = name, "leadership transfer timed out");
                     asked = Some(heir);
                 }
-                Passed::Declined => tracing::info!(heir = name, "the voter is unreachable or declined leadership"),
+                TransferOutcome::Declined => {
+                    tracing::info!(heir = name, "the voter is unreachable or declined leadership")
+                }
             }
         }
         if let Some(heir) = asked {
-            link.take_back(heir).await;
+            link.abort_transfer(heir).await;
         }
     }
 
@@ -147,20 +156,20 @@ impl Leadership {
         let (link, options, clock) = (&self.replica.link, &self.replica.options, self.replica.clock());
         let (term, began) = (link.term(), clock.monotonic());
         loop {
-            match link.pass_to(to, options.election_max).await {
-                Passed::Taken => break,
-                Passed::NotTaken => {
+            match link.transfer_leadership_to(to, options.election_max).await {
+                TransferOutcome::SteppedDown => break,
+                TransferOutcome::Incomplete => {
                     tracing::warn!(to = self.display_name(to), "leadership transfer timed out, aborting it");
-                    link.take_back(to).await;
+                    link.abort_transfer(to).await;
                     break;
                 }
-                Passed::Declined if clock.monotonic().saturating_sub(began) < options.election_max => {
-                    tokio::time::sleep(ASK_PAUSE).await;
+                TransferOutcome::Declined if clock.monotonic().saturating_sub(began) < options.election_max => {
+                    tokio::time::sleep(RETRY_PAUSE).await;
                 }
-                Passed::Declined => return Err(Failure::not_proposed(Why::Timeout)),
+                TransferOutcome::Declined => return Err(Failure::not_proposed(Why::Timeout)),
             }
         }
-        match link.elected_after(term, timeout.min(options.election_max * SETTLE)).await {
+        match link.wait_for_leader_after(term, timeout.min(options.election_max * NEW_LEADER_WAIT_FACTOR)).await {
             Some(leader) if leader == to => Ok(to),
             _ => Err(Failure::not_proposed(Why::Timeout)),
         }
@@ -173,7 +182,7 @@ impl Leadership {
 
 /// Publishes the term in which this member leads, keeps the leadership metrics, and ends the process if Raft ends
 /// before shutdown.
-pub(super) async fn observe(replica: Arc<Replica>, lead: watch::Sender<Option<u64>>, fatal: Fatal) {
+pub(super) async fn monitor_raft_state(replica: Arc<Replica>, lead: watch::Sender<Option<u64>>, fatal: Fatal) {
     let (link, metrics) = (&replica.link, &replica.metrics);
     let mut server = link.raft.server_metrics();
     let (mut known, mut leads_since) = (None, None);
@@ -186,17 +195,17 @@ pub(super) async fn observe(replica: Arc<Replica>, lead: watch::Sender<Option<u6
         };
         let term = leads.then_some(term);
         lead.send_if_modified(|leading| std::mem::replace(leading, term) != term);
-        let now = link.heard.clock.monotonic();
+        let now = link.leader_contact.clock.monotonic();
         leads_since = if leads { leads_since.or(Some(now)) } else { None };
         let heard = match leads_since {
             // A leader that was just elected has not heard from a quorum yet.
             Some(since) => {
-                let age = quorum_age(&link.raft.metrics().borrow_watched());
-                age.unwrap_or(now.saturating_sub(since)) <= link.heard.patience
+                let age = time_since_quorum_ack(&link.raft.metrics().borrow_watched());
+                age.unwrap_or(now.saturating_sub(since)) <= link.leader_contact.timeout
             }
-            None => link.heard.is_recent(),
+            None => link.leader_contact.is_recent(),
         };
-        link.unheard.store(leads && !heard, Ordering::Relaxed);
+        link.has_lost_quorum.store(leads && !heard, Ordering::Relaxed);
         metrics.has_leader.set(i64::from(leader.is_some() && heard));
         metrics.is_leader.set(i64::from(leads && heard));
         if leader.is_some() && leader != known {
@@ -208,7 +217,7 @@ pub(super) async fn observe(replica: Arc<Replica>, lead: watch::Sender<Option<u6
             _ = looks.tick() => {}
         }
     }
-    if !replica.is_ending() {
+    if !replica.is_shutting_down() {
         let why = link.raft.metrics().borrow_watched().running_state.clone();
         let why = why.map_or_else(|error| error.to_string(), |()| "for no known reason".into());
         fatal(&Fault::Invariant(format!("raft has ended: {why}")));

@@ -6,8 +6,8 @@
 use crate::model::{Failure, Fault, Outcome, Rejection, Why};
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::{Replica, retry_until_leader};
-use crate::raft::handle::roster::{IN_REACH, Roster};
-use crate::raft::link::millis;
+use crate::raft::handle::roster::{REACHABLE_WINDOW_FACTOR, Roster};
+use crate::raft::link::to_millis;
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::incarnation::Incarnation;
 use crate::raft::protocol::message::{About, Call, Change, MemberState};
@@ -22,14 +22,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The pause before a change that reached no leader is sent again.
-const ASK_PAUSE: Duration = Duration::from_millis(20);
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How often a change polls the state of the members that it is waiting for.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RECONCILE_EVERY: Duration = Duration::from_secs(1);
 /// How many entries a learner may lag behind and still be promoted automatically.
 const LAG_MAX: u64 = 1_000;
 
-fn settled_voters(metrics: &RaftMetrics<Types>) -> Result<BTreeSet<MemberId>, Failure> {
+fn require_stable_voters(metrics: &RaftMetrics<Types>) -> Result<BTreeSet<MemberId>, Failure> {
     match metrics.membership_config.membership().get_joint_config().as_slice() {
         [voters] => Ok(voters.clone()),
         _ => Err(Rejection::ChangeInProgress.into()),
@@ -42,11 +42,11 @@ fn is_wildcard_for(url: &str, known: &str) -> bool {
     address.is_some_and(|address| address.ip().is_unspecified() && known.ends_with(&format!(":{}", address.port())))
 }
 
-fn behind(lag_entries: u64, reachable: bool) -> Failure {
+fn learner_behind_error(lag_entries: u64, reachable: bool) -> Failure {
     Rejection::LearnerBehind { lag_entries, reachable }.into()
 }
 
-fn not_found(id: MemberId) -> Failure {
+fn member_not_found_error(id: MemberId) -> Failure {
     Rejection::MemberNotFound(format!("{id:x}")).into()
 }
 
@@ -57,12 +57,12 @@ pub struct Membership {
     roster: Arc<Roster>,
     leadership: Arc<Leadership>,
     /// Held while this member makes a change.
-    changing: tokio::sync::Mutex<()>,
+    change_lock: tokio::sync::Mutex<()>,
 }
 
 impl Membership {
     pub(super) fn new(replica: Arc<Replica>, roster: Arc<Roster>, leadership: Arc<Leadership>) -> Self {
-        Self { replica, roster, leadership, changing: tokio::sync::Mutex::new(()) }
+        Self { replica, roster, leadership, change_lock: tokio::sync::Mutex::new(()) }
     }
 
     /// Makes `members`, which include this one, the voters of a new cluster. Only the founder calls it, once, while its
@@ -86,17 +86,17 @@ impl Membership {
     /// The leader's refusal, or an unknown outcome if its answer was lost.
     pub async fn change(&self, change: Change, timeout: Duration) -> Result<MemberId, Failure> {
         let attempt = || async {
-            match self.replica.link.route() {
+            match self.replica.link.route_to_leader() {
                 Route::Here { .. } => self.change_as_leader(change.clone(), timeout).await,
                 Route::To(leader) => {
-                    let call = Call::Change { change: change.clone(), remaining_ms: millis(timeout) };
+                    let call = Call::Change { change: change.clone(), remaining_ms: to_millis(timeout) };
                     // Use the proposal lane, which never delivers a request twice.
                     self.replica.link.call_leader(leader, Lane::Append, &call, timeout).await
                 }
                 Route::Nowhere => Err(Failure::not_proposed(Why::NoLeader)),
             }
         };
-        retry_until_leader(timeout, ASK_PAUSE, attempt).await
+        retry_until_leader(timeout, RETRY_PAUSE, attempt).await
     }
 
     /// Adds a joining member as a learner. Returns the id that it must use from now on.
@@ -108,7 +108,7 @@ impl Membership {
     }
 
     pub(super) async fn change_as_leader(&self, change: Change, timeout: Duration) -> Result<MemberId, Failure> {
-        if !self.replica.link.leads() {
+        if !self.replica.link.is_leader() {
             return Err(Failure::not_proposed(Why::NoLeader));
         }
         // Wait without the lock, because the learner may still have to join, which is a change too.
@@ -121,56 +121,56 @@ impl Membership {
             }
             _ => {}
         }
-        let Ok(_one_at_a_time) = self.changing.try_lock() else {
+        let Ok(_one_at_a_time) = self.change_lock.try_lock() else {
             return Err(Rejection::ChangeInProgress.into());
         };
         match change {
-            Change::Add { id, member } => self.add(id, member).await,
-            Change::TakeIn { id, member } => self.admit(id, member).await,
+            Change::Add { id, member } => self.add_learner(id, member).await,
+            Change::TakeIn { id, member } => self.admit_joining_member(id, member).await,
             Change::Update { id, name, peer_url, client_url } => self.update(id, name, peer_url, client_url).await,
             Change::Promote { id, .. } => {
-                self.submit(ChangeMembers::AddVoterIds([id].into())).await?;
+                self.submit_change(ChangeMembers::AddVoterIds([id].into())).await?;
                 Ok(id)
             }
             Change::Remove { id, force } => self.remove(id, force).await,
-            Change::Replace { old, new, .. } => self.replace(old, new).await,
+            Change::Replace { old, new, .. } => self.replace_voter(old, new).await,
             Change::Lead { to } => self.move_leadership(to, timeout).await,
-            Change::Rekey { id, from, to } => self.rekey(id, from, to).await,
+            Change::Rekey { id, from, to } => self.change_incarnation(id, from, to).await,
         }
     }
 
-    async fn rekey(&self, id: MemberId, from: Incarnation, to: Incarnation) -> Result<MemberId, Failure> {
-        let member = self.roster.get(id).ok_or_else(|| not_found(id))?;
+    async fn change_incarnation(&self, id: MemberId, from: Incarnation, to: Incarnation) -> Result<MemberId, Failure> {
+        let member = self.roster.get(id).ok_or_else(|| member_not_found_error(id))?;
         if member.incarnation != from {
             return Err(Rejection::MemberExists(member.name).into());
         }
-        self.submit(ChangeMembers::SetNodes([(id, Member { incarnation: to, ..member })].into())).await?;
+        self.submit_change(ChangeMembers::SetNodes([(id, Member { incarnation: to, ..member })].into())).await?;
         Ok(id)
     }
 
-    async fn add(&self, id: MemberId, member: Member) -> Result<MemberId, Failure> {
+    async fn add_learner(&self, id: MemberId, member: Member) -> Result<MemberId, Failure> {
         let known = self.roster.list();
         if known.contains_key(&id) || known.values().any(|other| other.name == member.name) {
             return Err(Rejection::MemberExists(member.name).into());
         }
-        self.submit(ChangeMembers::AddNodes([(id, member)].into())).await?;
+        self.submit_change(ChangeMembers::AddNodes([(id, member)].into())).await?;
         Ok(id)
     }
 
-    async fn admit(&self, id: MemberId, member: Member) -> Result<MemberId, Failure> {
+    async fn admit_joining_member(&self, id: MemberId, member: Member) -> Result<MemberId, Failure> {
         let known = self.roster.list();
         let find = |is_it: &dyn Fn(MemberId, &Member) -> bool| known.iter().find(|(id, other)| is_it(**id, other));
         // Look for the same member, then for one that is expected under this name or, as in etcd, at this address.
-        let found = find(&|known_id, other| known_id == id || other.incarnation.is(member.incarnation))
-            .or_else(|| find(&|_, other| other.incarnation.is_expected() && other.name == member.name))
-            .or_else(|| find(&|_, other| other.incarnation.is_expected() && other.peer_url == member.peer_url));
-        let Some((&id, other)) = found else { return self.add(id, member).await };
-        let is_same = other.incarnation.is(member.incarnation) || other.incarnation.is_expected();
+        let found = find(&|known_id, other| known_id == id || other.incarnation.is_same_directory(member.incarnation))
+            .or_else(|| find(&|_, other| other.incarnation.is_awaiting_join() && other.name == member.name))
+            .or_else(|| find(&|_, other| other.incarnation.is_awaiting_join() && other.peer_url == member.peer_url));
+        let Some((&id, other)) = found else { return self.add_learner(id, member).await };
+        let is_same = other.incarnation.is_same_directory(member.incarnation) || other.incarnation.is_awaiting_join();
         if !is_same || known.iter().any(|(other_id, other)| *other_id != id && other.name == member.name) {
             return Err(Rejection::MemberExists(member.name).into());
         }
-        let mut member = match other.incarnation.is_to_vote() {
-            true => Member { incarnation: member.incarnation.to_vote(), ..member },
+        let mut member = match other.incarnation.has_auto_promote() {
+            true => Member { incarnation: member.incarnation.with_auto_promote(), ..member },
             false => member,
         };
         // Without `advertise-peer`, a new member only knows its listen address. Keep the URL it was added with.
@@ -178,7 +178,7 @@ impl Membership {
             member.peer_url.clone_from(&other.peer_url);
         }
         if *other != member {
-            self.submit(ChangeMembers::SetNodes([(id, member)].into())).await?;
+            self.submit_change(ChangeMembers::SetNodes([(id, member)].into())).await?;
         }
         Ok(id)
     }
@@ -191,7 +191,7 @@ impl Membership {
         client_url: Option<String>,
     ) -> Result<MemberId, Failure> {
         let known = self.roster.list();
-        let old = known.get(&id).ok_or_else(|| not_found(id))?.clone();
+        let old = known.get(&id).ok_or_else(|| member_not_found_error(id))?.clone();
         let member = Member {
             name: name.unwrap_or(old.name),
             peer_url: peer_url.unwrap_or(old.peer_url),
@@ -201,7 +201,7 @@ impl Membership {
         if known.iter().any(|(other, known)| *other != id && known.name == member.name) {
             return Err(Rejection::MemberExists(member.name).into());
         }
-        self.submit(ChangeMembers::SetNodes([(id, member)].into())).await?;
+        self.submit_change(ChangeMembers::SetNodes([(id, member)].into())).await?;
         Ok(id)
     }
 
@@ -209,47 +209,47 @@ impl Membership {
         let (voters, is_member) = {
             let metrics = self.replica.link.raft.metrics();
             let metrics = metrics.borrow_watched();
-            (settled_voters(&metrics)?, metrics.membership_config.membership().get_node(&id).is_some())
+            (require_stable_voters(&metrics)?, metrics.membership_config.membership().get_node(&id).is_some())
         };
         if !is_member {
-            return Err(not_found(id));
+            return Err(member_not_found_error(id));
         }
         if !voters.contains(&id) {
-            self.submit(ChangeMembers::RemoveNodes([id].into())).await?;
+            self.submit_change(ChangeMembers::RemoveNodes([id].into())).await?;
             return Ok(id);
         }
         let rest: BTreeSet<MemberId> = voters.iter().copied().filter(|voter| *voter != id).collect();
-        self.ensure_quorum(&rest, force).await?;
+        self.require_reachable_quorum(&rest, force).await?;
         if id == self.replica.link.id {
             // A leader cannot complete its own removal, so the next leader makes the change.
             self.leadership.transfer().await;
             return Err(Failure::not_proposed(Why::NoLeader));
         }
-        self.submit(ChangeMembers::RemoveVoters([id].into())).await?;
+        self.submit_change(ChangeMembers::RemoveVoters([id].into())).await?;
         Ok(id)
     }
 
-    async fn replace(&self, old: MemberId, new: MemberId) -> Result<MemberId, Failure> {
-        let voters = settled_voters(&self.replica.link.raft.metrics().borrow_watched())?;
+    async fn replace_voter(&self, old: MemberId, new: MemberId) -> Result<MemberId, Failure> {
+        let voters = require_stable_voters(&self.replica.link.raft.metrics().borrow_watched())?;
         if !voters.contains(&old) {
             return Err(Rejection::NotAVoter(format!("{old:x}")).into());
         }
         let rest: BTreeSet<MemberId> = voters.iter().copied().filter(|voter| *voter != old).chain([new]).collect();
-        self.ensure_quorum(&rest, false).await?;
+        self.require_reachable_quorum(&rest, false).await?;
         if old == self.replica.link.id {
             self.leadership.transfer().await;
             return Err(Failure::not_proposed(Why::NoLeader));
         }
-        self.submit(ChangeMembers::ReplaceAllVoters(rest)).await?;
+        self.submit_change(ChangeMembers::ReplaceAllVoters(rest)).await?;
         Ok(new)
     }
 
     async fn move_leadership(&self, to: Option<MemberId>, timeout: Duration) -> Result<MemberId, Failure> {
-        let voters = settled_voters(&self.replica.link.raft.metrics().borrow_watched())?;
+        let voters = require_stable_voters(&self.replica.link.raft.metrics().borrow_watched())?;
         let to = match to {
             Some(to) => to,
             None => {
-                let heir = self.replica.link.heirs().first().copied();
+                let heir = self.replica.link.transfer_candidates().first().copied();
                 heir.ok_or(Rejection::NotAVoter("another member".to_owned()))?
             }
         };
@@ -271,13 +271,13 @@ impl Membership {
         wait: Duration,
         newcomer: bool,
     ) -> Result<(), Failure> {
-        let patience = self.replica.options.election_max * IN_REACH;
+        let patience = self.replica.options.election_max * REACHABLE_WINDOW_FACTOR;
         let (clock, mut lag) = (self.replica.clock(), u64::MAX);
         let began = clock.monotonic();
         let waiting = async {
             loop {
                 let states = self.roster.local_states().ok_or(Failure::not_proposed(Why::NoLeader))?;
-                let state = states.iter().find(|state| state.id == id).ok_or_else(|| not_found(id))?;
+                let state = states.iter().find(|state| state.id == id).ok_or_else(|| member_not_found_error(id))?;
                 lag = state.lag;
                 if state.voter {
                     return Ok(None);
@@ -288,25 +288,26 @@ impl Membership {
                 // A newly elected leader has not heard from any member yet.
                 let unheard = || clock.monotonic().saturating_sub(began);
                 let silence = state.last_contact_ms.map_or_else(unheard, Duration::from_millis);
-                let expected = newcomer && (state.member.incarnation.is_expected() || state.last_contact_ms.is_none());
+                let expected =
+                    newcomer && (state.member.incarnation.is_awaiting_join() || state.last_contact_ms.is_none());
                 if silence > patience && !expected {
-                    return Err(behind(lag, false));
+                    return Err(learner_behind_error(lag, false));
                 }
-                tokio::time::sleep(POLL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         let waited = tokio::time::timeout(wait, waiting).await;
-        let Some(learner) = waited.unwrap_or_else(|_| Err(behind(lag, true)))? else { return Ok(()) };
+        let Some(learner) = waited.unwrap_or_else(|_| Err(learner_behind_error(lag, true)))? else { return Ok(()) };
         // Promoting a learner that has just stopped could cost the cluster its majority.
         let asked: Result<About, _> = self.replica.link.call(learner, Lane::Control, &Call::About, patience).await;
-        asked.map(drop).map_err(|_| behind(lag, false))
+        asked.map(drop).map_err(|_| learner_behind_error(lag, false))
     }
 
     /// Refuses unless a majority of `voters` is reachable. A leader that was just elected has heard from nobody yet, so
     /// it first waits for as long as a member may be silent.
-    async fn ensure_quorum(&self, voters: &BTreeSet<MemberId>, force: bool) -> Result<(), Failure> {
+    async fn require_reachable_quorum(&self, voters: &BTreeSet<MemberId>, force: bool) -> Result<(), Failure> {
         let needed = voters.len() / 2 + 1;
-        let (clock, patience) = (self.replica.clock(), self.replica.options.election_max * IN_REACH);
+        let (clock, patience) = (self.replica.clock(), self.replica.options.election_max * REACHABLE_WINDOW_FACTOR);
         let began = clock.monotonic();
         loop {
             let states = self.roster.local_states().ok_or(Failure::not_proposed(Why::NoLeader))?;
@@ -318,12 +319,12 @@ impl Membership {
                 let (voters, in_reach) = (voters.len() as u64, in_reach as u64);
                 return Err(Rejection::WouldLoseQuorum { voters, in_reach }.into());
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn submit(&self, change: ChangeMembers<MemberId, Member>) -> Result<(), Failure> {
-        let membership = || *self.replica.link.server.borrow_watched().membership_config.log_id();
+    async fn submit_change(&self, change: ChangeMembers<MemberId, Member>) -> Result<(), Failure> {
+        let membership = || *self.replica.link.server_metrics.borrow_watched().membership_config.log_id();
         let before = membership();
         // A removed voter does not stay on as a learner.
         let submitted = self.replica.link.raft.change_membership(change, false).await;
@@ -335,20 +336,20 @@ impl Membership {
             Err(RaftError::APIError(
                 ClientWriteError::ForwardToLeader(_) | ClientWriteError::PreconditionFailed(_),
             )) if membership() != before => Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }),
-            Err(RaftError::APIError(error)) => Err(refused(error)),
+            Err(RaftError::APIError(error)) => Err(map_write_error(error)),
         }
     }
 
     /// On the leader, finishes changes that an earlier leader left half done, and promotes learners that were added as
     /// voters once they have caught up.
-    pub(super) async fn reconcile(self: Arc<Self>) {
+    pub(super) async fn run_reconcile_loop(self: Arc<Self>) {
         let mut unfinished = None;
         loop {
             tokio::time::sleep(RECONCILE_EVERY).await;
-            let found = self.joint_target();
+            let found = self.joint_target_voters();
             // Act only when it is seen twice in a row, so that a change in progress on this member is left alone.
             if let Some(voters) = found.clone().filter(|_| found == unfinished) {
-                self.finish_joint(voters).await;
+                self.finish_joint_change(voters).await;
             }
             unfinished = found;
             self.promote_learners().await;
@@ -356,17 +357,17 @@ impl Membership {
     }
 
     /// The future voters, if this member leads and the configuration is joint.
-    fn joint_target(&self) -> Option<BTreeSet<MemberId>> {
-        let server = self.replica.link.server.borrow_watched();
+    fn joint_target_voters(&self) -> Option<BTreeSet<MemberId>> {
+        let server = self.replica.link.server_metrics.borrow_watched();
         let membership = server.membership_config.membership();
         let is_joint = server.state == ServerState::Leader && membership.get_joint_config().len() > 1;
         is_joint.then(|| membership.get_joint_config().last().cloned().unwrap_or_default())
     }
 
-    async fn finish_joint(&self, voters: BTreeSet<MemberId>) {
-        let Ok(_one_at_a_time) = self.changing.try_lock() else { return };
+    async fn finish_joint_change(&self, voters: BTreeSet<MemberId>) {
+        let Ok(_one_at_a_time) = self.change_lock.try_lock() else { return };
         tracing::info!("finishing a membership change that an earlier leader began");
-        if let Err(failure) = self.submit(ChangeMembers::ReplaceAllVoters(voters)).await {
+        if let Err(failure) = self.submit_change(ChangeMembers::ReplaceAllVoters(voters)).await {
             tracing::warn!(%failure, "failed to finish the membership change, retrying");
         }
     }
@@ -375,7 +376,11 @@ impl Membership {
         let states = self.roster.local_states().unwrap_or_default();
         let is_due = |state: &&MemberState| {
             let (incarnation, is_heard) = (state.member.incarnation, state.matched.is_some() && state.in_reach);
-            !state.voter && incarnation.is_to_vote() && !incarnation.is_expected() && is_heard && state.lag <= LAG_MAX
+            !state.voter
+                && incarnation.has_auto_promote()
+                && !incarnation.is_awaiting_join()
+                && is_heard
+                && state.lag <= LAG_MAX
         };
         for state in states.iter().filter(is_due) {
             let change = Change::Promote { id: state.id, max_lag: LAG_MAX, wait_ms: 0 };
@@ -389,13 +394,13 @@ impl Membership {
     }
 }
 
-fn refused(error: ClientWriteError<Types>) -> Failure {
+fn map_write_error(error: ClientWriteError<Types>) -> Failure {
     match error {
         ClientWriteError::ForwardToLeader(_) => Failure::not_proposed(Why::NoLeader),
         ClientWriteError::ChangeMembershipError(error) => match error {
             ChangeMembershipError::InProgress(_) => Rejection::ChangeInProgress.into(),
             ChangeMembershipError::UncommittedLeaderLog(_) => Failure::not_proposed(Why::NoLeader),
-            ChangeMembershipError::LearnerNotFound(missing) => not_found(missing.node_id),
+            ChangeMembershipError::LearnerNotFound(missing) => member_not_found_error(missing.node_id),
             other => Fault::Invariant(format!("membership change: {other}")).into(),
         },
         ClientWriteError::LogEntryDiscarded(_) => {

@@ -7,13 +7,13 @@
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Failure, Outcome, Why, codec};
 use crate::raft::handle::consensus::Consensus;
-use crate::raft::link::agreement::Standing;
-use crate::raft::link::read_index::Asker;
+use crate::raft::link::agreement::DivergenceStatus;
+use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Change, Head, Purpose};
-use crate::raft::protocol::transport::{Answers, Lane, TransportError, failed};
+use crate::raft::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
 use crate::raft::protocol::types::{MemberId, Types};
 use crate::raft::snapshots::spool::Spool;
-use crate::raft::snapshots::stored::Stored;
+use crate::raft::snapshots::stored::SnapshotHandle;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
@@ -42,64 +42,71 @@ impl Responder<'_> {
     /// If the request cannot be decoded, or Raft has stopped on this member.
     pub async fn answer(self, request: Bytes) -> Result<Bytes, TransportError> {
         let (consensus, replica) = (self.0, self.0.replica());
-        let call = codec::decode::<Call>("peer's request", &request).map_err(failed)?;
+        let call = codec::decode::<Call>("peer's request", &request).map_err(to_transport_error)?;
         let is_for_raft =
             matches!(call, Call::Vote(_) | Call::PreVote(_) | Call::TransferLeader(_) | Call::Heartbeat(_));
-        if is_for_raft && replica.is_ending() {
-            return Err(failed("this member shuts down"));
+        if is_for_raft && replica.is_shutting_down() {
+            return Err(to_transport_error("this member shuts down"));
         }
         match call {
-            Call::Vote(vote) => encode(&replica.link.raft.vote(vote).await.map_err(failed)?),
-            Call::PreVote(vote) => encode(&replica.link.raft.pre_vote(vote).await.map_err(failed)?),
+            Call::Vote(vote) => encode_response(&replica.link.raft.vote(vote).await.map_err(to_transport_error)?),
+            Call::PreVote(vote) => {
+                encode_response(&replica.link.raft.pre_vote(vote).await.map_err(to_transport_error)?)
+            }
             Call::TransferLeader(transfer) => {
-                consensus.leader().note_offer();
-                encode(&replica.link.raft.handle_transfer_leader(transfer).await.map_err(failed)?)
+                consensus.leader().record_transfer_offer();
+                encode_response(&replica.link.raft.handle_transfer_leader(transfer).await.map_err(to_transport_error)?)
             }
             Call::Heartbeat(beat) => {
-                let response = replica.link.raft.append_entries(beat).await.map_err(failed)?;
+                let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    replica.link.heard.note();
+                    replica.link.leader_contact.record();
                 }
-                encode(&response)
+                encode_response(&response)
             }
-            Call::Propose(batch) => encode(&match replica.ensure_writable() {
+            Call::Propose(batch) => encode_response(&match replica.ensure_writable() {
                 Ok(()) => replica.batcher.propose_while_leading(batch, consensus.leader().watch_term()).await,
                 Err(failure) => vec![Err(failure); batch.len()],
             }),
             Call::ReadIndex { remaining_ms } => {
-                encode(&consensus.reads().read_index(Duration::from_millis(remaining_ms)).await)
+                encode_response(&consensus.reads().get_read_index(Duration::from_millis(remaining_ms)).await)
             }
-            Call::ReadIndexFor { id, term, remaining_ms } => {
-                encode(&consensus.reads().read_index_for(Asker { id, term }, Duration::from_millis(remaining_ms)).await)
-            }
-            Call::Ask { question, remaining_ms } => {
-                encode(&consensus.questions().answer_as_leader(question, Duration::from_millis(remaining_ms)).await)
-            }
-            Call::AskAny(question) => encode(&consensus.questions().answer_as_member(&question)),
+            Call::ReadIndexFor { id, term, remaining_ms } => encode_response(
+                &consensus
+                    .reads()
+                    .get_read_index_for_follower(Requester { id, term }, Duration::from_millis(remaining_ms))
+                    .await,
+            ),
+            Call::Ask { question, remaining_ms } => encode_response(
+                &consensus.questions().answer_as_leader(question, Duration::from_millis(remaining_ms)).await,
+            ),
+            Call::AskAny(question) => encode_response(&consensus.questions().answer_as_member(&question)),
             Call::Change { change, remaining_ms } => {
-                encode(&self.change_in_task(change, Duration::from_millis(remaining_ms)).await)
+                encode_response(&self.run_change_in_task(change, Duration::from_millis(remaining_ms)).await)
             }
-            Call::IsLatestTerm(term) => encode(&(replica.link.log.term() <= term)),
-            Call::WouldLead => encode(&consensus.leader().is_willing()),
-            Call::IsMember(id) => encode(&consensus.roster().contains(id)),
-            Call::About => encode(&consensus.roster().describe_self()),
-            Call::Members => encode(&consensus.roster().local_states()),
-            Call::StateHash(at) => encode(&consensus.integrity().wait_for_hash(at).await),
+            Call::IsLatestTerm(term) => encode_response(&(replica.link.log.vote_term() <= term)),
+            Call::WouldLead => encode_response(&consensus.leader().can_accept_transfer()),
+            Call::IsMember(id) => encode_response(&consensus.roster().contains(id)),
+            Call::About => encode_response(&consensus.roster().describe_self()),
+            Call::Members => encode_response(&consensus.roster().local_states()),
+            Call::StateHash(at) => encode_response(&consensus.integrity().wait_for_hash(at).await),
             Call::Verdict(verdict) => {
                 consensus.integrity().accept_verdict(&verdict);
-                encode(&())
+                encode_response(&())
             }
-            Call::SendImage { to, at_least, remaining_ms } => {
-                encode(&consensus.integrity().send_image(to, at_least, Duration::from_millis(remaining_ms)).await)
+            Call::SendImage { to, at_least, remaining_ms } => encode_response(
+                &consensus.integrity().send_repair_snapshot(to, at_least, Duration::from_millis(remaining_ms)).await,
+            ),
+            Call::SendStaged { to, digest } => {
+                encode_response(&consensus.restores().send_backup_if_staged(to, digest).await)
             }
-            Call::SendStaged { to, digest } => encode(&consensus.restores().send_to_member(to, digest).await),
-            Call::WallClock => encode(&replica.clock().wall_ms()),
+            Call::WallClock => encode_response(&replica.clock().wall_ms()),
         }
     }
 
     /// Runs a membership change in its own task. The change blocks all other changes, and a response future is only
     /// polled while the peer is reading it.
-    async fn change_in_task(self, change: Change, within: Duration) -> Result<MemberId, Failure> {
+    async fn run_change_in_task(self, change: Change, within: Duration) -> Result<MemberId, Failure> {
         let (consensus, (done, outcome)) = (self.0.clone(), oneshot::channel());
         self.0.replica().tasks.spawn_until_stop("change of members", async move {
             drop(done.send(consensus.membership().change_as_leader(change, within).await));
@@ -112,39 +119,39 @@ impl Responder<'_> {
     /// Answers the requests of a peer's `Transport::stream`, in order. The answers end with the requests, or at the
     /// first error.
     #[must_use]
-    pub fn answer_stream(self, lane: Lane, requests: BoxStream<'static, Bytes>) -> Answers {
+    pub fn answer_stream(self, lane: Lane, requests: BoxStream<'static, Bytes>) -> ResponseStream {
         match lane {
-            Lane::Append => without_repetitions(self.answer_appends(requests)),
+            Lane::Append => drop_repeated_responses(self.answer_appends(requests)),
             Lane::Control => self.answer_appends(requests),
             Lane::Snapshot => self.answer_snapshot(requests),
         }
     }
 
-    fn answer_appends(self, requests: BoxStream<'static, Bytes>) -> Answers {
+    fn answer_appends(self, requests: BoxStream<'static, Bytes>) -> ResponseStream {
         // A request that cannot be decoded ends the stream, as a broken connection would.
         let receiver = self.0.clone();
         let requests = requests
             .map(|request| codec::decode::<AppendEntriesRequest<Types>>("peer's append", &request))
-            .take_while(move |request| std::future::ready(request.is_ok() && !receiver.replica().is_ending()))
+            .take_while(move |request| std::future::ready(request.is_ok() && !receiver.replica().is_shutting_down()))
             .filter_map(|request| std::future::ready(request.ok()));
         let consensus = self.0.clone();
         let answers = self.0.replica().link.raft.stream_append(requests).map(move |answer| {
-            let answer = answer.map_err(failed)?;
+            let answer = answer.map_err(to_transport_error)?;
             // A conflict also counts as contact with the leader. Only a sender with an older term does not.
             if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
-                consensus.replica().link.heard.note();
+                consensus.replica().link.leader_contact.record();
             }
-            encode(&answer)
+            encode_response(&answer)
         });
         answers.boxed()
     }
 
     /// Receives a snapshot and responds twice: first with the number of bytes already here, then with the result.
-    fn answer_snapshot(self, mut requests: BoxStream<'static, Bytes>) -> Answers {
+    fn answer_snapshot(self, mut requests: BoxStream<'static, Bytes>) -> ResponseStream {
         let (opening, receiving) = (self.0.clone(), self.0.clone());
         let opened = async move {
-            let head = requests.next().await.ok_or_else(|| failed("an empty snapshot stream"))?;
-            let head: Head = codec::decode("snapshot head", &head).map_err(failed)?;
+            let head = requests.next().await.ok_or_else(|| to_transport_error("an empty snapshot stream"))?;
+            let head: Head = codec::decode("snapshot head", &head).map_err(to_transport_error)?;
             let spool = opening.responder().open_spool(&head).await?;
             Ok((head, spool, requests))
         };
@@ -153,7 +160,7 @@ impl Responder<'_> {
                 Ok(opened) => opened,
                 Err(error) => return stream::once(std::future::ready(Err(error))).boxed(),
             };
-            let held = encode(&spool.bytes);
+            let held = encode_response(&spool.bytes);
             let receiving = receiving.clone();
             let taken = async move { receiving.responder().receive_snapshot(head, spool, requests).await };
             stream::once(std::future::ready(held)).chain(stream::once(taken)).boxed()
@@ -165,21 +172,21 @@ impl Responder<'_> {
     async fn open_spool(self, head: &Head) -> Result<Spool, TransportError> {
         match &head.purpose {
             Purpose::Install(vote) => {
-                let Some(last) = head.meta.last_log_id else { return Err(failed("a snapshot of nothing")) };
+                let Some(last) = head.meta.last_log_id else { return Err(to_transport_error("a snapshot of nothing")) };
                 let committed = self.0.replica().link.raft.metrics().borrow_watched().local_committed;
                 if committed.is_some_and(|committed| last > committed && last.index <= committed.index) {
-                    return Err(failed("the snapshot contradicts what is committed here"));
+                    return Err(to_transport_error("the snapshot contradicts what is committed here"));
                 }
                 if !vote.committed || last.leader_id > vote.leader_id {
-                    return Err(failed("the snapshot is newer than the leader that sends it"));
+                    return Err(to_transport_error("the snapshot is newer than the leader that sends it"));
                 }
             }
-            Purpose::Repair if self.0.replica().link.agreement.standing() != Standing::Outvoted => {
-                return Err(failed("the state of this member is not to be rebuilt"));
+            Purpose::Repair if self.0.replica().link.agreement.divergence_status() != DivergenceStatus::Outvoted => {
+                return Err(to_transport_error("the state of this member is not to be rebuilt"));
             }
             Purpose::Repair | Purpose::Stage | Purpose::StageIn(_) => {}
         }
-        self.0.replica().snapshots.spool(head).await.map_err(failed)
+        self.0.replica().snapshots.open_spool(head).await.map_err(to_transport_error)
     }
 
     async fn receive_snapshot(
@@ -188,19 +195,28 @@ impl Responder<'_> {
         spool: Spool,
         requests: BoxStream<'static, Bytes>,
     ) -> Result<Bytes, TransportError> {
-        let import = self.0.replica().snapshots.receive(&head, spool, requests).await.map_err(failed)?;
+        let import =
+            self.0.replica().snapshots.receive_and_verify(&head, spool, requests).await.map_err(to_transport_error)?;
         match head.purpose {
             Purpose::Install(vote) => {
-                let snapshot = Snapshot { meta: head.meta, snapshot: Stored::Received(import.into()) };
-                self.0.replica().link.heard.note();
-                let response: SnapshotResponse<Types> =
-                    self.0.replica().link.raft.install_full_snapshot(vote, snapshot).await.map_err(failed)?;
-                encode(&response)
+                let snapshot = Snapshot { meta: head.meta, snapshot: SnapshotHandle::Received(import.into()) };
+                self.0.replica().link.leader_contact.record();
+                let response: SnapshotResponse<Types> = self
+                    .0
+                    .replica()
+                    .link
+                    .raft
+                    .install_full_snapshot(vote, snapshot)
+                    .await
+                    .map_err(to_transport_error)?;
+                encode_response(&response)
             }
-            Purpose::Repair => encode(&self.0.integrity().install_image(import).await.map_err(failed)?),
+            Purpose::Repair => {
+                encode_response(&self.0.integrity().install_repair_snapshot(import).await.map_err(to_transport_error)?)
+            }
             Purpose::Stage | Purpose::StageIn(_) => {
-                let namespace = head.purpose.staged_for().unwrap_or(DEFAULT_ID);
-                encode(&self.0.restores().stage_locally(*import, namespace).await)
+                let namespace = head.purpose.staged_namespace().unwrap_or(DEFAULT_ID);
+                encode_response(&self.0.restores().stage_locally(*import, namespace).await)
             }
         }
     }
@@ -210,7 +226,7 @@ impl Responder<'_> {
 ///
 /// After each write, the leader announces the commit index with an empty append, which gets the same response again.
 /// Sending it would only make Raft do needless work on the leader.
-fn without_repetitions(answers: Answers) -> Answers {
+fn drop_repeated_responses(answers: ResponseStream) -> ResponseStream {
     let mut last = None;
     let is_new = move |answer: &Result<Bytes, TransportError>| {
         let answer = answer.as_ref().ok().cloned();
@@ -221,8 +237,8 @@ fn without_repetitions(answers: Answers) -> Answers {
     answers.filter(is_new).boxed()
 }
 
-fn encode(answer: &impl Serialize) -> Result<Bytes, TransportError> {
-    codec::encode(answer).map(Bytes::from).map_err(failed)
+fn encode_response(answer: &impl Serialize) -> Result<Bytes, TransportError> {
+    codec::encode(answer).map(Bytes::from).map_err(to_transport_error)
 }
 
 #[cfg(test)]
@@ -231,10 +247,10 @@ mod tests {
     use futures_util::FutureExt;
 
     #[test]
-    fn an_answer_is_given_again_only_after_another() {
+    fn consecutive_equal_responses_are_dropped() {
         let answers = ["5", "5", "6", "6", "6", "5"].map(|answer| Ok(Bytes::from(answer)));
-        let answers = stream::iter(answers).chain(stream::once(std::future::ready(Err(failed("it ends")))));
-        let told = without_repetitions(answers.boxed()).collect::<Vec<_>>().now_or_never().unwrap();
+        let answers = stream::iter(answers).chain(stream::once(std::future::ready(Err(to_transport_error("it ends")))));
+        let told = drop_repeated_responses(answers.boxed()).collect::<Vec<_>>().now_or_never().unwrap();
         let told =
             told.into_iter().map(|answer| answer.ok().map(|answer| String::from_utf8_lossy(&answer).into_owned()));
         let expected = [Some("5"), Some("6"), Some("5"), None].map(|answer| answer.map(str::to_owned));

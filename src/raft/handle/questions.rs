@@ -3,7 +3,7 @@
 use crate::model::{Failure, Fault, Why};
 use crate::raft::handle::replica::{Replica, retry_until_leader};
 use crate::raft::handle::roster::Roster;
-use crate::raft::link::millis;
+use crate::raft::link::to_millis;
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::Lane;
@@ -14,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The pause before a question that reached no leader is asked again.
-const ASK_PAUSE: Duration = Duration::from_millis(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
 /// Answers a question that a member sent to the leader, within the given time.
 pub type LeaderHandler = Arc<dyn Fn(Bytes, Duration) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
@@ -56,29 +56,30 @@ impl Questions {
     /// The handler's error, or an unknown outcome after `timeout` or if the answer was lost.
     pub async fn ask_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
         let attempt = || async {
-            match self.replica.link.route() {
+            match self.replica.link.route_to_leader() {
                 Route::Here { .. } => self.answer_as_leader(question.clone(), timeout).await,
                 Route::To(leader) => {
-                    let call = Call::Ask { question: question.clone(), remaining_ms: millis(timeout) };
+                    let call = Call::Ask { question: question.clone(), remaining_ms: to_millis(timeout) };
                     self.replica.link.call_leader(leader, Lane::Control, &call, timeout).await
                 }
                 Route::Nowhere => Err(Failure::not_proposed(Why::NoLeader)),
             }
         };
-        retry_until_leader(timeout, ASK_PAUSE, attempt).await
+        retry_until_leader(timeout, RETRY_PAUSE, attempt).await
     }
 
     /// Asks all other members at the same time. Members that do not answer, or cannot, are left out.
     pub async fn ask_others(&self, question: Bytes, timeout: Duration) -> Vec<Bytes> {
         let (link, call) = (&self.replica.link, Call::AskAny(question));
-        let asked = self.roster.others().map(|peer| link.call::<Option<Bytes>>(peer, Lane::Control, &call, timeout));
+        let asked =
+            self.roster.other_members().map(|peer| link.call::<Option<Bytes>>(peer, Lane::Control, &call, timeout));
         join_all(asked).await.into_iter().flatten().flatten().collect()
     }
 
     pub(super) async fn answer_as_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {
         self.replica.ensure_ready()?;
         match self.leader_handler.get() {
-            Some(handler) if self.replica.link.leads() => handler(question, timeout).await,
+            Some(handler) if self.replica.link.is_leader() => handler(question, timeout).await,
             _ => Err(Failure::not_proposed(Why::NoLeader)),
         }
     }

@@ -4,7 +4,7 @@
 use crate::model::{Failure, NamespaceId, Why};
 use crate::raft::handle::replica::Replica;
 use crate::raft::link::barrier::Barrier;
-use crate::raft::link::read_index::{Asker, Remote};
+use crate::raft::link::read_index::{FollowerReadIndex, Requester};
 use crate::raft::state::applier::Progress;
 use crate::storage::mutant::{self, Mutant};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// How long a read barrier waits for a leader, in multiples of the longest election timeout.
-const BARRIER_PATIENCE: u32 = 4;
+const BARRIER_TIMEOUT_FACTOR: u32 = 4;
 
 /// Lets reads wait until they are up to date.
 #[derive(Debug)]
@@ -30,10 +30,14 @@ pub struct Reads {
 
 impl Reads {
     pub(super) fn start(replica: Arc<Replica>) -> Self {
-        let patience = BARRIER_PATIENCE * replica.options.election_max;
+        let patience = BARRIER_TIMEOUT_FACTOR * replica.options.election_max;
         Self {
-            barrier: Barrier::start(replica.link.clone(), patience, &replica.answering),
-            remote_barrier: Barrier::start(Arc::new(Remote::new(replica.link.clone())), patience, &replica.answering),
+            barrier: Barrier::start(replica.link.clone(), patience, &replica.request_tasks),
+            remote_barrier: Barrier::start(
+                Arc::new(FollowerReadIndex::new(replica.link.clone())),
+                patience,
+                &replica.request_tasks,
+            ),
             replica,
             #[cfg(debug_assertions)]
             lease_until_ms: AtomicU64::new(0),
@@ -42,33 +46,33 @@ impl Reads {
 
     pub(super) async fn wait_for_barrier(&self, timeout: Duration) -> Result<(), Failure> {
         self.replica.ensure_ready()?;
-        if self.replica.link.leads_alone() || mutant::is_active(Mutant::LocalReads) {
+        if self.replica.link.is_leader_and_sole_voter() || mutant::is_active(Mutant::LocalReads) {
             return Ok(());
         }
         #[cfg(debug_assertions)]
         if mutant::is_active(Mutant::LeaseReadsOnWallClock) {
-            return self.barrier_by_wall_clock(timeout).await;
+            return self.wait_with_wall_clock_lease(timeout).await;
         }
         #[cfg(debug_assertions)]
-        if mutant::is_active(Mutant::LateAnswersConfirm) && self.replica.link.leads() {
+        if mutant::is_active(Mutant::LateAnswersConfirm) && self.replica.link.is_leader() {
             let confirmed = tokio::time::timeout(timeout, self.replica.link.confirm_by_any_answer()).await;
             return confirmed.unwrap_or(Err(Failure::not_proposed(Why::Timeout)));
         }
-        let barrier = if self.replica.link.leads() { &self.barrier } else { &self.remote_barrier };
+        let barrier = if self.replica.link.is_leader() { &self.barrier } else { &self.remote_barrier };
         barrier.wait(timeout).await.map(drop)
     }
 
     /// A planted bug: a leader lease that is measured by the wall clock.
     #[cfg(debug_assertions)]
-    async fn barrier_by_wall_clock(&self, timeout: Duration) -> Result<(), Failure> {
+    async fn wait_with_wall_clock_lease(&self, timeout: Duration) -> Result<(), Failure> {
         let wall_ms = self.replica.clock().wall_ms();
-        let (leads, until_ms) = (self.replica.link.leads(), self.lease_until_ms.load(Ordering::SeqCst));
+        let (leads, until_ms) = (self.replica.link.is_leader(), self.lease_until_ms.load(Ordering::SeqCst));
         if leads && wall_ms < until_ms {
             return Ok(());
         }
         let barrier = if leads { &self.barrier } else { &self.remote_barrier };
         barrier.wait(timeout).await?;
-        let lease_ms = if leads { crate::raft::link::millis(self.replica.options.election_max) } else { 0 };
+        let lease_ms = if leads { crate::raft::link::to_millis(self.replica.options.election_max) } else { 0 };
         self.lease_until_ms.store(wall_ms + lease_ms, Ordering::SeqCst);
         Ok(())
     }
@@ -79,16 +83,16 @@ impl Reads {
     /// # Errors
     /// If this member does not lead.
     pub async fn confirm_leadership(&self, timeout: Duration) -> Result<(), Failure> {
-        self.read_index(timeout).await.map(drop)
+        self.get_read_index(timeout).await.map(drop)
     }
 
     /// The leader's part of a read barrier.
-    pub(super) async fn read_index(&self, timeout: Duration) -> Result<u64, Failure> {
+    pub(super) async fn get_read_index(&self, timeout: Duration) -> Result<u64, Failure> {
         self.replica.ensure_ready()?;
-        if !self.replica.link.leads() {
+        if !self.replica.link.is_leader() {
             return Err(Failure::not_proposed(Why::NoLeader));
         }
-        if self.replica.link.leads_alone() {
+        if self.replica.link.is_leader_and_sole_voter() {
             // Every acknowledged write is applied here.
             let applied = self.replica.link.applier.progress().applied;
             return applied.map(|at| at.index).ok_or(Failure::not_proposed(Why::NotReady));
@@ -96,18 +100,22 @@ impl Reads {
         self.barrier.wait(timeout).await
     }
 
-    /// Like `read_index`, for a follower that reports the latest term it has seen.
-    pub(super) async fn read_index_for(&self, asker: Asker, timeout: Duration) -> Result<u64, Failure> {
+    /// Like `get_read_index`, for a follower that reports the latest term it has seen.
+    pub(super) async fn get_read_index_for_follower(
+        &self,
+        asker: Requester,
+        timeout: Duration,
+    ) -> Result<u64, Failure> {
         self.replica.ensure_ready()?;
-        match self.replica.link.read_index_for(asker).await? {
+        match self.replica.link.confirm_read_index_with_follower(asker).await? {
             Some(index) => Ok(index),
-            None => self.read_index(timeout).await,
+            None => self.get_read_index(timeout).await,
         }
     }
 
     /// Whether a namespace is applying a long command, which its reader may not show yet.
-    pub(crate) fn is_behind(&self, namespace: NamespaceId) -> bool {
-        self.replica.link.applier.is_away(namespace)
+    pub(crate) fn is_applying_long_command(&self, namespace: NamespaceId) -> bool {
+        self.replica.link.applier.is_applying_long_command(namespace)
     }
 
     /// Waits until a namespace has applied everything that this member has. It may lag while it runs a long command.
@@ -115,16 +123,16 @@ impl Reads {
     /// # Errors
     /// `Timeout`.
     pub async fn wait_for_namespace(&self, namespace: NamespaceId, timeout: Duration) -> Result<(), Failure> {
-        if !self.is_behind(namespace) {
+        if !self.is_applying_long_command(namespace) {
             return Ok(());
         }
-        let back = tokio::time::timeout(timeout, self.replica.link.applier.back(namespace)).await;
+        let back = tokio::time::timeout(timeout, self.replica.link.applier.wait_for_long_command_in(namespace)).await;
         back.map_err(|_| Failure::not_proposed(Why::Timeout))
     }
 
     /// Watches how far this member has applied the log.
     #[must_use]
     pub fn watch_applied(&self) -> watch::Receiver<Progress> {
-        self.replica.link.applier.watch()
+        self.replica.link.applier.watch_progress()
     }
 }

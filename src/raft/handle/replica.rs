@@ -4,7 +4,7 @@
 
 use crate::env::{Clock, TaskSet};
 use crate::model::{Failure, Outcome, Why};
-use crate::raft::link::{Link, millis, quorum_age};
+use crate::raft::link::{Link, time_since_quorum_ack, to_millis};
 use crate::raft::proposals::batcher::Batcher;
 use crate::raft::protocol::types::{Member, MemberId};
 use crate::raft::settings::{DiskStall, Options};
@@ -45,7 +45,7 @@ pub struct State {
 impl State {
     /// Whether this member leads and is in contact with a quorum.
     #[must_use]
-    pub fn is_followed(&self) -> bool {
+    pub fn is_confirmed_leader(&self) -> bool {
         self.leader == Some(self.id)
     }
 }
@@ -57,11 +57,11 @@ pub(super) struct Replica {
     pub(super) batcher: Batcher,
     pub(super) recovered: watch::Receiver<bool>,
     /// Set at shutdown. From then on it is not a fault if Raft ends.
-    pub(super) ending: AtomicBool,
+    pub(super) shutting_down: AtomicBool,
     pub(super) metrics: Metrics,
     pub(super) tasks: TaskSet,
     /// Runs the batcher and the barriers. Requests are answered until the end, so it outlasts `tasks`.
-    pub(super) answering: TaskSet,
+    pub(super) request_tasks: TaskSet,
 }
 
 impl fmt::Debug for Replica {
@@ -72,17 +72,17 @@ impl fmt::Debug for Replica {
 
 impl Replica {
     pub(super) fn clock(&self) -> &Arc<dyn Clock> {
-        &self.link.heard.clock
+        &self.link.leader_contact.clock
     }
 
-    pub(super) fn is_ending(&self) -> bool {
-        self.ending.load(Ordering::SeqCst)
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.shutting_down.load(Ordering::SeqCst)
     }
 
     /// Like `ensure_ready`, but also refuses while any divergence is suspected.
     pub(super) fn ensure_writable(&self) -> Result<(), Failure> {
         self.ensure_ready()?;
-        match self.link.agreement.standing().may_write() {
+        match self.link.agreement.divergence_status().may_write() {
             true => Ok(()),
             false => Err(Failure::not_proposed(Why::Diverged)),
         }
@@ -94,10 +94,10 @@ impl Replica {
         if !*self.recovered.borrow() {
             return Err(Failure::not_proposed(Why::NotReady));
         }
-        if !self.link.agreement.standing().may_serve() {
+        if !self.link.agreement.divergence_status().may_serve() {
             return Err(Failure::not_proposed(Why::Diverged));
         }
-        match self.options.disk.as_ref().and_then(DiskStall::stalled) {
+        match self.options.disk.as_ref().and_then(DiskStall::stalled_for) {
             Some(_) => Err(Failure::not_proposed(Why::DiskStalled)),
             None => Ok(()),
         }
@@ -107,12 +107,13 @@ impl Replica {
         let metrics = self.link.raft.metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
-        let quorum_acked = quorum_age(&metrics);
+        let quorum_acked = time_since_quorum_ack(&metrics);
         let leads = metrics.state == ServerState::Leader;
         // Report another member as leader only while we hear from it, and this member only while a quorum responds to
         // it.
-        let silence = if leads { quorum_acked } else { self.link.heard.age() };
-        let leader = metrics.current_leader.filter(|_| silence.is_some_and(|age| age <= self.link.heard.patience));
+        let silence = if leads { quorum_acked } else { self.link.leader_contact.elapsed() };
+        let leader =
+            metrics.current_leader.filter(|_| silence.is_some_and(|age| age <= self.link.leader_contact.timeout));
         State {
             id: metrics.id,
             term: metrics.current_term,
@@ -125,8 +126,8 @@ impl Replica {
             applied: self.link.applier.progress().applied.map(|at| at.index),
             snapshot: metrics.snapshot.map(|id| id.index),
             purged: metrics.purged.map(|id| id.index),
-            millis_since_quorum_ack: quorum_acked.map(millis),
-            millis_since_leader_heard: silence.map(millis),
+            millis_since_quorum_ack: quorum_acked.map(to_millis),
+            millis_since_leader_heard: silence.map(to_millis),
             recovered: *self.recovered.borrow(),
         }
     }

@@ -19,10 +19,10 @@ use crate::raft::link::offer;
 use crate::raft::protocol::message::{Call, Meta, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::{LogBatch, MemberId};
-use crate::raft::snapshots::seed::find_restores;
-use crate::raft::snapshots::staging::ASK_PAUSE;
-use crate::raft::snapshots::stored::Stored;
-use crate::raft::state::restored::{Digest, Wanted};
+use crate::raft::snapshots::seed::find_restore_digests;
+use crate::raft::snapshots::staging::FETCH_RETRY_PAUSE;
+use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::raft::state::restored::{Digest, RestoreTarget};
 use crate::storage::snapshot::VerifiedImport;
 use futures_util::future::join_all;
 use openraft::Snapshot;
@@ -31,12 +31,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The time limit for sending a backup to a member, and for verifying and loading it there.
-const STAGE: Duration = Duration::from_secs(600);
+const STAGE_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long a trial-loaded state is kept if it is not activated. Its file stays after that.
-const PREPARED: Duration = Duration::from_secs(120);
+const PREPARED_STATE_TTL: Duration = Duration::from_secs(120);
 
 /// A member that does not answer in this time is not sent the backup.
-const REACH: Duration = Duration::from_secs(5);
+const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(5);
 const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// A backup that is staged on this member.
@@ -50,7 +50,7 @@ pub struct Staged {
     pub namespace: NamespaceId,
 }
 
-fn bad(fault: Fault) -> Failure {
+fn map_load_fault(fault: Fault) -> Failure {
     match fault {
         Fault::Corrupt { .. } => Rejection::BadSnapshot(fault.to_string()).into(),
         Fault::Invariant(why) => Rejection::BadSnapshot(why).into(),
@@ -80,14 +80,14 @@ impl Restores {
         let (digest, file_bytes) = (import.summary().digest, import.summary().file_bytes);
         self.stage_locally(import, namespace).await?;
         let prepared = self.replica.link.applier.prepared.lock();
-        let loaded = prepared.as_ref().filter(|(prepared, _)| *prepared == Wanted { namespace, digest });
+        let loaded = prepared.as_ref().filter(|(prepared, _)| *prepared == RestoreTarget { namespace, digest });
         // Another member may just have staged a different backup, which took its place.
         let (_, restored) = loaded.ok_or(Failure::not_proposed(Why::Overloaded))?;
         let machines = &restored.machine;
-        if let Some(name) = self.replica.link.applier.reader().view().name_of_namespace(namespace) {
-            machines.has_for(&name)?;
+        if let Some(name) = self.replica.link.applier.default_reader().view().name_of_namespace(namespace) {
+            machines.require_namespace(&name)?;
         }
-        let auth_enabled = machines.reader().view().auth().0;
+        let auth_enabled = machines.reader().view().auth_status().0;
         Ok((Staged { digest, file_bytes, auth_enabled, namespace }, inspect(machines)))
     }
 
@@ -96,11 +96,11 @@ impl Restores {
     /// # Errors
     /// If a member rejects the backup.
     pub async fn stage_on_others(&self, staged: &Staged) -> Result<Vec<String>, Failure> {
-        let (voters, answering) = (&self.roster.voters(), &self.roster.describe_all(REACH).await);
-        let sent = self.roster.others().map(|peer| async move {
+        let (voters, answering) = (&self.roster.voters(), &self.roster.describe_all(REACHABILITY_TIMEOUT).await);
+        let sent = self.roster.other_members().map(|peer| async move {
             let (id, name) = (peer.id, peer.member.name.clone());
             let sent = match answering.contains_key(&id) {
-                true => self.send_file(peer, staged.digest, staged.file_bytes, staged.namespace).await,
+                true => self.send_staged_file(peer, staged.digest, staged.file_bytes, staged.namespace).await,
                 false => Err(Failure::not_proposed(Why::Timeout)),
             };
             match sent {
@@ -121,14 +121,14 @@ impl Restores {
     /// # Errors
     /// `NotStaged` if too many voters lack the backup.
     pub fn ensure_enough_staged(&self, missing_voters: &[String]) -> Result<(), Failure> {
-        let can_catch_up = self.replica.link.applier.reader().view().feature_level() >= FEATURE_LEVEL_0_3;
+        let can_catch_up = self.replica.link.applier.default_reader().view().feature_level() >= FEATURE_LEVEL_0_3;
         let spare = if can_catch_up { self.roster.voters().len().saturating_sub(1) / 2 } else { 0 };
         if missing_voters.len() > spare { Err(Failure::not_proposed(Why::NotStaged)) } else { Ok(()) }
     }
 
     /// Discards a backup that was staged here and will not be activated.
     pub async fn unstage(&self, digest: [u8; 32]) {
-        self.replica.link.applier.forget_prepared(&digest);
+        self.replica.link.applier.discard_prepared_backup(&digest);
         self.unstage_unless_logged(move |staged| *staged == digest).await;
     }
 
@@ -136,7 +136,7 @@ impl Restores {
     async fn unstage_unless_logged(&self, unwanted: impl Fn(&Digest) -> bool + Send + 'static) {
         let log = self.replica.link.log.clone();
         // Reading fails if the log is purged meanwhile. The files then stay until the next restore.
-        if let Ok(logged) = self.replica.snapshots.blocking(move || find_restores(&log)).await {
+        if let Ok(logged) = self.replica.snapshots.run_blocking(move || find_restore_digests(&log)).await {
             self.replica.snapshots.unstage_where(move |staged| unwanted(staged) && !logged.contains(staged)).await;
         }
     }
@@ -147,24 +147,36 @@ impl Restores {
         if self.have_all_applied(self.replica.state().purged).await {
             self.unstage_unless_logged(move |staged| *staged != digest).await;
         }
-        snapshots.blocking(move || import.stage()).await?;
-        if let Err(fault) = snapshots.prepare(&applier, Wanted { namespace, digest }).await {
+        snapshots.run_blocking(move || import.stage()).await?;
+        if let Err(fault) = snapshots.load_staged_backup(&applier, RestoreTarget { namespace, digest }).await {
             snapshots.unstage_where(move |staged| *staged == digest).await;
-            return Err(bad(fault));
+            return Err(map_load_fault(fault));
         }
         self.replica.tasks.spawn_until_stop("staged backup", async move {
-            tokio::time::sleep(PREPARED).await;
-            applier.forget_prepared(&digest);
+            tokio::time::sleep(PREPARED_STATE_TTL).await;
+            applier.discard_prepared_backup(&digest);
         });
         Ok(())
     }
 
-    async fn send_file(&self, peer: Peer, digest: Digest, bytes: u64, namespace: NamespaceId) -> Result<(), Failure> {
+    async fn send_staged_file(
+        &self,
+        peer: Peer,
+        digest: Digest,
+        bytes: u64,
+        namespace: NamespaceId,
+    ) -> Result<(), Failure> {
         let purpose = if namespace == DEFAULT_ID { Purpose::Stage } else { Purpose::StageIn(namespace) };
-        let stored = Stored::Staged { digest, bytes, snapshots: self.replica.snapshots.clone() };
+        let stored = SnapshotHandle::Staged { digest, bytes, snapshots: self.replica.snapshots.clone() };
         let snapshot = Snapshot { meta: Meta::default(), snapshot: stored };
-        let sent = offer::send::<Result<(), Failure>>(&*self.replica.link.transport, peer, purpose, snapshot, STAGE);
-        match tokio::time::timeout(STAGE, sent).await {
+        let sent = offer::send_snapshot::<Result<(), Failure>>(
+            &*self.replica.link.transport,
+            peer,
+            purpose,
+            snapshot,
+            STAGE_TIMEOUT,
+        );
+        match tokio::time::timeout(STAGE_TIMEOUT, sent).await {
             Ok(Ok(staged)) => staged,
             Ok(Err(error)) => Err(Failure::Fault(error.to_string())),
             Err(_) => Err(Failure::not_proposed(Why::Timeout)),
@@ -172,11 +184,11 @@ impl Restores {
     }
 
     /// Sends a staged backup to a member that lacks it. Returns whether there was one to send.
-    pub(super) async fn send_to_member(&self, to: MemberId, digest: Digest) -> Result<bool, Failure> {
+    pub(super) async fn send_backup_if_staged(&self, to: MemberId, digest: Digest) -> Result<bool, Failure> {
         let store = self.replica.snapshots.store().clone();
-        let raw = self.replica.snapshots.blocking(move || store.raw_staged(&digest)).await?;
+        let raw = self.replica.snapshots.run_blocking(move || store.read_staged_raw(&digest)).await?;
         let (Some(raw), Some(member)) = (raw, self.roster.get(to)) else { return Ok(false) };
-        self.send_file(Peer { id: to, member }, digest, raw.length(), DEFAULT_ID).await.map(|()| true)
+        self.send_staged_file(Peer { id: to, member }, digest, raw.length(), DEFAULT_ID).await.map(|()| true)
     }
 
     async fn have_all_applied(&self, index: Option<u64>) -> bool {
@@ -189,7 +201,7 @@ impl Restores {
 
     /// Removes the files of past restores. A member that has logged a restore but lacks its file cannot be helped by a
     /// snapshot, so the file stays until every member has applied the entry.
-    pub(super) async fn sweep(self: Arc<Self>) {
+    pub(super) async fn run_cleanup_loop(self: Arc<Self>) {
         loop {
             tokio::time::sleep(SWEEP_EVERY).await;
             let oldest = self.replica.snapshots.staging().activated.lock().values().min().copied();
@@ -197,21 +209,21 @@ impl Restores {
                 && oldest <= self.replica.state().purged
                 && self.have_all_applied(oldest).await
             {
-                self.replica.snapshots.unstage(index).await;
+                self.replica.snapshots.unstage_activated_up_to(index).await;
             }
         }
     }
 
     /// Fetches staged files from other members when a log entry refers to one that this member lacks.
-    pub(super) async fn fetch_missing(self: Arc<Self>) {
-        let mut wanted = self.replica.snapshots.staging().wanted.subscribe();
+    pub(super) async fn fetch_missing_backups(self: Arc<Self>) {
+        let mut wanted = self.replica.snapshots.staging().missing.subscribe();
         loop {
             let digest = *wanted.borrow_and_update();
             if let Some(digest) = digest {
-                for peer in self.roster.others() {
+                for peer in self.roster.other_members() {
                     let name = peer.member.name.clone();
                     let call = Call::SendStaged { to: self.replica.link.id, digest };
-                    let asked = self.replica.link.call(peer, Lane::Snapshot, &call, STAGE).await;
+                    let asked = self.replica.link.call(peer, Lane::Snapshot, &call, STAGE_TIMEOUT).await;
                     match asked {
                         Ok(Ok(true)) => break,
                         Ok(Ok(false)) | Err(_) => {}
@@ -220,7 +232,7 @@ impl Restores {
                         }
                     }
                 }
-                tokio::time::sleep(ASK_PAUSE).await;
+                tokio::time::sleep(FETCH_RETRY_PAUSE).await;
             } else if wanted.changed().await.is_err() {
                 return;
             }
@@ -231,7 +243,7 @@ impl Restores {
     ///
     /// # Errors
     /// If this member does not lead, or an unknown outcome if the entry may have been appended.
-    pub(crate) async fn activate(
+    pub(crate) async fn activate_backup(
         &self,
         policy: LeasePolicy,
         digest: Digest,
@@ -240,7 +252,7 @@ impl Restores {
     ) -> Result<Revision, Failure> {
         self.replica.ensure_writable()?;
         let propose = |command| Proposal { caller: Caller::System, idempotency: None, command };
-        let mut proposals = vec![propose(Command::Restore { digest }.within(namespace))];
+        let mut proposals = vec![propose(Command::Restore { digest }.in_namespace(namespace))];
         if policy == LeasePolicy::Keep {
             proposals.push(propose(LeasePolicy::KEEP_COMMAND));
         }
@@ -252,7 +264,7 @@ impl Restores {
         // It bypasses the batcher, so that nothing else is in its entry.
         let write = self.replica.link.raft.client_write(LogBatch { bytes: bytes.into() });
         let unknown = |why| Failure::Unavailable { why, outcome: Outcome::Unknown };
-        let written = tokio::time::timeout(STAGE, write).await.map_err(|_| unknown(Why::Timeout))?;
+        let written = tokio::time::timeout(STAGE_TIMEOUT, write).await.map_err(|_| unknown(Why::Timeout))?;
         let outcomes = match written {
             Ok(written) => written.data.0,
             Err(RaftError::APIError(openraft::errors::ClientWriteError::ForwardToLeader(_))) => {

@@ -3,7 +3,7 @@
 
 use crate::model::{Failure, Why};
 use crate::raft::handle::replica::Replica;
-use crate::raft::link::millis;
+use crate::raft::link::to_millis;
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::message::{About, Call, MemberState};
 use crate::raft::protocol::transport::{Lane, Peer, TransportError};
@@ -17,9 +17,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// A peer counts as reachable if it was heard from within this many of the longest election timeouts.
-pub(super) const IN_REACH: u32 = 2;
+pub(super) const REACHABLE_WINDOW_FACTOR: u32 = 2;
 /// How often a member without a leader asks whether it was removed.
-const ASK_EVERY: Duration = Duration::from_secs(1);
+const REMOVAL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A read-only view of the cluster's members.
 #[derive(Debug)]
@@ -35,24 +35,24 @@ impl Roster {
 
     #[must_use]
     pub fn list(&self) -> BTreeMap<MemberId, Member> {
-        let metrics = self.replica.link.server.borrow_watched();
+        let metrics = self.replica.link.server_metrics.borrow_watched();
         metrics.membership_config.nodes().map(|(id, member)| (*id, member.clone())).collect()
     }
 
     /// Every member but this one.
-    pub(crate) fn others(&self) -> impl Iterator<Item = Peer> {
+    pub(crate) fn other_members(&self) -> impl Iterator<Item = Peer> {
         let peers = self.list().into_iter().map(|(id, member)| Peer { id, member });
         peers.filter(|peer| peer.id != self.replica.link.id)
     }
 
     #[must_use]
     pub fn voters(&self) -> BTreeSet<MemberId> {
-        self.replica.link.server.borrow_watched().membership_config.voter_ids().collect()
+        self.replica.link.server_metrics.borrow_watched().membership_config.voter_ids().collect()
     }
 
     #[must_use]
     pub fn get(&self, id: MemberId) -> Option<Member> {
-        let metrics = self.replica.link.server.borrow_watched();
+        let metrics = self.replica.link.server_metrics.borrow_watched();
         metrics.membership_config.membership().get_node(&id).cloned()
     }
 
@@ -69,22 +69,22 @@ impl Roster {
     /// The log index of the newest committed membership, if there is one.
     #[must_use]
     pub fn committed_index(&self) -> Option<u64> {
-        self.replica.link.server.borrow_watched().committed_membership_config.log_id().map(|at| at.index)
+        self.replica.link.server_metrics.borrow_watched().committed_membership_config.log_id().map(|at| at.index)
     }
 
     /// The log index of the membership that `list` returns.
     #[must_use]
     pub fn latest_index(&self) -> u64 {
-        self.replica.link.server.borrow_watched().membership_config.log_id().map_or(0, |at| at.index)
+        self.replica.link.server_metrics.borrow_watched().membership_config.log_id().map_or(0, |at| at.index)
     }
 
     /// Whether `id` is a member. Only a leader in contact with a quorum knows for sure; all others return `None`.
     #[must_use]
     pub fn contains(&self, id: MemberId) -> Option<bool> {
-        if !self.replica.state().is_followed() {
+        if !self.replica.state().is_confirmed_leader() {
             return None;
         }
-        let server = self.replica.link.server.borrow_watched();
+        let server = self.replica.link.server_metrics.borrow_watched();
         let known = |nodes: &openraft::alias::StoredMembershipOf<Types>| nodes.get_node(&id).is_some();
         Some(known(&server.membership_config) || known(&server.committed_membership_config))
     }
@@ -97,7 +97,7 @@ impl Roster {
         if metrics.state != ServerState::Leader {
             return None;
         }
-        let in_reach = self.replica.options.election_max * IN_REACH;
+        let in_reach = self.replica.options.election_max * REACHABLE_WINDOW_FACTOR;
         let voters: BTreeSet<MemberId> = metrics.membership_config.voter_ids().collect();
         let state = |(&id, member): (&MemberId, &Member)| {
             let own = id == metrics.id;
@@ -115,7 +115,7 @@ impl Roster {
                 leads: own,
                 matched,
                 lag: metrics.last_log_index.map_or(0, |last| last + 1).saturating_sub(matched.map_or(0, |at| at + 1)),
-                last_contact_ms: heard.map(millis),
+                last_contact_ms: heard.map(to_millis),
                 in_reach: heard.is_some_and(|heard| heard <= in_reach),
             }
         };
@@ -131,7 +131,7 @@ impl Roster {
             return Ok(states);
         }
         let no_leader = || Failure::not_proposed(Why::NoLeader);
-        let Route::To(leader) = self.replica.link.route() else { return Err(no_leader()) };
+        let Route::To(leader) = self.replica.link.route_to_leader() else { return Err(no_leader()) };
         let answer: Option<Vec<MemberState>> =
             self.replica.link.call(leader, Lane::Control, &Call::Members, timeout).await.map_err(|_| no_leader())?;
         answer.ok_or_else(no_leader)
@@ -143,7 +143,7 @@ impl Roster {
         let state = self.replica.state();
         About {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            leads: state.is_followed(),
+            leads: state.is_confirmed_leader(),
             applied: self.replica.link.applier.progress().applied.map(|at| at.index),
             db_bytes: self.db_bytes.load(Ordering::Relaxed),
         }
@@ -172,7 +172,7 @@ impl Roster {
     pub async fn wait_until_removed(&self) {
         let own = self.replica.link.id;
         loop {
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(REMOVAL_CHECK_INTERVAL).await;
             let members = self.list();
             if members.len() <= 1 || (self.replica.state().leader.is_some() && members.contains_key(&own)) {
                 continue;
@@ -180,7 +180,9 @@ impl Roster {
             let others = members.into_iter().filter(|(id, _)| *id != own);
             let asked = others.map(|(id, member)| {
                 let peer = Peer { id, member };
-                async move { self.replica.link.call(peer, Lane::Control, &Call::IsMember(own), ASK_EVERY).await }
+                async move {
+                    self.replica.link.call(peer, Lane::Control, &Call::IsMember(own), REMOVAL_CHECK_INTERVAL).await
+                }
             });
             let told: Vec<Result<Option<bool>, TransportError>> = join_all(asked).await;
             if told.into_iter().any(|told| matches!(told, Ok(Some(false)))) || self.replica.link.transport.was_removed()

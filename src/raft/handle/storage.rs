@@ -26,7 +26,11 @@ impl Storage {
             return Ok(Some(Vec::new()));
         }
         let log = self.replica.link.log.clone();
-        let read = self.replica.tasks.blocking(move || log.logged(from, applied.saturating_add(1), bytes_max)).await;
+        let read = self
+            .replica
+            .tasks
+            .run_blocking(move || log.read_raw_entries(from, applied.saturating_add(1), bytes_max))
+            .await;
         let entries = read.unwrap_or_else(|| Err(Fault::Invariant("reading the log panicked".to_owned())))?;
         Ok(Some(entries).filter(|entries| entries.first().is_some_and(|first| first.index == from)))
     }
@@ -34,13 +38,13 @@ impl Storage {
     /// The index of the first entry that has not been purged.
     #[must_use]
     pub fn first_log_index(&self) -> u64 {
-        self.replica.link.log.purged().map_or(0, |at| at.index.saturating_add(1))
+        self.replica.link.log.purged_position().map_or(0, |at| at.index.saturating_add(1))
     }
 
     /// The hash of the state after entry `at`, if that entry is recent.
     #[must_use]
     pub fn recorded_state_hash(&self, at: LogPosition) -> Option<u128> {
-        self.replica.link.applier.marks().at(at)
+        self.replica.link.applier.hash_history().hash_at(at)
     }
 
     /// Asks for a snapshot outside the schedule and waits for it.
@@ -48,7 +52,10 @@ impl Storage {
     /// # Errors
     /// If it is not written in time.
     pub async fn write_snapshot(&self, timeout: Duration) -> Result<LogPosition, Failure> {
-        self.replica.snapshots.now(&self.replica.link.raft, &self.replica.link.applier, timeout).await
+        self.replica
+            .snapshots
+            .snapshot_applied_state(&self.replica.link.raft, &self.replica.link.applier, timeout)
+            .await
     }
 
     /// Writes one namespace's state to a file of its own. Returns the file with its revision.
@@ -56,19 +63,19 @@ impl Storage {
     /// # Errors
     /// `NamespaceNotFound`, or a fault of the disk.
     pub async fn export_namespace(&self, namespace: NamespaceId) -> Result<(Revision, RawSnapshot), Failure> {
-        let written = self.replica.snapshots.write_apart(&self.replica.link.applier, namespace).await?;
+        let written = self.replica.snapshots.export_namespace(&self.replica.link.applier, namespace).await?;
         written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
     }
 
     /// Why this member could not write its last snapshot. Its log grows until it can.
     #[must_use]
     pub fn snapshot_failure(&self) -> Option<String> {
-        self.replica.snapshots.failure()
+        self.replica.snapshots.last_write_failure()
     }
 
     /// How long the log's disk has not responded, if that exceeds the limit.
     #[must_use]
     pub fn stalled_for(&self) -> Option<Duration> {
-        self.replica.options.disk.as_ref().and_then(DiskStall::stalled)
+        self.replica.options.disk.as_ref().and_then(DiskStall::stalled_for)
     }
 }

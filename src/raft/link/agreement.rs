@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 /// Whether this member's state is known to have diverged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum DivergenceStatus {
     /// No divergence has been detected.
     Sound,
     /// The members' states differ, and none of them has a majority.
@@ -20,7 +20,7 @@ pub enum Standing {
     Rebuilt,
 }
 
-impl Standing {
+impl DivergenceStatus {
     /// Whether clients may see the state.
     #[must_use]
     pub fn may_serve(self) -> bool {
@@ -32,7 +32,7 @@ impl Standing {
         self == Self::Sound
     }
 
-    fn after(self, verdict: &Verdict) -> Self {
+    fn with_verdict(self, verdict: &Verdict) -> Self {
         match (verdict, self) {
             (Verdict::Agreed { .. }, _) => Self::Sound,
             (Verdict::Outvoted { .. }, _) => Self::Outvoted,
@@ -45,74 +45,74 @@ impl Standing {
 /// The results of the state comparisons for this member.
 #[derive(Debug)]
 pub(crate) struct Agreement {
-    standing: watch::Sender<Standing>,
-    known: Mutex<Known>,
+    status: watch::Sender<DivergenceStatus>,
+    findings: Mutex<Findings>,
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Known {
+pub(crate) struct Findings {
     /// The last log index at which this member's state matched the majority's.
-    pub(crate) agreed: u64,
-    pub(crate) sound: Vec<MemberId>,
+    pub(crate) agreed_index: u64,
+    pub(crate) majority_members: Vec<MemberId>,
 }
 
 impl Agreement {
     pub(crate) fn new(suspect: bool) -> Self {
-        let standing = if suspect { Standing::Rebuilt } else { Standing::Sound };
-        Self { standing: watch::Sender::new(standing), known: Mutex::default() }
+        let standing = if suspect { DivergenceStatus::Rebuilt } else { DivergenceStatus::Sound };
+        Self { status: watch::Sender::new(standing), findings: Mutex::default() }
     }
 
-    pub(crate) fn standing(&self) -> Standing {
-        *self.standing.borrow()
+    pub(crate) fn divergence_status(&self) -> DivergenceStatus {
+        *self.status.borrow()
     }
 
-    pub(crate) fn watch(&self) -> watch::Receiver<Standing> {
-        self.standing.subscribe()
+    pub(crate) fn watch_status(&self) -> watch::Receiver<DivergenceStatus> {
+        self.status.subscribe()
     }
 
-    pub(crate) fn known(&self) -> Known {
-        self.known.lock().clone()
+    pub(crate) fn findings(&self) -> Findings {
+        self.findings.lock().clone()
     }
 
     /// Records that this member has installed a peer's state.
-    pub(crate) fn rebuilt(&self) {
-        self.standing.send_replace(Standing::Rebuilt);
+    pub(crate) fn mark_rebuilt(&self) {
+        self.status.send_replace(DivergenceStatus::Rebuilt);
     }
 
-    pub(crate) fn take(&self, verdict: &Verdict) {
-        let mut known = self.known.lock();
+    pub(crate) fn apply_verdict(&self, verdict: &Verdict) {
+        let mut known = self.findings.lock();
         match verdict {
-            Verdict::Agreed { at } => known.agreed = known.agreed.max(*at),
-            Verdict::Outvoted { sound } => known.sound.clone_from(sound),
+            Verdict::Agreed { at } => known.agreed_index = known.agreed_index.max(*at),
+            Verdict::Outvoted { sound } => known.majority_members.clone_from(sound),
             Verdict::Undecided => {}
         }
-        let agreed = known.agreed;
+        let agreed = known.agreed_index;
         drop(known);
-        let before = self.standing();
-        let after = before.after(verdict);
+        let before = self.divergence_status();
+        let after = before.with_verdict(verdict);
         if before == after {
             return;
         }
         match after {
-            Standing::Sound => tracing::info!(agreed, "this member's state matches the majority's again"),
-            Standing::Undecided => tracing::error!(
+            DivergenceStatus::Sound => tracing::info!(agreed, "this member's state matches the majority's again"),
+            DivergenceStatus::Undecided => tracing::error!(
                 agreed,
                 "members have different states and none has a majority: writes are rejected; bring the missing voters \
                  back, or remove the members whose state is wrong"
             ),
-            Standing::Outvoted => tracing::error!(
+            DivergenceStatus::Outvoted => tracing::error!(
                 agreed,
                 "this member's state is not the majority's: it stops serving until it is rebuilt from a peer"
             ),
-            Standing::Rebuilt => {}
+            DivergenceStatus::Rebuilt => {}
         }
-        self.standing.send_replace(after);
+        self.status.send_replace(after);
     }
 }
 
 /// Compares the members' hashes at one log position and returns a verdict per member. Members that are missing from the
 /// result get no verdict.
-pub(crate) fn judge(
+pub(crate) fn compute_verdicts(
     at: u64,
     voters: &BTreeSet<MemberId>,
     hashes: &BTreeMap<MemberId, u128>,
@@ -135,41 +135,46 @@ pub(crate) fn judge(
 mod tests {
     use super::*;
 
-    fn judged(voters: &[MemberId], hashes: &[(MemberId, u128)]) -> BTreeMap<MemberId, Verdict> {
-        judge(9, &voters.iter().copied().collect(), &hashes.iter().copied().collect())
+    fn compute_test_verdicts(voters: &[MemberId], hashes: &[(MemberId, u128)]) -> BTreeMap<MemberId, Verdict> {
+        compute_verdicts(9, &voters.iter().copied().collect(), &hashes.iter().copied().collect())
     }
 
     const AGREED: Verdict = Verdict::Agreed { at: 9 };
 
     #[test]
-    fn the_majority_of_the_voters_is_right() {
+    fn members_that_differ_from_the_voter_majority_are_outvoted() {
         let outvoted = |sound: &[MemberId]| Verdict::Outvoted { sound: sound.to_vec() };
-        let verdicts = judged(&[1, 2, 3], &[(1, 7), (2, 8), (3, 7)]);
+        let verdicts = compute_test_verdicts(&[1, 2, 3], &[(1, 7), (2, 8), (3, 7)]);
         assert_eq!(verdicts, [(1, AGREED), (2, outvoted(&[1, 3])), (3, AGREED)].into());
         // The leader's hash counts no more than any other, and learners have no vote.
-        let verdicts = judged(&[1, 2, 3], &[(1, 7), (2, 8), (3, 8), (4, 7)]);
+        let verdicts = compute_test_verdicts(&[1, 2, 3], &[(1, 7), (2, 8), (3, 8), (4, 7)]);
         assert_eq!(verdicts, [(1, outvoted(&[2, 3])), (2, AGREED), (3, AGREED), (4, outvoted(&[2, 3]))].into());
-        assert_eq!(judged(&[1], &[(1, 7), (2, 8)])[&2], outvoted(&[1]));
+        assert_eq!(compute_test_verdicts(&[1], &[(1, 7), (2, 8)])[&2], outvoted(&[1]));
     }
 
     #[test]
-    fn without_a_majority_nobody_is() {
+    fn differing_hashes_without_a_majority_are_undecided() {
         let all = |ids: &[MemberId], verdict: Verdict| ids.iter().map(|id| (*id, verdict.clone())).collect();
-        assert_eq!(judged(&[1, 2], &[(1, 7), (2, 8)]), all(&[1, 2], Verdict::Undecided));
-        assert_eq!(judged(&[1, 2, 3], &[(1, 7), (2, 8)]), all(&[1, 2], Verdict::Undecided));
-        assert_eq!(judged(&[1, 2, 3], &[(1, 7), (2, 8), (3, 9)]), all(&[1, 2, 3], Verdict::Undecided));
-        assert_eq!(judged(&[1, 2, 3], &[(1, 7)]), BTreeMap::new(), "nothing was compared");
+        assert_eq!(compute_test_verdicts(&[1, 2], &[(1, 7), (2, 8)]), all(&[1, 2], Verdict::Undecided));
+        assert_eq!(compute_test_verdicts(&[1, 2, 3], &[(1, 7), (2, 8)]), all(&[1, 2], Verdict::Undecided));
+        assert_eq!(compute_test_verdicts(&[1, 2, 3], &[(1, 7), (2, 8), (3, 9)]), all(&[1, 2, 3], Verdict::Undecided));
+        assert_eq!(compute_test_verdicts(&[1, 2, 3], &[(1, 7)]), BTreeMap::new(), "nothing was compared");
     }
 
     #[test]
-    fn only_agreement_clears_a_member() {
+    fn only_an_agreed_verdict_clears_suspected_divergence() {
         let outvoted = Verdict::Outvoted { sound: vec![1] };
-        for standing in [Standing::Sound, Standing::Undecided, Standing::Outvoted, Standing::Rebuilt] {
-            assert_eq!(standing.after(&AGREED), Standing::Sound);
-            assert_eq!(standing.after(&outvoted), Standing::Outvoted);
+        for standing in [
+            DivergenceStatus::Sound,
+            DivergenceStatus::Undecided,
+            DivergenceStatus::Outvoted,
+            DivergenceStatus::Rebuilt,
+        ] {
+            assert_eq!(standing.with_verdict(&AGREED), DivergenceStatus::Sound);
+            assert_eq!(standing.with_verdict(&outvoted), DivergenceStatus::Outvoted);
         }
-        assert_eq!(Standing::Sound.after(&Verdict::Undecided), Standing::Undecided);
-        assert_eq!(Standing::Rebuilt.after(&Verdict::Undecided), Standing::Rebuilt);
-        assert_eq!(Standing::Outvoted.after(&Verdict::Undecided), Standing::Outvoted);
+        assert_eq!(DivergenceStatus::Sound.with_verdict(&Verdict::Undecided), DivergenceStatus::Undecided);
+        assert_eq!(DivergenceStatus::Rebuilt.with_verdict(&Verdict::Undecided), DivergenceStatus::Rebuilt);
+        assert_eq!(DivergenceStatus::Outvoted.with_verdict(&Verdict::Undecided), DivergenceStatus::Outvoted);
     }
 }

@@ -21,15 +21,15 @@ const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// How many times a small round yields before it starts. Of 0, 4, 16, 64 and 256, 16 used the least CPU time per read
 /// under load, 10 % less than 0. On an idle member, the yields take on the order of ten microseconds.
-const GATHER_TURNS: usize = 16;
+const BATCHING_YIELDS: usize = 16;
 
 /// The Raft operations that a barrier needs.
 pub(crate) trait ReadIndex: Send + Sync + 'static {
     /// Confirms leadership with a quorum's responses that are newer than this call. Then waits until everything that
     /// was committed at the time of the call is applied here, and returns that index.
-    fn confirm(&self) -> impl Future<Output = Result<u64, Failure>> + Send;
+    fn confirm_and_wait_applied(&self) -> impl Future<Output = Result<u64, Failure>> + Send;
     /// Whether a round that found no leader is worth retrying.
-    fn hopeful(&self) -> bool;
+    fn should_retry(&self) -> bool;
 }
 
 #[derive(Debug, Default)]
@@ -39,7 +39,7 @@ struct Round {
 }
 
 impl Round {
-    fn settle(&self, result: Result<u64, Failure>) {
+    fn complete(&self, result: Result<u64, Failure>) {
         // Only the task that runs the rounds calls this, once per round.
         drop(self.result.set(result));
         self.done.notify_waiters();
@@ -54,7 +54,7 @@ impl Round {
             return result.clone();
         }
         done.await;
-        self.result.get().cloned().unwrap_or(Err(shutting_down()))
+        self.result.get().cloned().unwrap_or(Err(shutdown_error()))
     }
 }
 
@@ -64,25 +64,25 @@ pub(crate) struct Barrier(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
-    next: Mutex<Next>,
-    wanted: Notify,
+    next: Mutex<PendingRound>,
+    round_requested: Notify,
 }
 
 /// The next round, which has not started yet. New waiters join it.
 #[derive(Debug, Default)]
-struct Next {
+struct PendingRound {
     round: Option<Arc<Round>>,
     waiters: usize,
     /// Whether the barrier has shut down.
-    ended: bool,
+    is_shut_down: bool,
 }
 
 impl Barrier {
     /// Starts the task that runs the rounds. `patience` limits how long a round is retried while no leader is
     /// confirmed.
     pub(crate) fn start(raft: Arc<impl ReadIndex>, patience: Duration, tasks: &TaskSet) -> Self {
-        let shared = Arc::new(Shared { next: Mutex::default(), wanted: Notify::new() });
-        let rounds = Rounds { shared: shared.clone(), current: None };
+        let shared = Arc::new(Shared { next: Mutex::default(), round_requested: Notify::new() });
+        let rounds = RoundRunner { shared: shared.clone(), current: None };
         tasks.spawn_until_stop("read barrier", rounds.run(raft, patience));
         Self(shared)
     }
@@ -90,13 +90,13 @@ impl Barrier {
     pub(crate) async fn wait(&self, timeout: Duration) -> Result<u64, Failure> {
         let round = {
             let mut next = self.0.next.lock();
-            if next.ended {
-                return Err(shutting_down());
+            if next.is_shut_down {
+                return Err(shutdown_error());
             }
             next.waiters += 1;
             next.round.get_or_insert_default().clone()
         };
-        self.0.wanted.notify_one();
+        self.0.round_requested.notify_one();
         match tokio::time::timeout(timeout, round.wait()).await {
             Ok(result) => result,
             Err(_) => Err(Failure::not_proposed(Why::Timeout)),
@@ -104,22 +104,22 @@ impl Barrier {
     }
 }
 
-fn shutting_down() -> Failure {
+fn shutdown_error() -> Failure {
     Failure::not_proposed(Why::ShuttingDown)
 }
 
 /// The task that runs the rounds. When it is dropped, all waiters fail with `ShuttingDown`.
-struct Rounds {
+struct RoundRunner {
     shared: Arc<Shared>,
     current: Option<Arc<Round>>,
 }
 
-impl Rounds {
+impl RoundRunner {
     async fn run(mut self, raft: Arc<impl ReadIndex>, patience: Duration) {
         let mut last = 0;
         loop {
-            self.shared.wanted.notified().await;
-            for _ in 0..GATHER_TURNS {
+            self.shared.round_requested.notified().await;
+            for _ in 0..BATCHING_YIELDS {
                 if self.shared.next.lock().waiters >= last {
                     break;
                 }
@@ -129,28 +129,31 @@ impl Rounds {
             let Some(round) = next.round else { continue };
             last = next.waiters;
             self.current = Some(round);
-            let result = confirm(&*raft, patience).await;
+            let result = confirm_with_retries(&*raft, patience).await;
             if let Some(round) = self.current.take() {
-                round.settle(result);
+                round.complete(result);
             }
         }
     }
 }
 
-impl Drop for Rounds {
+impl Drop for RoundRunner {
     fn drop(&mut self) {
-        let next = std::mem::replace(&mut *self.shared.next.lock(), Next { ended: true, ..Next::default() });
+        let next = std::mem::replace(
+            &mut *self.shared.next.lock(),
+            PendingRound { is_shut_down: true, ..PendingRound::default() },
+        );
         for round in self.current.take().into_iter().chain(next.round) {
-            round.settle(Err(shutting_down()));
+            round.complete(Err(shutdown_error()));
         }
     }
 }
 
-async fn confirm(raft: &impl ReadIndex, patience: Duration) -> Result<u64, Failure> {
+async fn confirm_with_retries(raft: &impl ReadIndex, patience: Duration) -> Result<u64, Failure> {
     let retries = async {
         loop {
-            match raft.confirm().await {
-                Err(Failure::Unavailable { why: Why::NoLeader, .. }) if raft.hopeful() => {
+            match raft.confirm_and_wait_applied().await {
+                Err(Failure::Unavailable { why: Why::NoLeader, .. }) if raft.should_retry() => {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 settled => return settled,
@@ -170,30 +173,34 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
     use tokio::sync::Semaphore;
 
-    struct Gate {
-        begun: AtomicUsize,
-        open: Semaphore,
-        refuse: AtomicUsize,
+    struct GatedReadIndex {
+        rounds_started: AtomicUsize,
+        permits: Semaphore,
+        rejections_left: AtomicUsize,
     }
 
-    impl Gate {
+    impl GatedReadIndex {
         fn new(refuse: usize) -> Arc<Self> {
-            Arc::new(Self { begun: AtomicUsize::new(0), open: Semaphore::new(0), refuse: AtomicUsize::new(refuse) })
+            Arc::new(Self {
+                rounds_started: AtomicUsize::new(0),
+                permits: Semaphore::new(0),
+                rejections_left: AtomicUsize::new(refuse),
+            })
         }
     }
 
-    impl ReadIndex for Gate {
-        async fn confirm(&self) -> Result<u64, Failure> {
-            self.begun.fetch_add(1, Ordering::SeqCst);
-            self.open.acquire().await.unwrap().forget();
-            if self.refuse.load(Ordering::SeqCst) > 0 {
-                self.refuse.fetch_sub(1, Ordering::SeqCst);
+    impl ReadIndex for GatedReadIndex {
+        async fn confirm_and_wait_applied(&self) -> Result<u64, Failure> {
+            self.rounds_started.fetch_add(1, Ordering::SeqCst);
+            self.permits.acquire().await.unwrap().forget();
+            if self.rejections_left.load(Ordering::SeqCst) > 0 {
+                self.rejections_left.fetch_sub(1, Ordering::SeqCst);
                 return Err(Failure::not_proposed(Why::NoLeader));
             }
             Ok(7)
         }
 
-        fn hopeful(&self) -> bool {
+        fn should_retry(&self) -> bool {
             true
         }
     }
@@ -201,33 +208,33 @@ mod tests {
     const LONG: Duration = Duration::from_secs(60);
 
     #[tokio::test(start_paused = true)]
-    async fn those_who_come_during_a_round_share_the_next() {
-        let (gate, tasks) = (Gate::new(0), TaskSet::new());
+    async fn readers_arriving_during_a_round_share_the_next_one() {
+        let (gate, tasks) = (GatedReadIndex::new(0), TaskSet::new());
         let barrier = Barrier::start(gate.clone(), LONG, &tasks);
         let first = barrier.wait(LONG);
         tokio::pin!(first);
         assert!(futures_util::poll!(&mut first).is_pending());
-        while gate.begun.load(Ordering::SeqCst) == 0 {
+        while gate.rounds_started.load(Ordering::SeqCst) == 0 {
             tokio::task::yield_now().await;
         }
         let late: Vec<_> = (0..50).map(|_| Box::pin(barrier.wait(LONG))).collect();
         let late = futures_util::future::join_all(late);
         tokio::pin!(late);
         assert!(futures_util::poll!(&mut late).is_pending());
-        gate.open.add_permits(1);
+        gate.permits.add_permits(1);
         assert!(first.await.is_ok());
         assert!(futures_util::poll!(&mut late).is_pending(), "they came after the first round began");
-        gate.open.add_permits(1);
+        gate.permits.add_permits(1);
         assert!(late.await.iter().all(Result::is_ok));
-        assert_eq!(gate.begun.load(Ordering::SeqCst), 2);
+        assert_eq!(gate.rounds_started.load(Ordering::SeqCst), 2);
         assert!(tasks.stop(LONG).await);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn those_who_ask_again_a_moment_later_share_a_round() {
+    async fn readers_that_return_quickly_share_a_round() {
         const TIMES: usize = 5;
-        let (gate, tasks) = (Gate::new(0), TaskSet::new());
-        gate.open.add_permits(100);
+        let (gate, tasks) = (GatedReadIndex::new(0), TaskSet::new());
+        gate.permits.add_permits(100);
         let barrier = Barrier::start(gate.clone(), LONG, &tasks);
         let readers = (0..20).map(|at| {
             let barrier = &barrier;
@@ -241,31 +248,31 @@ mod tests {
             }
         });
         futures_util::future::join_all(readers).await;
-        assert_eq!(gate.begun.load(Ordering::SeqCst), TIMES);
+        assert_eq!(gate.rounds_started.load(Ordering::SeqCst), TIMES);
         // A lone reader after a large round is not kept waiting for more readers.
         assert!(barrier.wait(LONG).await.is_ok());
         assert!(tasks.stop(LONG).await);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_round_survives_an_election_within_its_patience() {
-        let (gate, tasks) = (Gate::new(3), TaskSet::new());
-        gate.open.add_permits(100);
+    async fn round_is_retried_while_there_is_no_leader() {
+        let (gate, tasks) = (GatedReadIndex::new(3), TaskSet::new());
+        gate.permits.add_permits(100);
         let barrier = Barrier::start(gate.clone(), LONG, &tasks);
         assert!(barrier.wait(LONG).await.is_ok());
-        assert_eq!(gate.begun.load(Ordering::SeqCst), 4);
+        assert_eq!(gate.rounds_started.load(Ordering::SeqCst), 4);
         assert!(tasks.stop(LONG).await);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn whoever_waits_at_the_end_or_comes_later_is_told() {
-        let (gate, tasks) = (Gate::new(0), TaskSet::new());
+    async fn shutdown_fails_current_and_later_waiters() {
+        let (gate, tasks) = (GatedReadIndex::new(0), TaskSet::new());
         let barrier = Barrier::start(gate.clone(), LONG, &tasks);
         let told = |answer| matches!(answer, Err(Failure::Unavailable { why: Why::ShuttingDown, .. }));
         let (first, second) = (barrier.wait(LONG), barrier.wait(LONG));
         tokio::pin!(first, second);
         assert!(futures_util::poll!(&mut first).is_pending());
-        while gate.begun.load(Ordering::SeqCst) == 0 {
+        while gate.rounds_started.load(Ordering::SeqCst) == 0 {
             tokio::task::yield_now().await;
         }
         assert!(futures_util::poll!(&mut second).is_pending(), "its round has not begun");
@@ -277,8 +284,8 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_stuck_round_ends_each_waiter_by_its_own_deadline() {
-        let (gate, tasks) = (Gate::new(0), TaskSet::new());
+    async fn waiter_times_out_when_its_round_is_stuck() {
+        let (gate, tasks) = (GatedReadIndex::new(0), TaskSet::new());
         let barrier = Barrier::start(gate, LONG, &tasks);
         let result = barrier.wait(Duration::from_millis(10)).await;
         assert!(matches!(result, Err(Failure::Unavailable { why: Why::Timeout, .. })));

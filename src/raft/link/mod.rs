@@ -2,25 +2,25 @@
 
 pub(super) mod agreement;
 pub(super) mod barrier;
-pub(super) mod heirs;
 pub(super) mod network;
 pub(super) mod offer;
 pub(super) mod read_index;
 pub(super) mod stall;
+pub(super) mod transfer;
 
 use crate::env::Clock;
 use crate::model::{Command, Failure, Outcome, Why, codec};
 use crate::raft::link::agreement::Agreement;
 use crate::raft::link::network::ServerMetrics;
-use crate::raft::link::stall::HandOver;
+use crate::raft::link::stall::TransferLeadership;
 use crate::raft::log::store::LogStore;
-use crate::raft::proposals::answer::Answer;
+use crate::raft::proposals::answer::ProposalResult;
 use crate::raft::proposals::batcher::{self, Route};
 use crate::raft::proposals::log_clock::median;
 use crate::raft::protocol::message::{Call, Forwarded};
-use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError, failed};
+use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError, to_transport_error};
 use crate::raft::protocol::types::{Callback, LogBatch, Member, MemberId, Types};
-use crate::raft::snapshots::state_machine::Core;
+use crate::raft::snapshots::state_machine::RaftNode;
 use crate::raft::state::applier::Applier;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -37,51 +37,51 @@ use std::time::Duration;
 
 /// The timeout for asking a member for its wall clock, after which all members are asked again. The first batch of a
 /// term waits for these responses.
-const WALL_CLOCK: Duration = Duration::from_secs(1);
+const WALL_CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Link {
     pub(crate) id: MemberId,
-    pub(crate) raft: Core,
+    pub(crate) raft: RaftNode,
     /// Raft's server metrics, which every request reads. The receiver is shared, because creating one per request would
     /// make all threads contend on one counter.
-    pub(crate) server: ServerMetrics,
+    pub(crate) server_metrics: ServerMetrics,
     pub(crate) applier: Arc<Applier>,
     pub(crate) log: LogStore,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) heard: Heard,
-    /// Set while this member leads but no quorum has responded to it within `Heard::patience`.
-    pub(crate) unheard: AtomicBool,
+    pub(crate) leader_contact: LeaderContact,
+    /// Set while this member leads but no quorum has responded to it within `LeaderContact::timeout`.
+    pub(crate) has_lost_quorum: AtomicBool,
     pub(crate) agreement: Agreement,
     /// The members that most recently confirmed this member's leadership.
     pub(crate) confirmed_by: Mutex<BTreeSet<MemberId>>,
 }
 
 /// Tracks when this member last heard from a leader.
-pub(crate) struct Heard {
+pub(crate) struct LeaderContact {
     pub(crate) clock: Arc<dyn Clock>,
     /// The monotonic time of the last contact in ms, plus one. 0 means never.
-    at_ms: AtomicU64,
+    last_contact_ms: AtomicU64,
     /// A leader that is silent for this long is considered lost.
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
 }
 
-impl Heard {
+impl LeaderContact {
     pub(crate) fn new(clock: Arc<dyn Clock>, patience: Duration) -> Self {
-        Self { clock, at_ms: AtomicU64::new(0), patience }
+        Self { clock, last_contact_ms: AtomicU64::new(0), timeout: patience }
     }
 
-    pub(crate) fn note(&self) {
-        self.at_ms.store(millis(self.clock.monotonic()).saturating_add(1), Ordering::Relaxed);
+    pub(crate) fn record(&self) {
+        self.last_contact_ms.store(to_millis(self.clock.monotonic()).saturating_add(1), Ordering::Relaxed);
     }
 
     /// Returns the time since the last contact, or `None` if there was none.
-    pub(crate) fn age(&self) -> Option<Duration> {
-        let at = self.at_ms.load(Ordering::Relaxed).checked_sub(1)?;
+    pub(crate) fn elapsed(&self) -> Option<Duration> {
+        let at = self.last_contact_ms.load(Ordering::Relaxed).checked_sub(1)?;
         Some(self.clock.monotonic().saturating_sub(Duration::from_millis(at)))
     }
 
     pub(crate) fn is_recent(&self) -> bool {
-        self.age().is_some_and(|age| age <= self.patience)
+        self.elapsed().is_some_and(|age| age <= self.timeout)
     }
 }
 
@@ -107,23 +107,23 @@ impl Link {
     /// This cannot return a stale `true` while another member leads. Raft publishes a membership that it appends before
     /// it can learn that the entry reached any other member. And another member can only lead after a joint membership
     /// is committed, which needs this member's vote.
-    pub(crate) fn leads_alone(&self) -> bool {
-        let server = self.server.borrow_watched();
+    pub(crate) fn is_leader_and_sole_voter(&self) -> bool {
+        let server = self.server_metrics.borrow_watched();
         server.state == ServerState::Leader && is_sole_voter(server.membership_config.voter_ids(), self.id)
     }
 
-    pub(crate) fn leads(&self) -> bool {
-        self.server.borrow_watched().state == ServerState::Leader
+    pub(crate) fn is_leader(&self) -> bool {
+        self.server_metrics.borrow_watched().state == ServerState::Leader
     }
 
-    pub(crate) fn route(&self) -> Route {
-        let server = self.server.borrow_watched();
+    pub(crate) fn route_to_leader(&self) -> Route {
+        let server = self.server_metrics.borrow_watched();
         if server.state == ServerState::Leader {
             return Route::Here { term: server.vote.leader_id.term };
         }
         let Some(id) = server.current_leader.filter(|leader| *leader != self.id) else { return Route::Nowhere };
         // Don't send to a silent leader. If it hangs or is partitioned, the outcome of the request would be unknown.
-        if !self.heard.is_recent() {
+        if !self.leader_contact.is_recent() {
             return Route::Nowhere;
         }
         match server.membership_config.membership().get_node(&id) {
@@ -139,9 +139,9 @@ impl Link {
         question: &Call,
         timeout: Duration,
     ) -> Result<T, TransportError> {
-        let question = codec::encode(question).map_err(failed)?;
+        let question = codec::encode(question).map_err(to_transport_error)?;
         let answer = self.transport.call(peer, lane, question.into(), timeout).await?;
-        codec::decode("peer's answer", &answer).map_err(failed)
+        codec::decode("peer's answer", &answer).map_err(to_transport_error)
     }
 
     /// Like `call`, but a call that was never sent fails as not proposed, and one whose response was lost as unknown.
@@ -154,7 +154,7 @@ impl Link {
     ) -> Result<T, Failure> {
         match self.call(leader, lane, call, timeout).await {
             Ok(answer) => answer,
-            Err(TransportError::Unreachable(_)) => Err(no_leader()),
+            Err(TransportError::Unreachable(_)) => Err(no_leader_error()),
             Err(TransportError::Failed(_)) => {
                 Err(Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown })
             }
@@ -163,14 +163,14 @@ impl Link {
 }
 
 /// Returns the time since a quorum last acknowledged this member as its leader.
-pub(crate) fn quorum_age(metrics: &RaftMetrics<Types>) -> Option<Duration> {
+pub(crate) fn time_since_quorum_ack(metrics: &RaftMetrics<Types>) -> Option<Duration> {
     let alone = metrics.state == ServerState::Leader && metrics.membership_config.voter_ids().count() == 1;
     if alone { Some(Duration::ZERO) } else { metrics.last_quorum_acked.as_ref().map(|at| at.elapsed()) }
 }
 
-impl HandOver for Link {
-    async fn hand_over(&self) -> bool {
-        let Some(heir) = self.heirs().first().copied() else { return false };
+impl TransferLeadership for Link {
+    async fn request_transfer(&self) -> bool {
+        let Some(heir) = self.transfer_candidates().first().copied() else { return false };
         self.raft.trigger().transfer_leader(heir).await.is_ok()
     }
 }
@@ -181,18 +181,19 @@ impl batcher::Log for Link {
         drop(self.raft.client_write_ff(batch, Some(answer)).await);
     }
 
-    fn applied_ms(&self) -> u64 {
+    fn applied_log_time_ms(&self) -> u64 {
         self.applier.progress().now_ms
     }
 
-    fn is_long(&self, command: &Command) -> bool {
-        self.applier.readers().is_long(command)
+    fn is_long_command(&self, command: &Command) -> bool {
+        self.applier.readers().is_slow_command(command)
     }
 
-    async fn agreed_wall_ms(&self, own_ms: u64) -> Option<u64> {
-        let others = self.other_voters(self.server.borrow_watched().membership_config.membership());
+    async fn fetch_median_wall_ms(&self, own_ms: u64) -> Option<u64> {
+        let others = self.other_voters(self.server_metrics.borrow_watched().membership_config.membership());
         let quorum = others.len().div_ceil(2) + 1;
-        let asked = others.into_iter().map(|peer| self.call::<u64>(peer, Lane::Control, &Call::WallClock, WALL_CLOCK));
+        let asked =
+            others.into_iter().map(|peer| self.call::<u64>(peer, Lane::Control, &Call::WallClock, WALL_CLOCK_TIMEOUT));
         let mut asked: FuturesUnordered<_> = asked.collect();
         let mut walls_ms = vec![own_ms];
         while walls_ms.len() < quorum {
@@ -204,10 +205,15 @@ impl batcher::Log for Link {
     }
 
     fn route(&self) -> Route {
-        self.route()
+        self.route_to_leader()
     }
 
-    async fn forward(&self, to: Peer, batch: Vec<Forwarded>, timeout: Duration) -> Result<Vec<Answer>, TransportError> {
+    async fn forward(
+        &self,
+        to: Peer,
+        batch: Vec<Forwarded>,
+        timeout: Duration,
+    ) -> Result<Vec<ProposalResult>, TransportError> {
         self.call(to, Lane::Append, &Call::Propose(batch), timeout).await
     }
 }
@@ -222,15 +228,15 @@ impl Link {
     #[cfg(debug_assertions)]
     pub(crate) async fn confirm_by_any_answer(&self) -> Result<(), Failure> {
         let confirmed = self.raft.get_read_log_id(openraft::ReadPolicy::ReadIndex).await;
-        let (read, _) = confirmed.map_err(|_| no_leader())?;
-        self.applied(read.index()).await.map(drop)
+        let (read, _) = confirmed.map_err(|_| no_leader_error())?;
+        self.wait_until_applied(read.index()).await.map(drop)
     }
 
-    pub(crate) async fn applied(&self, index: u64) -> Result<u64, Failure> {
+    pub(crate) async fn wait_until_applied(&self, index: u64) -> Result<u64, Failure> {
         if self.applier.progress().covers(index) {
             return Ok(index);
         }
-        let mut progress = self.applier.watch();
+        let mut progress = self.applier.watch_progress();
         match progress.wait_for(|progress| progress.covers(index)).await {
             Ok(_) => Ok(index),
             Err(_) => Err(Failure::not_proposed(Why::ShuttingDown)),
@@ -238,10 +244,10 @@ impl Link {
     }
 }
 
-fn no_leader() -> Failure {
+fn no_leader_error() -> Failure {
     Failure::not_proposed(Why::NoLeader)
 }
 
-pub(crate) fn millis(duration: Duration) -> u64 {
+pub(crate) fn to_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

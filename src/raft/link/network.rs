@@ -10,7 +10,7 @@ use crate::raft::log::store::LogStore;
 use crate::raft::protocol::message::{Call, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError};
 use crate::raft::protocol::types::{Member, MemberId, Types, Vote};
-use crate::raft::snapshots::stored::Stored;
+use crate::raft::snapshots::stored::SnapshotHandle;
 #[cfg(debug_assertions)]
 use crate::storage::mutant::{self, Mutant};
 use crate::telemetry::peers::{PeerCalls, PeerMetrics};
@@ -42,17 +42,17 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(50);
 /// Looks up the current address of a member. openraft keeps one client for as long as a member exists, and does not
 /// update it when the member's address changes.
 #[derive(Clone, Default)]
-pub(crate) struct Directory(Arc<OnceLock<ServerMetrics>>);
+pub(crate) struct AddressBook(Arc<OnceLock<ServerMetrics>>);
 
 pub(crate) type ServerMetrics = WatchReceiverOf<Types, RaftServerMetrics<Types>>;
 
-impl Directory {
+impl AddressBook {
     /// Connects the directory to Raft's metrics, once Raft has started.
-    pub(crate) fn open(&self, metrics: ServerMetrics) {
+    pub(crate) fn attach_metrics(&self, metrics: ServerMetrics) {
         self.0.get_or_init(|| metrics);
     }
 
-    fn find(&self, id: MemberId) -> Option<Member> {
+    fn find_member(&self, id: MemberId) -> Option<Member> {
         self.0.get()?.borrow_watched().membership_config.membership().get_node(&id).cloned()
     }
 }
@@ -60,7 +60,7 @@ impl Directory {
 #[derive(Clone)]
 pub(crate) struct Network {
     transport: Arc<dyn Transport>,
-    directory: Directory,
+    address_book: AddressBook,
     log: LogStore,
     /// Records the round-trip times of heartbeats.
     metrics: PeerMetrics,
@@ -69,17 +69,26 @@ pub(crate) struct Network {
 impl Network {
     pub(crate) fn new(
         transport: Arc<dyn Transport>,
-        directory: Directory,
+        directory: AddressBook,
         log: LogStore,
         metrics: PeerMetrics,
     ) -> Self {
-        Self { transport, directory, log, metrics }
+        Self { transport, address_book: directory, log, metrics }
     }
 
-    fn client(&self, id: MemberId, member: &Member, append_lane: Lane) -> Client {
-        let Self { transport, directory, log, metrics } = self.clone();
+    fn build_client(&self, id: MemberId, member: &Member, append_lane: Lane) -> Client {
+        let Self { transport, address_book: directory, log, metrics } = self.clone();
         let calls = metrics.calls_to(id);
-        Client { transport, directory, log, id, member: member.clone(), append_lane, has_renewed: false, calls }
+        Client {
+            transport,
+            address_book: directory,
+            log,
+            id,
+            member: member.clone(),
+            append_lane,
+            has_refreshed_snapshot: false,
+            call_metrics: calls,
+        }
     }
 }
 
@@ -87,51 +96,51 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = Client;
 
     async fn new_client(&mut self, target: MemberId, node: &Member) -> Client {
-        self.client(target, node, Lane::Append)
+        self.build_client(target, node, Lane::Append)
     }
 
     async fn new_heartbeat_client(&mut self, target: MemberId, node: &Member) -> Client {
-        self.client(target, node, Lane::Control)
+        self.build_client(target, node, Lane::Control)
     }
 
     async fn new_snapshot_client(&mut self, target: MemberId, node: &Member) -> Client {
-        self.client(target, node, Lane::Snapshot)
+        self.build_client(target, node, Lane::Snapshot)
     }
 }
 
 pub(crate) struct Client {
     transport: Arc<dyn Transport>,
-    directory: Directory,
+    address_book: AddressBook,
     log: LogStore,
     id: MemberId,
     /// The member's details from when this client was created.
     member: Member,
     append_lane: Lane,
     /// Whether a fresh snapshot was already written for this member. Once is enough, however fast the log grows.
-    has_renewed: bool,
-    calls: PeerCalls,
+    has_refreshed_snapshot: bool,
+    call_metrics: PeerCalls,
 }
 
 impl Client {
     fn peer(&self) -> Peer {
-        Peer { id: self.id, member: self.directory.find(self.id).unwrap_or_else(|| self.member.clone()) }
+        Peer { id: self.id, member: self.address_book.find_member(self.id).unwrap_or_else(|| self.member.clone()) }
     }
 
     async fn call<T: DeserializeOwned>(&self, call: &Call, timeout: Duration) -> Result<T, RPCError<Types>> {
-        let request = codec::encode(call).map_err(broken)?;
+        let request = codec::encode(call).map_err(map_codec_error)?;
         let answer = self.transport.call(self.peer(), Lane::Control, request.into(), timeout);
-        codec::decode("peer's answer", &answer.await.map_err(failed)?).map_err(broken)
+        codec::decode("peer's answer", &answer.await.map_err(map_transport_error)?).map_err(map_codec_error)
     }
 
     /// Sends a heartbeat as a single call, because openraft would otherwise open a new stream for each one.
-    async fn heartbeat(
+    async fn send_heartbeat(
         &self,
         beat: AppendEntriesRequest<Types>,
         timeout: Duration,
     ) -> Result<StreamAppendResult<Types>, RPCError<Types>> {
         let (prev_log_id, begun) = (beat.prev_log_id, Types::now());
         let answer = self.call::<AppendEntriesResponse<Types>>(&Call::Heartbeat(beat), timeout).await?;
-        self.calls.round_trip.observe(begun.elapsed().as_secs_f64());
+        self.call_metrics.round_trip.observe(begun.elapsed().as_secs_f64());
         match answer {
             AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => Ok(Ok(prev_log_id)),
             AppendEntriesResponse::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(vote))),
@@ -143,11 +152,11 @@ impl Client {
     }
 }
 
-fn broken(fault: Fault) -> RPCError<Types> {
+fn map_codec_error(fault: Fault) -> RPCError<Types> {
     RPCError::Network(NetworkError::from_string(fault))
 }
 
-fn failed(error: TransportError) -> RPCError<Types> {
+fn map_transport_error(error: TransportError) -> RPCError<Types> {
     match error {
         TransportError::Unreachable(why) => RPCError::Unreachable(Unreachable::from_string(why)),
         TransportError::Failed(why) => RPCError::Network(NetworkError::from_string(why)),
@@ -199,17 +208,18 @@ impl NetStreamAppend<Types> for Client {
     {
         if self.append_lane == Lane::Control {
             let this = &*self;
-            let answers: RaftStream<'s, _> = Box::pin(input.then(move |beat| this.heartbeat(beat, option.hard_ttl())));
+            let answers: RaftStream<'s, _> =
+                Box::pin(input.then(move |beat| this.send_heartbeat(beat, option.hard_ttl())));
             return Box::pin(std::future::ready(Ok(answers)));
         }
         #[cfg(debug_assertions)]
-        let (input, sent) = noted(input);
+        let (input, sent) = track_sent_appends(input);
         // Entries that have been purged in the meantime can no longer be sent.
         let log = self.log.clone();
         let gap = Arc::new(AtomicBool::new(false));
         let found = gap.clone();
         let input = input.take_while(move |request| {
-            let is_gap = log.is_purged_behind(request.prev_log_id);
+            let is_gap = log.is_next_entry_purged(request.prev_log_id);
             found.fetch_or(is_gap, Ordering::Relaxed);
             std::future::ready(!is_gap)
         });
@@ -225,20 +235,21 @@ impl NetStreamAppend<Types> for Client {
                     // openraft only backs off before it hands out a request. None was taken here, so it would open the
                     // next stream at once.
                     tokio::time::sleep(REOPEN_PAUSE).await;
-                    return Err(failed(error));
+                    return Err(map_transport_error(error));
                 }
             };
             let answers = answers.map(|answer| {
-                codec::decode::<StreamAppendResult<Types>>("peer's answer", &answer.map_err(failed)?).map_err(broken)
+                codec::decode::<StreamAppendResult<Types>>("peer's answer", &answer.map_err(map_transport_error)?)
+                    .map_err(map_codec_error)
             });
             #[cfg(debug_assertions)]
             if mutant::is_active(Mutant::AckBeforeQuorum) {
-                let answers: RaftStream<'s, _> = Box::pin(taken_for_answers(sent, answers));
+                let answers: RaftStream<'s, _> = Box::pin(ack_appends_on_send(sent, answers));
                 return Ok(answers);
             }
             let ended = stream::once(async move {
                 let why = "entries to send have been purged";
-                gap.load(Ordering::Relaxed).then(|| Err(failed(TransportError::Failed(why.into()))))
+                gap.load(Ordering::Relaxed).then(|| Err(map_transport_error(TransportError::Failed(why.into()))))
             });
             let answers = answers.chain(ended.filter_map(std::future::ready));
             let answers: RaftStream<'s, _> = Box::pin(answers);
@@ -249,10 +260,12 @@ impl NetStreamAppend<Types> for Client {
 
 /// For a planted bug: receives the last log id of each append as soon as it is sent.
 #[cfg(debug_assertions)]
-type Sent = tokio::sync::mpsc::Receiver<Option<crate::raft::protocol::types::LogId>>;
+type SentLogIds = tokio::sync::mpsc::Receiver<Option<crate::raft::protocol::types::LogId>>;
 
 #[cfg(debug_assertions)]
-fn noted<S>(input: S) -> (impl futures_util::Stream<Item = AppendEntriesRequest<Types>> + Unpin, Sent)
+fn track_sent_appends<S>(
+    input: S,
+) -> (impl futures_util::Stream<Item = AppendEntriesRequest<Types>> + Unpin, SentLogIds)
 where
     S: futures_util::Stream<Item = AppendEntriesRequest<Types>> + Unpin,
 {
@@ -267,8 +280,8 @@ where
 
 /// For a planted bug: acknowledges appends as soon as they are sent, and discards the peer's real responses.
 #[cfg(debug_assertions)]
-fn taken_for_answers<'s>(
-    sent: Sent,
+fn ack_appends_on_send<'s>(
+    sent: SentLogIds,
     answers: impl futures_util::Stream<Item = Result<StreamAppendResult<Types>, RPCError<Types>>> + Send + 's,
 ) -> impl futures_util::Stream<Item = Result<StreamAppendResult<Types>, RPCError<Types>>> + Send + 's {
     let sent = stream::unfold(sent, |mut sent| async move { Some((Some(Ok(Ok(sent.recv().await?))), sent)) });
@@ -277,29 +290,36 @@ fn taken_for_answers<'s>(
 }
 
 impl NetSnapshot<Types> for Client {
-    type SnapshotData = Stored;
+    type SnapshotData = SnapshotHandle;
 
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: SnapshotOf<Types, Stored>,
+        snapshot: SnapshotOf<Types, SnapshotHandle>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let stored = snapshot.snapshot.clone();
         let exchange = async {
-            let offer =
-                offer::offer(&*self.transport, self.peer(), Purpose::Install(vote), snapshot, option.soft_ttl());
-            let offer = offer.await.map_err(failed)?;
+            let offer = offer::announce_snapshot(
+                &*self.transport,
+                self.peer(),
+                Purpose::Install(vote),
+                snapshot,
+                option.soft_ttl(),
+            );
+            let offer = offer.await.map_err(map_transport_error)?;
             // An interrupted transfer is resumed, even if its snapshot is old.
-            if offer.offset == 0 && !self.has_renewed && stored.lacks_much() {
+            if offer.offset == 0 && !self.has_refreshed_snapshot && stored.is_too_stale_to_send() {
                 drop(offer);
-                self.has_renewed = true;
-                stored.renew().await;
+                self.has_refreshed_snapshot = true;
+                stored.request_newer_and_wait().await;
                 // openraft retries at once with the newest snapshot.
-                return Err(failed(TransportError::Failed("the log was too long for the snapshot there was".into())));
+                return Err(map_transport_error(TransportError::Failed(
+                    "the log was too long for the snapshot there was".into(),
+                )));
             }
-            offer.send().await.map_err(failed)
+            offer.send_remaining().await.map_err(map_transport_error)
         };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),

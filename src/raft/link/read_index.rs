@@ -6,11 +6,11 @@
 
 use crate::model::{Failure, LogPosition, Why};
 use crate::raft::link::barrier::ReadIndex;
-use crate::raft::link::{Link, millis, no_leader};
+use crate::raft::link::{Link, no_leader_error, to_millis};
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer, TransportError};
-use crate::raft::protocol::types::{Member, MemberId, StoredMembership, position};
+use crate::raft::protocol::types::{Member, MemberId, StoredMembership, to_position};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::{Membership, ServerState};
@@ -20,24 +20,24 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 /// How long the leader may take to confirm a read index for this member.
-const READ_INDEX: Duration = Duration::from_secs(2);
+const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for asking a member whether it has seen a later term, after which all members are asked again.
-const CONFIRM: Duration = Duration::from_millis(500);
+const TERM_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long to wait for the members that were asked first before also asking the rest.
-const HEDGE: Duration = Duration::from_millis(5);
+const HEDGE_DELAY: Duration = Duration::from_millis(5);
 /// How many times to fall back to `ReadIndex` before trying `ReadIndexFor` again. A leader that fails to answer
 /// `ReadIndexFor` may run a release that does not support it.
-const PLAINLY: u32 = 1000;
+const FALLBACK_REQUESTS: u32 = 1000;
 
 /// A member that asks the leader for a read index, and the latest term it had seen when it asked.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Asker {
+pub(crate) struct Requester {
     pub(crate) id: MemberId,
     pub(crate) term: u64,
 }
 
 /// This member's term, commit index and membership while it leads.
-struct Lead {
+struct LeaderState {
     term: u64,
     committed: u64,
     membership: Arc<StoredMembership>,
@@ -48,43 +48,43 @@ impl Link {
     ///
     /// openraft's own implementation counts the response to one append for every later empty append too. So a late
     /// response could confirm a leader that has been replaced.
-    pub(super) async fn read_index(&self) -> Result<u64, Failure> {
-        let Lead { term, committed, membership } = self.lead().await?;
-        match self.is_latest(term, membership.membership()).await {
+    pub(super) async fn confirm_read_index(&self) -> Result<u64, Failure> {
+        let LeaderState { term, committed, membership } = self.require_leader_state().await?;
+        match self.confirm_term_with_quorum(term, membership.membership()).await {
             true => Ok(committed),
-            false => Err(no_leader()),
+            false => Err(no_leader_error()),
         }
     }
 
-    /// Like `read_index`, if `asker` and this member form a quorum. Otherwise returns `None`, and other members have to
+    /// Like `confirm_read_index`, if `asker` and this member form a quorum. Otherwise returns `None`, and other members have to
     /// be asked.
-    pub(crate) async fn read_index_for(&self, asker: Asker) -> Result<Option<u64>, Failure> {
-        let Lead { term, committed, membership } = self.lead().await?;
+    pub(crate) async fn confirm_read_index_with_follower(&self, asker: Requester) -> Result<Option<u64>, Failure> {
+        let LeaderState { term, committed, membership } = self.require_leader_state().await?;
         let agreed = BTreeSet::from([self.id, asker.id]);
-        let is_sure = asker.term.max(self.log.term()) <= term && is_quorum(membership.membership(), &agreed);
+        let is_sure = asker.term.max(self.log.vote_term()) <= term && is_quorum(membership.membership(), &agreed);
         Ok(is_sure.then_some(committed))
     }
 
-    async fn lead(&self) -> Result<Lead, Failure> {
+    async fn require_leader_state(&self) -> Result<LeaderState, Failure> {
         // Ask Raft directly: its metrics may lag behind what it is about to send to other members.
         let state = self.raft.with_raft_state(|state| {
             let leads = state.server_state == ServerState::Leader;
-            let (term, committed) = (state.vote_ref().leader_id.term, state.cluster_committed().map(position));
+            let (term, committed) = (state.vote_ref().leader_id.term, state.cluster_committed().map(to_position));
             leads.then(|| (term, committed, state.membership_state.effective().clone()))
         });
         let Ok(state) = state.await else { return Err(Failure::not_proposed(Why::ShuttingDown)) };
-        let Some((term, committed, membership)) = state else { return Err(no_leader()) };
+        let Some((term, committed, membership)) = state else { return Err(no_leader_error()) };
         // A leader does not know what earlier leaders committed until an entry of its own term is committed. If it
         // restarted and continues its term, everything that was in its log at startup must be committed too.
-        let recovered = self.log.recovered_in(term);
+        let recovered = self.log.startup_last_index_in_term(term);
         let knows_all = |at: &LogPosition| at.term == term && recovered.is_none_or(|last| at.index >= last);
-        let Some(committed) = committed.filter(knows_all) else { return Err(no_leader()) };
-        Ok(Lead { term, committed: committed.index, membership })
+        let Some(committed) = committed.filter(knows_all) else { return Err(no_leader_error()) };
+        Ok(LeaderState { term, committed: committed.index, membership })
     }
 
     /// Asks a quorum whether `term` is still the latest. If so, no member has led in a later term before this call.
-    async fn is_latest(&self, term: u64, membership: &Membership<MemberId, Member>) -> bool {
-        if self.log.term() > term {
+    async fn confirm_term_with_quorum(&self, term: u64, membership: &Membership<MemberId, Member>) -> bool {
+        if self.log.vote_term() > term {
             return false;
         }
         let mut agreed = BTreeSet::from([self.id]);
@@ -94,14 +94,14 @@ impl Link {
         let confirmed_by = self.confirmed_by.lock().clone();
         others.sort_by_key(|peer| confirmed_by.contains(&peer.id));
         let mut asked = FuturesUnordered::new();
-        let hedge = tokio::time::sleep(HEDGE);
+        let hedge = tokio::time::sleep(HEDGE_DELAY);
         tokio::pin!(hedge);
         while !is_quorum(membership, &agreed) {
             while (!is_quorum(membership, &hoped) || hedge.is_elapsed())
                 && let Some(peer) = others.pop()
             {
                 hoped.insert(peer.id);
-                asked.push(self.has_heard_of_none_later(peer, term));
+                asked.push(self.confirm_term_with_peer(peer, term));
             }
             tokio::select! {
                 biased;
@@ -117,8 +117,8 @@ impl Link {
         true
     }
 
-    async fn has_heard_of_none_later(&self, peer: Peer, term: u64) -> (MemberId, Result<bool, TransportError>) {
-        (peer.id, self.call(peer, Lane::Control, &Call::IsLatestTerm(term), CONFIRM).await)
+    async fn confirm_term_with_peer(&self, peer: Peer, term: u64) -> (MemberId, Result<bool, TransportError>) {
+        (peer.id, self.call(peer, Lane::Control, &Call::IsLatestTerm(term), TERM_CHECK_TIMEOUT).await)
     }
 }
 
@@ -127,60 +127,60 @@ fn is_quorum(membership: &Membership<MemberId, Member>, agreed: &BTreeSet<Member
 }
 
 impl ReadIndex for Link {
-    async fn confirm(&self) -> Result<u64, Failure> {
-        let index = self.read_index().await?;
-        self.applied(index).await
+    async fn confirm_and_wait_applied(&self) -> Result<u64, Failure> {
+        let index = self.confirm_read_index().await?;
+        self.wait_until_applied(index).await
     }
 
-    fn hopeful(&self) -> bool {
-        self.leads()
+    fn should_retry(&self) -> bool {
+        self.is_leader()
     }
 }
 
 /// The read barrier of a member that does not lead.
-pub(crate) struct Remote {
+pub(crate) struct FollowerReadIndex {
     link: Arc<Link>,
     /// How many more requests use `ReadIndex` instead of `ReadIndexFor`.
-    plainly: AtomicU32,
+    fallbacks_left: AtomicU32,
 }
 
-impl Remote {
+impl FollowerReadIndex {
     pub(crate) fn new(link: Arc<Link>) -> Self {
-        Self { link, plainly: AtomicU32::new(0) }
+        Self { link, fallbacks_left: AtomicU32::new(0) }
     }
 
     /// Asks the leader for a read index. A lost request has no effect, so it can be retried with whichever member leads
     /// then.
-    async fn ask(&self, leader: Peer) -> Result<u64, Failure> {
-        let (remaining_ms, term) = (millis(READ_INDEX), self.link.log.term());
-        let question = match self.plainly.load(Ordering::Relaxed).checked_sub(1) {
+    async fn request_read_index(&self, leader: Peer) -> Result<u64, Failure> {
+        let (remaining_ms, term) = (to_millis(READ_INDEX_TIMEOUT), self.link.log.vote_term());
+        let question = match self.fallbacks_left.load(Ordering::Relaxed).checked_sub(1) {
             None => Call::ReadIndexFor { id: self.link.id, term, remaining_ms },
             Some(left) => {
-                self.plainly.store(left, Ordering::Relaxed);
+                self.fallbacks_left.store(left, Ordering::Relaxed);
                 Call::ReadIndex { remaining_ms }
             }
         };
-        let answer = self.link.call::<Result<u64, Failure>>(leader, Lane::Control, &question, READ_INDEX).await;
+        let answer = self.link.call::<Result<u64, Failure>>(leader, Lane::Control, &question, READ_INDEX_TIMEOUT).await;
         if let Err(TransportError::Failed(_)) = answer {
-            self.plainly.store(PLAINLY, Ordering::Relaxed);
+            self.fallbacks_left.store(FALLBACK_REQUESTS, Ordering::Relaxed);
         }
         // Report every failure as `NoLeader` so that it is retried. The leader may recover or hand over a moment later.
-        answer.ok().and_then(Result::ok).ok_or_else(no_leader)
+        answer.ok().and_then(Result::ok).ok_or_else(no_leader_error)
     }
 }
 
-impl ReadIndex for Remote {
-    async fn confirm(&self) -> Result<u64, Failure> {
-        let index = match self.link.route() {
+impl ReadIndex for FollowerReadIndex {
+    async fn confirm_and_wait_applied(&self) -> Result<u64, Failure> {
+        let index = match self.link.route_to_leader() {
             // This member has become the leader since the read arrived.
-            Route::Here { .. } => self.link.read_index().await?,
-            Route::To(leader) => self.ask(leader).await?,
-            Route::Nowhere => return Err(no_leader()),
+            Route::Here { .. } => self.link.confirm_read_index().await?,
+            Route::To(leader) => self.request_read_index(leader).await?,
+            Route::Nowhere => return Err(no_leader_error()),
         };
-        self.link.applied(index).await
+        self.link.wait_until_applied(index).await
     }
 
-    fn hopeful(&self) -> bool {
+    fn should_retry(&self) -> bool {
         true
     }
 }

@@ -9,38 +9,38 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 #[derive(Debug)]
-pub(crate) struct Flushed {
-    written: Mutex<Written>,
+pub(crate) struct FlushTracker {
+    submitted: Mutex<Submitted>,
     /// The first index that is not known to be durable.
-    next: watch::Sender<u64>,
+    first_unflushed: watch::Sender<u64>,
 }
 
 #[derive(Debug)]
-struct Written {
+struct Submitted {
     /// Increases with every truncation, so that writes from before it can be ignored.
     generation: u64,
     /// The first index that has not been submitted to the log.
     next: u64,
 }
 
-impl Flushed {
+impl FlushTracker {
     pub(crate) fn new(next: u64) -> Self {
-        Self { written: Mutex::new(Written { generation: 0, next }), next: watch::Sender::new(next) }
+        Self { submitted: Mutex::new(Submitted { generation: 0, next }), first_unflushed: watch::Sender::new(next) }
     }
 
-    /// Records that the entries before index `next` were submitted to the log. Returns the generation to pass to
-    /// `done`.
-    pub(crate) fn begin(&self, next: u64) -> u64 {
-        let mut written = self.written.lock();
+    /// Records that the entries before index `first_unflushed` were submitted to the log. Returns the generation to pass to
+    /// `record_flushed`.
+    pub(crate) fn record_submitted(&self, next: u64) -> u64 {
+        let mut written = self.submitted.lock();
         written.next = next.max(written.next);
         written.generation
     }
 
-    /// Records that all entries before index `next` are durable. Ignored if `generation` is out of date.
-    pub(crate) fn done(&self, generation: u64, next: u64) {
-        let written = self.written.lock();
+    /// Records that all entries before index `first_unflushed` are durable. Ignored if `generation` is out of date.
+    pub(crate) fn record_flushed(&self, generation: u64, next: u64) {
+        let written = self.submitted.lock();
         if written.generation == generation {
-            self.next.send_if_modified(|mark| {
+            self.first_unflushed.send_if_modified(|mark| {
                 let higher = next > *mark;
                 *mark = next.max(*mark);
                 higher
@@ -48,12 +48,12 @@ impl Flushed {
         }
     }
 
-    /// Records that the entries from `next` on are about to be truncated. Returns the new generation.
-    pub(crate) fn cut(&self, next: u64) -> u64 {
-        let mut written = self.written.lock();
+    /// Records that the entries from `first_unflushed` on are about to be truncated. Returns the new generation.
+    pub(crate) fn record_truncation(&self, next: u64) -> u64 {
+        let mut written = self.submitted.lock();
         written.generation += 1;
         written.next = next.min(written.next);
-        self.next.send_if_modified(|mark| {
+        self.first_unflushed.send_if_modified(|mark| {
             let lower = next < *mark;
             *mark = next.min(*mark);
             lower
@@ -62,24 +62,24 @@ impl Flushed {
     }
 
     /// Waits until everything that was appended before the call is durable.
-    pub(crate) async fn settled(&self) {
-        let next = self.written.lock().next;
+    pub(crate) async fn wait_for_all(&self) {
+        let next = self.submitted.lock().next;
         if let Some(last) = next.checked_sub(1) {
-            self.covers(last).await;
+            self.wait_for_index(last).await;
         }
     }
 
     /// The first index that is not known to be durable.
-    pub(crate) fn next(&self) -> u64 {
-        *self.next.borrow()
+    pub(crate) fn first_unflushed(&self) -> u64 {
+        *self.first_unflushed.borrow()
     }
 
     /// Waits until the entry at `index` and all before it are durable.
-    pub(crate) async fn covers(&self, index: u64) {
-        if self.next() > index {
+    pub(crate) async fn wait_for_index(&self, index: u64) {
+        if self.first_unflushed() > index {
             return;
         }
-        let mut mark = self.next.subscribe();
+        let mut mark = self.first_unflushed.subscribe();
         // This cannot fail, because `self` owns the sender.
         drop(mark.wait_for(|next| *next > index).await);
     }
@@ -90,35 +90,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_from_before_a_cut_says_nothing_about_what_follows() {
-        let flushed = Flushed::new(5);
-        let old = flushed.begin(10);
-        let new = flushed.cut(3);
-        assert_eq!(flushed.next(), 3);
-        flushed.done(old, 10);
-        assert_eq!(flushed.next(), 3, "index 9 now belongs to an entry still in memory");
-        flushed.done(new, 7);
-        assert_eq!(flushed.next(), 7);
+    fn flush_from_before_a_truncation_is_ignored() {
+        let flushed = FlushTracker::new(5);
+        let old = flushed.record_submitted(10);
+        let new = flushed.record_truncation(3);
+        assert_eq!(flushed.first_unflushed(), 3);
+        flushed.record_flushed(old, 10);
+        assert_eq!(flushed.first_unflushed(), 3, "index 9 now belongs to an entry still in memory");
+        flushed.record_flushed(new, 7);
+        assert_eq!(flushed.first_unflushed(), 7);
     }
 
     #[test]
-    fn the_mark_only_rises_without_a_cut() {
-        let flushed = Flushed::new(0);
-        let generation = flushed.begin(4);
-        flushed.done(generation, 4);
-        flushed.done(generation, 2);
-        assert_eq!(flushed.next(), 4);
+    fn flushed_index_never_decreases_without_truncation() {
+        let flushed = FlushTracker::new(0);
+        let generation = flushed.record_submitted(4);
+        flushed.record_flushed(generation, 4);
+        flushed.record_flushed(generation, 2);
+        assert_eq!(flushed.first_unflushed(), 4);
     }
 
     #[tokio::test]
     async fn waiters_wake_at_their_index() {
-        let flushed = Flushed::new(0);
-        flushed.done(0, 3);
-        flushed.covers(2).await;
-        let wait = flushed.covers(3);
+        let flushed = FlushTracker::new(0);
+        flushed.record_flushed(0, 3);
+        flushed.wait_for_index(2).await;
+        let wait = flushed.wait_for_index(3);
         tokio::pin!(wait);
         assert!(futures_util::poll!(&mut wait).is_pending());
-        flushed.done(0, 4);
+        flushed.record_flushed(0, 4);
         wait.await;
     }
 }

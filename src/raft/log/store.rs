@@ -4,12 +4,12 @@
 //! returns at once and reports when it is durable; a vote is durable before it is answered; saving the commit index
 //! never causes a sync of its own. It must not know what a batch means.
 
-use crate::env::unhurried;
+use crate::env::block_in_place_if;
 use crate::model::{Fault, LogPosition, codec};
-use crate::raft::log::flushed::Flushed;
+use crate::raft::log::flushed::FlushTracker;
 use crate::raft::protocol::entry::{self, Entry};
-use crate::raft::protocol::types::{LogId, Types, Vote, log_id, position};
-use crate::storage::wal::{Done, Recovered, Wal, WalEntry};
+use crate::raft::protocol::types::{LogId, Types, Vote, to_log_id, to_position};
+use crate::storage::wal::{CompletionCallback, Recovered, Wal, WalEntry};
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
@@ -28,10 +28,10 @@ const REPLICATE_BYTES: usize = 1 << 20;
 #[derive(Debug, Clone)]
 pub(crate) struct LogStore {
     wal: Wal,
-    flushed: Arc<Flushed>,
+    flush_tracker: Arc<FlushTracker>,
     state: Arc<Mutex<State>>,
     /// The last entry that was in the log at startup.
-    recovered: Option<LogId>,
+    last_at_startup: Option<LogId>,
 }
 
 #[derive(Debug, Default)]
@@ -62,9 +62,9 @@ impl LogStore {
                 format!("entries up to {committed:?} were committed, but the log ends at {last:?}"),
             ));
         }
-        let flushed = Arc::new(Flushed::new(next_index(last)));
+        let flushed = Arc::new(FlushTracker::new(next_index(last)));
         let state = Arc::new(Mutex::new(State { vote, committed, purged, last }));
-        Ok(Self { wal, flushed, state, recovered: last })
+        Ok(Self { wal, flush_tracker: flushed, state, last_at_startup: last })
     }
 
     /// Makes Raft wait for a leader before it applies the log, instead of applying the committed part at its start.
@@ -72,43 +72,43 @@ impl LogStore {
         self.state.lock().committed = None;
     }
 
-    pub(crate) fn flushed(&self) -> &Arc<Flushed> {
-        &self.flushed
+    pub(crate) fn flush_tracker(&self) -> &Arc<FlushTracker> {
+        &self.flush_tracker
     }
 
     /// Returns the term of the vote on disk. A member persists a later term before it acknowledges a vote or entries in
     /// that term.
-    pub(crate) fn term(&self) -> u64 {
+    pub(crate) fn vote_term(&self) -> u64 {
         self.state.lock().vote.map_or(0, |vote| vote.leader_id.term)
     }
 
-    pub(crate) fn last(&self) -> Option<LogPosition> {
-        self.state.lock().last.as_ref().map(position)
+    pub(crate) fn last_position(&self) -> Option<LogPosition> {
+        self.state.lock().last.as_ref().map(to_position)
     }
 
-    /// Returns the index of the last entry that was in the log at startup, if it is from `term`. The leader of that
+    /// Returns the index of the last entry that was in the log at startup, if it is from `vote_term`. The leader of that
     /// term may have acknowledged writes up to there before the restart.
-    pub(crate) fn recovered_in(&self, term: u64) -> Option<u64> {
-        self.recovered.filter(|last| last.leader_id.term == term).map(|last| last.index)
+    pub(crate) fn startup_last_index_in_term(&self, term: u64) -> Option<u64> {
+        self.last_at_startup.filter(|last| last.leader_id.term == term).map(|last| last.index)
     }
 
-    pub(crate) fn purged(&self) -> Option<LogPosition> {
-        self.state.lock().purged.as_ref().map(position)
+    pub(crate) fn purged_position(&self) -> Option<LogPosition> {
+        self.state.lock().purged.as_ref().map(to_position)
     }
 
     /// Whether the entry that follows `id` has been purged.
-    pub(crate) fn is_purged_behind(&self, id: Option<LogId>) -> bool {
+    pub(crate) fn is_next_entry_purged(&self, id: Option<LogId>) -> bool {
         next_index(id) < next_index(self.state.lock().purged)
     }
 
     /// Reads entries from the log without decoding them.
-    pub(crate) fn logged(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
+    pub(crate) fn read_raw_entries(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
         self.wal.read(from, to, max_bytes)
     }
 
-    fn read(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
-        let entries = self.wal.read(from, to, max_bytes).map_err(io_error)?;
-        entries.iter().map(|logged| entry::decode(&logged.bytes).map_err(io_error)).collect()
+    fn read_entries(&self, from: u64, to: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
+        let entries = self.wal.read(from, to, max_bytes).map_err(to_io_error)?;
+        entries.iter().map(|logged| entry::decode(&logged.bytes).map_err(to_io_error)).collect()
     }
 }
 
@@ -127,7 +127,7 @@ fn read_log_id(wal: &Wal, index: u64) -> Result<LogId, Fault> {
 
 fn decode_position(bytes: Option<&[u8]>) -> Result<Option<LogId>, Fault> {
     match bytes {
-        Some(bytes) => Ok(Some(log_id(codec::decode::<LogPosition>("log position", bytes)?))),
+        Some(bytes) => Ok(Some(to_log_id(codec::decode::<LogPosition>("log position", bytes)?))),
         None => Ok(None),
     }
 }
@@ -136,16 +136,16 @@ fn next_index(last: Option<LogId>) -> u64 {
     last.map_or(0, |id| id.index + 1)
 }
 
-pub(crate) fn io_error(fault: Fault) -> io::Error {
+pub(crate) fn to_io_error(fault: Fault) -> io::Error {
     io::Error::other(fault)
 }
 
-fn durable() -> (Done, impl Future<Output = io::Result<()>>) {
+fn new_flush_waiter() -> (CompletionCallback, impl Future<Output = io::Result<()>>) {
     let (send, receive) = oneshot::channel();
-    let done: Done = Box::new(move |result| drop(send.send(result)));
+    let done: CompletionCallback = Box::new(move |result| drop(send.send(result)));
     let wait = async move {
         match receive.await {
-            Ok(result) => result.map_err(io_error),
+            Ok(result) => result.map_err(to_io_error),
             Err(_) => Err(io::Error::other("the log was closed")),
         }
     };
@@ -175,7 +175,7 @@ impl RaftLogReader<Types> for LogStore {
         .min(end);
         let mut found = Vec::new();
         while from < to {
-            let more = self.read(from, to, READ_BYTES)?;
+            let more = self.read_entries(from, to, READ_BYTES)?;
             let Some(last) = more.last() else {
                 return Err(io::Error::other(format!("entry {from} is not in the log")));
             };
@@ -189,9 +189,9 @@ impl RaftLogReader<Types> for LogStore {
         if start >= end {
             return Ok(Vec::new());
         }
-        let mut found = self.read(start, end, REPLICATE_BYTES)?;
+        let mut found = self.read_entries(start, end, REPLICATE_BYTES)?;
         // The range was purged before replication could send it. Return no entries rather than later ones. The network
-        // then ends the stream (`is_purged_behind`), and the leader falls back to a snapshot.
+        // then ends the stream (`is_next_entry_purged`), and the leader falls back to a snapshot.
         if found.first().is_some_and(|entry| entry.log_id.index != start) {
             found.clear();
         }
@@ -216,8 +216,8 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let bytes = codec::encode(vote).map_err(io_error)?;
-        let (done, wait) = durable();
+        let bytes = codec::encode(vote).map_err(to_io_error)?;
+        let (done, wait) = new_flush_waiter();
         self.wal.save_vote(bytes.into(), done);
         wait.await?;
         self.state.lock().vote = Some(*vote);
@@ -226,7 +226,7 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         if let Some(committed) = committed {
-            let bytes = codec::encode(&position(&committed)).map_err(io_error)?;
+            let bytes = codec::encode(&to_position(&committed)).map_err(to_io_error)?;
             self.wal.save_committed(bytes.into());
             self.state.lock().committed = Some(committed);
         }
@@ -245,22 +245,22 @@ impl RaftLogStorage<Types> for LogStore {
         let mut last = None;
         let mut logged = Vec::new();
         for entry in entries {
-            logged.push(WalEntry { index: entry.log_id.index, bytes: entry::encode(&entry).map_err(io_error)? });
+            logged.push(WalEntry { index: entry.log_id.index, bytes: entry::encode(&entry).map_err(to_io_error)? });
             last = Some(entry.log_id);
         }
         if last.is_some() {
             self.state.lock().last = last;
         }
         let next = next_index(last);
-        let flushed = self.flushed.clone();
-        let generation = flushed.begin(next);
+        let flushed = self.flush_tracker.clone();
+        let generation = flushed.record_submitted(next);
         let done = Box::new(move |result: Result<(), Fault>| {
             if result.is_ok() {
-                flushed.done(generation, next);
+                flushed.record_flushed(generation, next);
             }
-            callback.io_completed(result.map_err(io_error));
+            callback.io_completed(result.map_err(to_io_error));
         });
-        unhurried(self.wal.is_full(), || self.wal.append(logged, done));
+        block_in_place_if(self.wal.is_queue_full(), || self.wal.append(logged, done));
         Ok(())
     }
 
@@ -269,20 +269,20 @@ impl RaftLogStorage<Types> for LogStore {
         let Some(keep) = last_log_id else {
             return Err(io::Error::other("the log's first entry contradicts the leader's: it is of another cluster"));
         };
-        let generation = self.flushed.cut(keep.index + 1);
+        let generation = self.flush_tracker.record_truncation(keep.index + 1);
         self.state.lock().last = Some(keep);
-        let flushed = self.flushed.clone();
-        let (done, wait) = durable();
+        let flushed = self.flush_tracker.clone();
+        let (done, wait) = new_flush_waiter();
         self.wal.truncate_after(keep.index, done);
         wait.await?;
-        flushed.done(generation, keep.index + 1);
+        flushed.record_flushed(generation, keep.index + 1);
         Ok(())
     }
 
     /// Does not wait for the disk. The purged entries are in a verified snapshot, so it does not matter when they are
     /// removed.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        let bytes = codec::encode(&position(&log_id)).map_err(io_error)?;
+        let bytes = codec::encode(&to_position(&log_id)).map_err(to_io_error)?;
         let beyond = {
             let mut state = self.state.lock();
             state.purged = Some(log_id);
@@ -292,11 +292,11 @@ impl RaftLogStorage<Types> for LogStore {
             }
             beyond
         };
-        let flushed = self.flushed.clone();
-        let generation = flushed.begin(if beyond { log_id.index + 1 } else { 0 });
+        let flushed = self.flush_tracker.clone();
+        let generation = flushed.record_submitted(if beyond { log_id.index + 1 } else { 0 });
         let done = Box::new(move |result: Result<(), Fault>| {
             if result.is_ok() && beyond {
-                flushed.done(generation, log_id.index + 1);
+                flushed.record_flushed(generation, log_id.index + 1);
             }
         });
         self.wal.purge(log_id.index, bytes.into(), done);

@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-pub(crate) type Answer = Result<machine::Outcome, Failure>;
+pub(crate) type ProposalResult = Result<machine::Outcome, Failure>;
 
 #[derive(Debug)]
 enum State {
@@ -20,7 +20,7 @@ enum State {
     Queued(Option<Waker>),
     /// Handed to Raft, which now decides the outcome.
     Proposed(Option<Waker>),
-    Answered(Box<Answer>),
+    Answered(Box<ProposalResult>),
     /// The caller has its result. If it gave up while the proposal was queued, the proposal must not be submitted.
     Ended,
 }
@@ -31,16 +31,16 @@ pub(crate) struct Ticket(Option<Arc<Mutex<State>>>);
 
 /// The caller's half.
 #[derive(Debug)]
-pub(crate) struct Waiting(Arc<Mutex<State>>);
+pub(crate) struct ResultReceiver(Arc<Mutex<State>>);
 
-pub(crate) fn slot() -> (Ticket, Waiting) {
+pub(crate) fn result_channel() -> (Ticket, ResultReceiver) {
     let state = Arc::new(Mutex::new(State::Queued(None)));
-    (Ticket(Some(state.clone())), Waiting(state))
+    (Ticket(Some(state.clone())), ResultReceiver(state))
 }
 
 impl Ticket {
     /// Marks the proposal as handed to Raft. Returns `false` if its caller has already given up.
-    pub(crate) fn claim(&self) -> bool {
+    pub(crate) fn mark_proposed(&self) -> bool {
         let Some(state) = &self.0 else { return false };
         let mut state = state.lock();
         match &mut *state {
@@ -54,7 +54,7 @@ impl Ticket {
     }
 
     /// Marks the proposal as queued again, because Raft refused it before appending it.
-    pub(crate) fn unclaim(&self) {
+    pub(crate) fn mark_queued(&self) {
         let Some(state) = &self.0 else { return };
         let mut state = state.lock();
         if let State::Proposed(waker) = &mut *state {
@@ -62,11 +62,11 @@ impl Ticket {
         }
     }
 
-    pub(crate) fn answer(mut self, answer: Answer) {
-        self.settle(|_| answer);
+    pub(crate) fn send_result(mut self, answer: ProposalResult) {
+        self.complete_with(|_| answer);
     }
 
-    fn settle(&mut self, answer: impl FnOnce(Outcome) -> Answer) {
+    fn complete_with(&mut self, answer: impl FnOnce(Outcome) -> ProposalResult) {
         let Some(shared) = self.0.take() else { return };
         let mut state = shared.lock();
         let (waker, outcome) = match &mut *state {
@@ -84,14 +84,14 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        self.settle(|outcome| Err(Failure::Unavailable { why: Why::ShuttingDown, outcome }));
+        self.complete_with(|outcome| Err(Failure::Unavailable { why: Why::ShuttingDown, outcome }));
     }
 }
 
-impl Waiting {
+impl ResultReceiver {
     /// Stops waiting. Returns the result if there is one, or else an error that says whether the proposal may have
     /// reached Raft.
-    pub(crate) fn give_up(self, why: Why) -> Answer {
+    pub(crate) fn give_up(self, why: Why) -> ProposalResult {
         let mut state = self.0.lock();
         match std::mem::replace(&mut *state, State::Ended) {
             State::Answered(answer) => *answer,
@@ -101,10 +101,10 @@ impl Waiting {
     }
 }
 
-impl Future for Waiting {
-    type Output = Answer;
+impl Future for ResultReceiver {
+    type Output = ProposalResult;
 
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Answer> {
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<ProposalResult> {
         let mut state = self.0.lock();
         match &mut *state {
             State::Queued(waker) | State::Proposed(waker) => {
@@ -126,7 +126,7 @@ impl Future for Waiting {
 mod tests {
     use super::*;
 
-    fn outcome_of(answer: Answer) -> (Why, Outcome) {
+    fn unwrap_unavailable(answer: ProposalResult) -> (Why, Outcome) {
         match answer {
             Err(Failure::Unavailable { why, outcome }) => (why, outcome),
             other => panic!("{other:?}"),
@@ -134,57 +134,57 @@ mod tests {
     }
 
     #[test]
-    fn giving_up_in_the_queue_is_final() {
-        let (ticket, waiting) = slot();
-        assert_eq!(outcome_of(waiting.give_up(Why::Timeout)), (Why::Timeout, Outcome::NotProposed));
-        assert!(!ticket.claim(), "it must not be proposed any more");
+    fn abandoned_queued_proposal_cannot_be_proposed() {
+        let (ticket, waiting) = result_channel();
+        assert_eq!(unwrap_unavailable(waiting.give_up(Why::Timeout)), (Why::Timeout, Outcome::NotProposed));
+        assert!(!ticket.mark_proposed(), "it must not be proposed any more");
     }
 
     #[test]
-    fn giving_up_after_the_claim_leaves_it_unknown() {
-        let (ticket, waiting) = slot();
-        assert!(ticket.claim());
-        assert_eq!(outcome_of(waiting.give_up(Why::Timeout)), (Why::Timeout, Outcome::Unknown));
+    fn giving_up_after_submission_reports_unknown_outcome() {
+        let (ticket, waiting) = result_channel();
+        assert!(ticket.mark_proposed());
+        assert_eq!(unwrap_unavailable(waiting.give_up(Why::Timeout)), (Why::Timeout, Outcome::Unknown));
     }
 
     #[test]
-    fn a_refusal_makes_it_queued_again() {
-        let (ticket, waiting) = slot();
-        assert!(ticket.claim());
-        ticket.unclaim();
-        assert_eq!(outcome_of(waiting.give_up(Why::Timeout)), (Why::Timeout, Outcome::NotProposed));
+    fn requeued_proposal_times_out_as_not_proposed() {
+        let (ticket, waiting) = result_channel();
+        assert!(ticket.mark_proposed());
+        ticket.mark_queued();
+        assert_eq!(unwrap_unavailable(waiting.give_up(Why::Timeout)), (Why::Timeout, Outcome::NotProposed));
     }
 
     #[tokio::test]
-    async fn a_lost_ticket_answers_by_what_had_become_of_it() {
-        let (ticket, waiting) = slot();
+    async fn dropped_ticket_reports_whether_it_was_proposed() {
+        let (ticket, waiting) = result_channel();
         drop(ticket);
-        assert_eq!(outcome_of(waiting.await), (Why::ShuttingDown, Outcome::NotProposed));
-        let (ticket, waiting) = slot();
-        assert!(ticket.claim());
+        assert_eq!(unwrap_unavailable(waiting.await), (Why::ShuttingDown, Outcome::NotProposed));
+        let (ticket, waiting) = result_channel();
+        assert!(ticket.mark_proposed());
         drop(ticket);
-        assert_eq!(outcome_of(waiting.await), (Why::ShuttingDown, Outcome::Unknown));
+        assert_eq!(unwrap_unavailable(waiting.await), (Why::ShuttingDown, Outcome::Unknown));
     }
 
     #[tokio::test]
-    async fn the_waiter_is_woken_in_either_state() {
+    async fn result_wakes_the_waiter_whether_queued_or_proposed() {
         for claim in [false, true] {
-            let (ticket, waiting) = slot();
+            let (ticket, waiting) = result_channel();
             tokio::pin!(waiting);
             assert!(futures_util::poll!(&mut waiting).is_pending());
             if claim {
-                assert!(ticket.claim());
+                assert!(ticket.mark_proposed());
             }
-            ticket.answer(Err(Failure::not_proposed(Why::NoLeader)));
-            assert_eq!(outcome_of(waiting.await), (Why::NoLeader, Outcome::NotProposed));
+            ticket.send_result(Err(Failure::not_proposed(Why::NoLeader)));
+            assert_eq!(unwrap_unavailable(waiting.await), (Why::NoLeader, Outcome::NotProposed));
         }
     }
 
     #[test]
-    fn a_late_give_up_still_gets_the_answer() {
-        let (ticket, waiting) = slot();
-        assert!(ticket.claim());
-        ticket.answer(Err(Failure::not_proposed(Why::Overloaded)));
-        assert_eq!(outcome_of(waiting.give_up(Why::Timeout)), (Why::Overloaded, Outcome::NotProposed));
+    fn giving_up_returns_a_result_that_already_arrived() {
+        let (ticket, waiting) = result_channel();
+        assert!(ticket.mark_proposed());
+        ticket.send_result(Err(Failure::not_proposed(Why::Overloaded)));
+        assert_eq!(unwrap_unavailable(waiting.give_up(Why::Timeout)), (Why::Overloaded, Outcome::NotProposed));
     }
 }

@@ -10,10 +10,10 @@
 
 use crate::env::{Clock, TaskSet};
 use crate::model::{Command, Failure, Fault, Outcome, Proposal, Why, codec, limits};
-use crate::raft::proposals::answer::{Answer, Waiting, slot};
+use crate::raft::proposals::answer::{ProposalResult, ResultReceiver, result_channel};
+use crate::raft::proposals::fair_queue::QueuedProposal;
 use crate::raft::proposals::log_clock::LogClock;
-use crate::raft::proposals::queue::{Flight, Queue};
-use crate::raft::proposals::turns::Queued;
+use crate::raft::proposals::queue::{InFlightGuard, Queue};
 use crate::raft::protocol::message::Forwarded;
 use crate::raft::protocol::transport::{Peer, TransportError};
 use crate::raft::protocol::types::{Callback, LogBatch, Types};
@@ -40,11 +40,11 @@ pub(crate) trait Log: Send + Sync + 'static {
     /// Submits a batch to Raft. `answer` is called once, or dropped if Raft stops.
     fn write(&self, batch: LogBatch, answer: Callback<ClientWriteResult<Types>>) -> impl Future<Output = ()> + Send;
     /// The log time of the newest applied entry.
-    fn applied_ms(&self) -> u64;
+    fn applied_log_time_ms(&self) -> u64;
     /// Whether the command takes so long to apply that other namespaces should not wait for it.
-    fn is_long(&self, command: &Command) -> bool;
+    fn is_long_command(&self, command: &Command) -> bool;
     /// Returns the median of a quorum's wall clocks, given that this member's reads `own_ms`.
-    fn agreed_wall_ms(&self, own_ms: u64) -> impl Future<Output = Option<u64>> + Send;
+    fn fetch_median_wall_ms(&self, own_ms: u64) -> impl Future<Output = Option<u64>> + Send;
     /// Returns where to send the next batch.
     fn route(&self) -> Route;
     /// Sends a batch to the leader. Returns one result per proposal, or an error for the whole batch.
@@ -53,7 +53,7 @@ pub(crate) trait Log: Send + Sync + 'static {
         to: Peer,
         batch: Vec<Forwarded>,
         timeout: Duration,
-    ) -> impl Future<Output = Result<Vec<Answer>, TransportError>> + Send;
+    ) -> impl Future<Output = Result<Vec<ProposalResult>, TransportError>> + Send;
 }
 
 /// Where the leader is, as far as this member knows.
@@ -68,10 +68,10 @@ pub(crate) enum Route {
 }
 
 /// A batch that was certainly not appended and is waiting to be retried.
-struct Refused {
-    items: Vec<Queued>,
+struct RejectedBatch {
+    items: Vec<QueuedProposal>,
     attempt: u32,
-    flight: Flight,
+    flight: InFlightGuard,
 }
 
 /// The callers' handle to the batcher. It is cheap to clone.
@@ -101,38 +101,38 @@ impl Batcher {
             metrics: metrics.clone(),
             log_clock: log_clock.clone(),
             queue: queue.clone(),
-            refuse,
-            refused,
+            retry_sender: refuse,
+            retry_receiver: refused,
             tasks: tasks.clone(),
         };
         tasks.spawn_until_stop("batcher", worker.run());
-        Self { queue, is_long: Arc::new(move |command| gauge.is_long(command)), clock, log_clock, metrics }
+        Self { queue, is_long: Arc::new(move |command| gauge.is_long_command(command)), clock, log_clock, metrics }
     }
 
     /// Returns the current log time, for an entry of `term` that bypasses the batcher.
     pub(crate) fn log_time(&self, term: u64, applied_ms: u64, wall_ms: u64) -> u64 {
         let mut log_clock = self.log_clock.lock();
         // The first timestamp of a term must come from a quorum's wall clocks.
-        if log_clock.begins(term) {
+        if log_clock.is_new_term(term) {
             return applied_ms;
         }
-        log_clock.stamp(term, applied_ms, self.clock.monotonic(), wall_ms)
+        log_clock.next_timestamp(term, applied_ms, self.clock.monotonic(), wall_ms)
     }
 
     /// Refuses new and queued proposals, then waits up to `within` for the batches in flight.
     pub(crate) async fn drain(&self, within: Duration) {
         self.queue.close();
         // Batches that are still in flight after that fail when the caller stops Raft.
-        drop(tokio::time::timeout(within, self.queue.landed()).await);
+        drop(tokio::time::timeout(within, self.queue.wait_for_in_flight()).await);
     }
 
     /// Queues a proposal and waits up to `timeout` for its outcome.
-    pub(crate) async fn propose(&self, proposal: &Proposal, timeout: Duration) -> Answer {
-        let mut waiting = self.queue_up(codec::encode(proposal)?.into(), timeout, &proposal.command, false)?;
-        let pending = Pending::new(&self.metrics);
+    pub(crate) async fn propose(&self, proposal: &Proposal, timeout: Duration) -> ProposalResult {
+        let mut waiting = self.enqueue(codec::encode(proposal)?.into(), timeout, &proposal.command, false)?;
+        let pending = PendingGuard::new(&self.metrics);
         let answer = match tokio::time::timeout(timeout, &mut waiting).await {
             Ok(answer) => answer,
-            Err(_) => waiting.give_up(self.queue.blame()),
+            Err(_) => waiting.give_up(self.queue.timeout_reason()),
         };
         drop(pending);
         match answer {
@@ -144,30 +144,30 @@ impl Batcher {
 }
 
 impl Batcher {
-    fn queue_up(
+    fn enqueue(
         &self,
         encoded: Bytes,
         timeout: Duration,
         command: &Command,
         forwarded: bool,
-    ) -> Result<Waiting, Failure> {
+    ) -> Result<ResultReceiver, Failure> {
         let deadline = self.clock.monotonic().saturating_add(timeout);
-        let (ticket, waiting) = slot();
+        let (ticket, waiting) = result_channel();
         let (namespace, is_long) = (command.namespace(), (self.is_long)(command));
-        let queued = Queued { encoded, deadline, ticket, forwarded, namespace, is_long };
+        let queued = QueuedProposal { encoded, deadline, ticket, forwarded, namespace, is_long };
         self.queue.push(queued).map_err(Failure::not_proposed)?;
         Ok(waiting)
     }
 
     /// Proposes a batch that another member forwarded, and never forwards it again. The sender enforces the deadlines,
     /// so this waits for as long as the sender does.
-    pub(crate) async fn propose_forwarded(&self, batch: Vec<Forwarded>) -> Vec<Answer> {
+    pub(crate) async fn propose_forwarded(&self, batch: Vec<Forwarded>) -> Vec<ProposalResult> {
         let queued = batch.into_iter().map(|item| {
             // Decode the peer's bytes first. Once they are in the log, an entry that cannot be applied is a fault.
             let proposal = codec::decode::<Proposal>("forwarded proposal", &item.encoded)?;
-            self.queue_up(item.encoded, Duration::from_millis(item.remaining_ms), &proposal.command, true)
+            self.enqueue(item.encoded, Duration::from_millis(item.remaining_ms), &proposal.command, true)
         });
-        let queued: Vec<Result<Waiting, Failure>> = queued.collect();
+        let queued: Vec<Result<ResultReceiver, Failure>> = queued.collect();
         join_all(queued.into_iter().map(|queued| async move { queued?.await })).await
     }
 }
@@ -181,7 +181,7 @@ impl Batcher {
         &self,
         batch: Vec<Forwarded>,
         mut leading: watch::Receiver<Option<u64>>,
-    ) -> Vec<Answer> {
+    ) -> Vec<ProposalResult> {
         let answers = self.propose_forwarded(batch);
         tokio::pin!(answers);
         tokio::select! {
@@ -191,23 +191,23 @@ impl Batcher {
             _ = leading.wait_for(Option::is_none) => {}
         }
         for item in self.queue.take_forwarded() {
-            item.ticket.answer(Err(Failure::not_proposed(Why::NoLeader)));
+            item.ticket.send_result(Err(Failure::not_proposed(Why::NoLeader)));
         }
         answers.await
     }
 }
 
 /// Counts a proposal in the pending gauge until it is dropped, which also covers a caller that goes away.
-struct Pending<'a>(&'a Metrics);
+struct PendingGuard<'a>(&'a Metrics);
 
-impl<'a> Pending<'a> {
+impl<'a> PendingGuard<'a> {
     fn new(metrics: &'a Metrics) -> Self {
         metrics.proposals_pending.inc();
         Self(metrics)
     }
 }
 
-impl Drop for Pending<'_> {
+impl Drop for PendingGuard<'_> {
     fn drop(&mut self) {
         self.0.proposals_pending.dec();
     }
@@ -219,8 +219,8 @@ struct Worker<L> {
     metrics: Metrics,
     log_clock: Arc<Mutex<LogClock>>,
     queue: Arc<Queue>,
-    refuse: mpsc::Sender<Refused>,
-    refused: mpsc::Receiver<Refused>,
+    retry_sender: mpsc::Sender<RejectedBatch>,
+    retry_receiver: mpsc::Receiver<RejectedBatch>,
     tasks: TaskSet,
 }
 
@@ -235,62 +235,76 @@ impl<L: Log> Worker<L> {
         loop {
             tokio::select! {
                 biased;
-                Some(refused) = self.refused.recv() => self.retry(refused).await,
-                (items, flight) = self.queue.next() => self.propose(items, flight, 0).await,
+                Some(refused) = self.retry_receiver.recv() => self.retry_batch(refused).await,
+                (items, flight) = self.queue.next_batch() => self.dispatch_batch(items, flight, 0).await,
             }
         }
     }
 
-    async fn propose(&mut self, items: Vec<Queued>, flight: Flight, attempt: u32) {
+    async fn dispatch_batch(&mut self, items: Vec<QueuedProposal>, flight: InFlightGuard, attempt: u32) {
         let now = self.clock.monotonic();
         let route = self.log.route();
         let mut live = Vec::with_capacity(items.len());
         for item in items {
             if item.deadline <= now {
-                item.ticket.answer(Err(Failure::not_proposed(self.queue.blame())));
+                item.ticket.send_result(Err(Failure::not_proposed(self.queue.timeout_reason())));
             } else if item.forwarded && !matches!(route, Route::Here { .. }) {
-                item.ticket.answer(Err(Failure::not_proposed(Why::NoLeader)));
+                item.ticket.send_result(Err(Failure::not_proposed(Why::NoLeader)));
             } else {
                 live.push(item);
             }
         }
         match route {
-            Route::Here { term } => self.append(live, flight, attempt, now, term).await,
-            Route::To(leader) => self.forward(live, flight, attempt, now, leader),
-            Route::Nowhere => put_back(live, flight, attempt, &self.refuse),
+            Route::Here { term } => self.append_batch(live, flight, attempt, now, term).await,
+            Route::To(leader) => self.forward_batch(live, flight, attempt, now, leader),
+            Route::Nowhere => queue_for_retry(live, flight, attempt, &self.retry_sender),
         }
     }
 
-    async fn append(&mut self, mut live: Vec<Queued>, flight: Flight, attempt: u32, now: Duration, term: u64) {
-        let (applied_ms, wall_ms) = (self.log.applied_ms(), self.clock.wall_ms());
-        let target_ms = if self.log_clock.lock().begins(term) {
+    async fn append_batch(
+        &mut self,
+        mut live: Vec<QueuedProposal>,
+        flight: InFlightGuard,
+        attempt: u32,
+        now: Duration,
+        term: u64,
+    ) {
+        let (applied_ms, wall_ms) = (self.log.applied_log_time_ms(), self.clock.wall_ms());
+        let target_ms = if self.log_clock.lock().is_new_term(term) {
             // A term must not begin without a quorum's wall clocks. The next term would jump over the difference, and
             // history and tokens would age by that much at once. Nothing could be committed without a quorum anyway.
-            match self.log.agreed_wall_ms(wall_ms).await {
+            match self.log.fetch_median_wall_ms(wall_ms).await {
                 Some(agreed_ms) => agreed_ms,
                 None if mutant::is_active(Mutant::TermBeginsUnasked) => applied_ms,
-                None => return put_back(live, flight, attempt, &self.refuse),
+                None => return queue_for_retry(live, flight, attempt, &self.retry_sender),
             }
         } else {
             wall_ms
         };
-        if !claim(&mut live) {
+        if !mark_all_proposed(&mut live) {
             return;
         }
-        let at = self.log_clock.lock().stamp(term, applied_ms, now, target_ms);
+        let at = self.log_clock.lock().next_timestamp(term, applied_ms, now, target_ms);
         let bytes = match encode_batch(at, wall_ms, &live) {
             Ok(bytes) => bytes,
-            Err(fault) => return fail(live, &Failure::from(fault)),
+            Err(fault) => return fail_all(live, &Failure::from(fault)),
         };
         // The conversion is exact, because a batch has at most 256 proposals.
         self.metrics.batch_proposals.observe(f64::from(u16::try_from(live.len()).unwrap_or(u16::MAX)));
-        let (refuse, queue) = (self.refuse.clone(), self.queue.clone());
-        let answer = Callback::new(move |result| settle(result, live, flight, attempt, &refuse, &queue));
+        let (refuse, queue) = (self.retry_sender.clone(), self.queue.clone());
+        let answer = Callback::new(move |result| deliver_write_result(result, live, flight, attempt, &refuse, &queue));
         self.log.write(LogBatch { bytes: bytes.into() }, answer).await;
     }
 
-    fn forward(&self, mut live: Vec<Queued>, flight: Flight, attempt: u32, now: Duration, leader: Peer) {
-        if !claim(&mut live) {
+    fn forward_batch(
+        &self,
+        mut live: Vec<QueuedProposal>,
+        flight: InFlightGuard,
+        attempt: u32,
+        now: Duration,
+        leader: Peer,
+    ) {
+        if !mark_all_proposed(&mut live) {
             return;
         }
         let longest = live.iter().map(|item| item.deadline.saturating_sub(now)).max().unwrap_or_default();
@@ -299,22 +313,22 @@ impl<L: Log> Worker<L> {
             encoded: item.encoded.clone(),
         });
         let batch = batch.collect();
-        let (log, refuse, queue) = (self.log.clone(), self.refuse.clone(), self.queue.clone());
+        let (log, refuse, queue) = (self.log.clone(), self.retry_sender.clone(), self.queue.clone());
         self.tasks.spawn_until_stop("forwarded batch", async move {
             match log.forward(leader, batch, longest).await {
                 Ok(answers) if answers.len() == live.len() => {
-                    queue.note_refused(false);
-                    deliver(live, answers, flight, attempt, &refuse);
+                    queue.set_last_batch_rejected(false);
+                    deliver_forwarded_results(live, answers, flight, attempt, &refuse);
                 }
                 Ok(answers) => {
                     let why = format!("{} answers for {} forwarded proposals", answers.len(), live.len());
-                    fail(live, &Failure::from(Fault::Invariant(why)));
+                    fail_all(live, &Failure::from(Fault::Invariant(why)));
                 }
-                Err(TransportError::Unreachable(_)) => put_back(live, flight, attempt, &refuse),
+                Err(TransportError::Unreachable(_)) => queue_for_retry(live, flight, attempt, &refuse),
                 Err(TransportError::Failed(why)) => {
                     tracing::debug!(proposals = live.len(), "the response to forwarded proposals was lost: {why}");
                     let lost = Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown };
-                    fail(live, &lost);
+                    fail_all(live, &lost);
                 }
             }
         });
@@ -322,41 +336,52 @@ impl<L: Log> Worker<L> {
 
     /// Retries a refused batch after a backoff. During shutdown the batch is dropped instead, and its proposals fail as
     /// not proposed.
-    async fn retry(&mut self, refused: Refused) {
+    async fn retry_batch(&mut self, refused: RejectedBatch) {
         if self.queue.is_closed() {
             return;
         }
-        let Refused { items, attempt, flight } = refused;
-        self.queue.note_refused(true);
+        let RejectedBatch { items, attempt, flight } = refused;
+        self.queue.set_last_batch_rejected(true);
         let pause = BACKOFF_MIN.saturating_mul(1 << attempt.min(8)).min(BACKOFF_MAX);
         tokio::time::sleep(pause).await;
-        self.propose(items, flight, attempt + 1).await;
+        self.dispatch_batch(items, flight, attempt + 1).await;
     }
 }
 
 /// Marks the proposals as submitted, so from now on they may take effect. Removes those whose caller gave up, and
 /// returns `false` if none remain.
-fn claim(items: &mut Vec<Queued>) -> bool {
-    items.retain(|item| item.ticket.claim());
+fn mark_all_proposed(items: &mut Vec<QueuedProposal>) -> bool {
+    items.retain(|item| item.ticket.mark_proposed());
     !items.is_empty()
 }
 
 /// Queues a batch for retry. It must be certain that the batch was not appended.
-fn put_back(items: Vec<Queued>, flight: Flight, attempt: u32, refuse: &mpsc::Sender<Refused>) {
+fn queue_for_retry(
+    items: Vec<QueuedProposal>,
+    flight: InFlightGuard,
+    attempt: u32,
+    refuse: &mpsc::Sender<RejectedBatch>,
+) {
     if items.is_empty() {
         return;
     }
     for item in &items {
-        item.ticket.unclaim();
+        item.ticket.mark_queued();
     }
     // The channel has room for every batch in flight, so this only fails if it is closed. Dropping the tickets then
     // fails the proposals.
-    drop(refuse.try_send(Refused { items, attempt, flight }));
+    drop(refuse.try_send(RejectedBatch { items, attempt, flight }));
 }
 
 /// Delivers the leader's results to the callers, and retries the proposals that it refused because it could not act as
 /// leader.
-fn deliver(items: Vec<Queued>, answers: Vec<Answer>, flight: Flight, attempt: u32, refuse: &mpsc::Sender<Refused>) {
+fn deliver_forwarded_results(
+    items: Vec<QueuedProposal>,
+    answers: Vec<ProposalResult>,
+    flight: InFlightGuard,
+    attempt: u32,
+    refuse: &mpsc::Sender<RejectedBatch>,
+) {
     let mut back = Vec::new();
     for (item, answer) in items.into_iter().zip(answers) {
         match answer {
@@ -364,15 +389,15 @@ fn deliver(items: Vec<Queued>, answers: Vec<Answer>, flight: Flight, attempt: u3
                 why: Why::NoLeader | Why::ShuttingDown | Why::NotReady | Why::DiskStalled,
                 outcome: Outcome::NotProposed,
             }) => back.push(item),
-            answer => item.ticket.answer(answer),
+            answer => item.ticket.send_result(answer),
         }
     }
-    put_back(back, flight, attempt, refuse);
+    queue_for_retry(back, flight, attempt, refuse);
 }
 
 /// Builds the same bytes as `codec::encode` does for a `Batch` of these proposals. This works because postcard encodes
 /// a struct as its fields in order, and a sequence as its length followed by its elements.
-fn encode_batch(proposed_at_ms: u64, wall_ms: u64, items: &[Queued]) -> Result<Vec<u8>, Fault> {
+fn encode_batch(proposed_at_ms: u64, wall_ms: u64, items: &[QueuedProposal]) -> Result<Vec<u8>, Fault> {
     let mut bytes = codec::encode(&(proposed_at_ms, wall_ms, items.len()))?;
     bytes.reserve_exact(items.iter().map(|item| item.encoded.len()).sum());
     for item in items {
@@ -382,36 +407,36 @@ fn encode_batch(proposed_at_ms: u64, wall_ms: u64, items: &[Queued]) -> Result<V
     Ok(bytes)
 }
 
-fn settle(
+fn deliver_write_result(
     result: ClientWriteResult<Types>,
-    items: Vec<Queued>,
-    flight: Flight,
+    items: Vec<QueuedProposal>,
+    flight: InFlightGuard,
     attempt: u32,
-    refuse: &mpsc::Sender<Refused>,
+    refuse: &mpsc::Sender<RejectedBatch>,
     queue: &Queue,
 ) {
     match result {
         Ok(response) => {
-            queue.note_refused(false);
+            queue.set_last_batch_rejected(false);
             let outcomes = response.data.0;
             if outcomes.len() != items.len() {
                 let why = format!("{} outcomes for {} proposals", outcomes.len(), items.len());
-                return fail(items, &Failure::from(Fault::Invariant(why)));
+                return fail_all(items, &Failure::from(Fault::Invariant(why)));
             }
             // Let the next batch start while the callers are woken.
             drop(flight);
             for (item, outcome) in items.into_iter().zip(outcomes) {
-                item.ticket.answer(Ok(outcome));
+                item.ticket.send_result(Ok(outcome));
             }
         }
-        Err(ClientWriteError::ForwardToLeader(_)) => put_back(items, flight, attempt, refuse),
-        Err(_) => fail(items, &Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }),
+        Err(ClientWriteError::ForwardToLeader(_)) => queue_for_retry(items, flight, attempt, refuse),
+        Err(_) => fail_all(items, &Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }),
     }
 }
 
-fn fail(items: Vec<Queued>, failure: &Failure) {
+fn fail_all(items: Vec<QueuedProposal>, failure: &Failure) {
     for item in items {
-        item.ticket.answer(Err(failure.clone()));
+        item.ticket.send_result(Err(failure.clone()));
     }
 }
 

@@ -28,17 +28,17 @@ pub(crate) struct LogClock {
 
 impl LogClock {
     /// Whether `term` has no timestamp yet.
-    pub(crate) fn begins(&self, term: u64) -> bool {
+    pub(crate) fn is_new_term(&self, term: u64) -> bool {
         self.term != Some(term)
     }
 
     /// Returns the log time in ms for an entry of `term`, given the clock readings `monotonic` and `wall_ms`. It is
-    /// never below `applied_ms`, the time of the newest applied entry.
-    pub(crate) fn stamp(&mut self, term: u64, applied_ms: u64, monotonic: Duration, wall_ms: u64) -> u64 {
+    /// never below `applied_log_time_ms`, the time of the newest applied entry.
+    pub(crate) fn next_timestamp(&mut self, term: u64, applied_ms: u64, monotonic: Duration, wall_ms: u64) -> u64 {
         let wall_us = i128::from(wall_ms) * 1_000;
         let applied_us = i128::from(applied_ms) * 1_000;
         if self.term == Some(term) {
-            let passed = micros(monotonic.saturating_sub(self.read_at));
+            let passed = to_micros(monotonic.saturating_sub(self.read_at));
             let behind = wall_us - (self.now_us + passed);
             let slew_max = passed / SLEW_DIVISOR;
             let slew = if behind.abs() < DEAD_BAND_US { 0 } else { behind.clamp(-slew_max, slew_max) };
@@ -61,7 +61,7 @@ pub(crate) fn median(mut walls_ms: Vec<u64>) -> Option<u64> {
     walls_ms.get(walls_ms.len().checked_sub(1)? / 2).copied()
 }
 
-fn micros(duration: Duration) -> i128 {
+fn to_micros(duration: Duration) -> i128 {
     i128::try_from(duration.as_micros()).unwrap_or(i128::MAX)
 }
 
@@ -71,21 +71,21 @@ mod tests {
     use crate::env::{Clock, ManualClock};
     use proptest::prelude::*;
 
-    fn stamp(log: &mut LogClock, clock: &ManualClock, term: u64, applied_ms: u64) -> u64 {
-        log.stamp(term, applied_ms, clock.monotonic(), clock.wall_ms())
+    fn take_timestamp(log: &mut LogClock, clock: &ManualClock, term: u64, applied_ms: u64) -> u64 {
+        log.next_timestamp(term, applied_ms, clock.monotonic(), clock.wall_ms())
     }
 
     #[test]
     fn a_term_starts_at_the_wall_clock_but_never_before_the_applied_time() {
         let clock = ManualClock::new(1_000_000);
         let mut log = LogClock::default();
-        assert_eq!(stamp(&mut log, &clock, 1, 5_000), 1_000_000);
+        assert_eq!(take_timestamp(&mut log, &clock, 1, 5_000), 1_000_000);
         let mut log = LogClock::default();
-        assert_eq!(stamp(&mut log, &clock, 1, 9_000_000), 9_000_000);
+        assert_eq!(take_timestamp(&mut log, &clock, 1, 9_000_000), 9_000_000);
     }
 
     #[test]
-    fn one_wrong_clock_of_three_does_not_count() {
+    fn median_ignores_one_wrong_clock_of_three() {
         assert_eq!(median(vec![3_600_000, 1_000, 1_002]), Some(1_002));
         assert_eq!(median(vec![1_001, 3_600_000]), Some(1_001));
         assert_eq!(median(vec![5]), Some(5));
@@ -93,52 +93,52 @@ mod tests {
     }
 
     #[test]
-    fn a_stepped_wall_clock_is_followed_at_a_tenth() {
+    fn log_time_slews_ten_percent_towards_a_stepped_wall_clock() {
         let clock = ManualClock::new(1_000_000);
         let mut log = LogClock::default();
-        stamp(&mut log, &clock, 1, 0);
+        take_timestamp(&mut log, &clock, 1, 0);
         clock.step_wall(4_600_000);
         clock.advance(Duration::from_secs(10));
-        assert_eq!(stamp(&mut log, &clock, 1, 0), 1_011_000);
+        assert_eq!(take_timestamp(&mut log, &clock, 1, 0), 1_011_000);
         clock.step_wall(500_000);
         clock.advance(Duration::from_secs(10));
-        assert_eq!(stamp(&mut log, &clock, 1, 0), 1_020_000);
+        assert_eq!(take_timestamp(&mut log, &clock, 1, 0), 1_020_000);
     }
 
     #[test]
     fn a_new_term_steps_forward_and_not_back() {
         let clock = ManualClock::new(1_000_000);
         let mut log = LogClock::default();
-        stamp(&mut log, &clock, 1, 0);
+        take_timestamp(&mut log, &clock, 1, 0);
         clock.step_wall(7_000_000);
-        assert_eq!(stamp(&mut log, &clock, 2, 0), 7_000_000);
+        assert_eq!(take_timestamp(&mut log, &clock, 2, 0), 7_000_000);
         clock.step_wall(1_000);
-        assert_eq!(stamp(&mut log, &clock, 3, 0), 7_000_000);
+        assert_eq!(take_timestamp(&mut log, &clock, 3, 0), 7_000_000);
     }
 
     #[test]
-    fn many_small_steps_round_nothing_away() {
+    fn many_small_steps_lose_no_time_to_rounding() {
         let clock = ManualClock::new(1_000_000);
         let mut log = LogClock::default();
-        stamp(&mut log, &clock, 1, 0);
+        take_timestamp(&mut log, &clock, 1, 0);
         clock.step_wall(1_001_500);
         for _ in 0..100_000 {
             clock.advance(Duration::from_micros(300));
         }
         // ManualClock's wall clock moves in whole ms, so steps of 300 us do not advance it. This checks that the log
         // clock slows down by 10 % and no more.
-        let before = stamp(&mut log, &clock, 1, 0);
+        let before = take_timestamp(&mut log, &clock, 1, 0);
         for _ in 0..10_000 {
             clock.advance(Duration::from_micros(300));
-            stamp(&mut log, &clock, 1, 0);
+            take_timestamp(&mut log, &clock, 1, 0);
         }
-        let passed = stamp(&mut log, &clock, 1, 0) - before;
+        let passed = take_timestamp(&mut log, &clock, 1, 0) - before;
         assert!((2_699..=3_001).contains(&passed), "{passed} ms in 3000");
     }
 
     proptest! {
         #[test]
-        fn it_never_goes_back_and_slews_by_a_tenth_at_most(
+        fn log_time_is_monotonic_and_slews_at_most_ten_percent(
             steps in proptest::collection::vec((0u64..5_000_000, any::<u32>(), 0u64..3, 0u64..100_000), 1..200)
         ) {
             let mut log = LogClock::default();
@@ -149,7 +149,7 @@ mod tests {
                 if new_term == 0 {
                     term += 1;
                 }
-                let now = log.stamp(term, applied, monotonic, u64::from(wall_ms));
+                let now = log.next_timestamp(term, applied, monotonic, u64::from(wall_ms));
                 prop_assert!(now >= last);
                 prop_assert!(now >= applied);
                 if same_term && now > applied {

@@ -2,6 +2,6 @@
 
 pub(super) mod answer;
 pub(super) mod batcher;
+mod fair_queue;
 pub(super) mod log_clock;
 mod queue;
-mod turns;

@@ -5,7 +5,7 @@
 //! panics and does not copy a batch.
 
 use crate::model::{Fault, LogPosition, codec};
-use crate::raft::protocol::types::{LogBatch, LogId, Types, log_id, position};
+use crate::raft::protocol::types::{LogBatch, LogId, Types, to_log_id, to_position};
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::alias::EntryOf;
@@ -22,14 +22,14 @@ const MEMBERSHIP: u8 = 2;
 /// Only if a membership cannot be encoded, which would be a bug.
 pub(crate) fn encode(entry: &Entry) -> Result<Bytes, Fault> {
     Ok(match &entry.payload {
-        EntryPayload::Blank => join(BLANK, &entry.log_id, &[]),
-        EntryPayload::Normal(batch) => join(BATCH, &entry.log_id, &batch.bytes),
-        EntryPayload::Membership(membership) => join(MEMBERSHIP, &entry.log_id, &codec::encode(membership)?),
+        EntryPayload::Blank => encode_parts(BLANK, &entry.log_id, &[]),
+        EntryPayload::Normal(batch) => encode_parts(BATCH, &entry.log_id, &batch.bytes),
+        EntryPayload::Membership(membership) => encode_parts(MEMBERSHIP, &entry.log_id, &codec::encode(membership)?),
     })
 }
 
-fn join(kind: u8, log_id: &LogId, payload: &[u8]) -> Bytes {
-    let at = position(log_id);
+fn encode_parts(kind: u8, log_id: &LogId, payload: &[u8]) -> Bytes {
+    let at = to_position(log_id);
     let mut out = Vec::with_capacity(HEADER_BYTES + payload.len());
     out.extend_from_slice(&[FORMAT, kind]);
     out.extend_from_slice(&at.term.to_le_bytes());
@@ -42,38 +42,38 @@ fn join(kind: u8, log_id: &LogId, payload: &[u8]) -> Bytes {
 /// # Errors
 /// A fault for any bytes that `encode` did not produce.
 pub(crate) fn decode(bytes: &Bytes) -> Result<Entry, Fault> {
-    let (kind, log_id) = header(bytes)?;
+    let (kind, log_id) = decode_header(bytes)?;
     let payload = bytes.slice(HEADER_BYTES..);
     let payload = match kind {
         BLANK if payload.is_empty() => EntryPayload::Blank,
         BATCH => EntryPayload::Normal(LogBatch { bytes: payload }),
         MEMBERSHIP => EntryPayload::Membership(codec::decode("membership entry", &payload)?),
-        _ => return Err(damaged(format!("payload kind {kind} is unknown to this release"))),
+        _ => return Err(corrupt_entry_error(format!("payload kind {kind} is unknown to this release"))),
     };
     Ok(Entry { log_id, payload })
 }
 
 /// Decodes only the log id and ignores the payload.
 pub(crate) fn decode_log_id(bytes: &[u8]) -> Result<LogId, Fault> {
-    header(bytes).map(|(_, log_id)| log_id)
+    decode_header(bytes).map(|(_, log_id)| log_id)
 }
 
-fn header(bytes: &[u8]) -> Result<(u8, LogId), Fault> {
+fn decode_header(bytes: &[u8]) -> Result<(u8, LogId), Fault> {
     let Some(head) = bytes.first_chunk::<HEADER_BYTES>() else {
-        return Err(damaged(format!("{} bytes are too few", bytes.len())));
+        return Err(corrupt_entry_error(format!("{} bytes are too few", bytes.len())));
     };
     if head[0] != FORMAT {
-        return Err(damaged(format!("format version {} is unknown to this release", head[0])));
+        return Err(corrupt_entry_error(format!("format version {} is unknown to this release", head[0])));
     }
     let word = |at: usize| {
         let mut word = [0; 8];
         word.copy_from_slice(&head[at..at + 8]);
         u64::from_le_bytes(word)
     };
-    Ok((head[1], log_id(LogPosition { term: word(2), node: word(10), index: word(18) })))
+    Ok((head[1], to_log_id(LogPosition { term: word(2), node: word(10), index: word(18) })))
 }
 
-fn damaged(detail: String) -> Fault {
+fn corrupt_entry_error(detail: String) -> Fault {
     Fault::corrupt("log entry", detail)
 }
 
@@ -86,12 +86,12 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::{BTreeMap, BTreeSet};
 
-    fn id(term: u64, node: u64, index: u64) -> LogId {
-        log_id(LogPosition { term, node, index })
+    fn build_log_id(term: u64, node: u64, index: u64) -> LogId {
+        to_log_id(LogPosition { term, node, index })
     }
 
     #[test]
-    fn every_payload_survives() {
+    fn every_payload_kind_round_trips() {
         let member = Member {
             name: "a".into(),
             peer_url: "p".into(),
@@ -104,7 +104,7 @@ mod tests {
             EntryPayload::Normal(LogBatch { bytes: Bytes::from_static(b"batch") }),
             EntryPayload::Membership(membership),
         ] {
-            let entry = Entry { log_id: id(3, 7, 11), payload };
+            let entry = Entry { log_id: build_log_id(3, 7, 11), payload };
             let bytes = encode(&entry).unwrap();
             assert_eq!(decode(&bytes).unwrap(), entry);
             assert_eq!(decode_log_id(&bytes).unwrap(), entry.log_id);
@@ -112,8 +112,8 @@ mod tests {
     }
 
     #[test]
-    fn foreign_bytes_are_faults() {
-        let good = encode(&Entry { log_id: id(1, 2, 3), payload: EntryPayload::Blank }).unwrap();
+    fn unknown_or_truncated_entries_fail_to_decode() {
+        let good = encode(&Entry { log_id: build_log_id(1, 2, 3), payload: EntryPayload::Blank }).unwrap();
         for (at, to) in [(0, 2), (1, 9)] {
             let mut bad = good.to_vec();
             bad[at] = to;
@@ -129,9 +129,9 @@ mod tests {
         }
 
         #[test]
-        fn positions_survive(term: u64, node: u64, index: u64) {
+        fn positions_round_trip_through_log_ids(term: u64, node: u64, index: u64) {
             let at = LogPosition { term, node, index };
-            prop_assert_eq!(position(&log_id(at)), at);
+            prop_assert_eq!(to_position(&to_log_id(at)), at);
         }
     }
 }

@@ -5,8 +5,8 @@
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-const KEY: u128 = 1 << 127;
-const TO_VOTE: u128 = 1 << 126;
+const KEY_FLAG: u128 = 1 << 127;
+const AUTO_PROMOTE_FLAG: u128 = 1 << 126;
 
 /// Identifies a member's data directory. It is zero until the member has joined, and then a hash of the key in that
 /// directory. Members that joined before there were keys have a random 64-bit number instead, chosen when the directory
@@ -20,40 +20,40 @@ impl Incarnation {
 
     /// Builds an incarnation from the 126-bit hash of a member's key.
     #[must_use]
-    pub fn of_key(hash: u128) -> Self {
-        Self(hash | KEY)
+    pub fn from_key_hash(hash: u128) -> Self {
+        Self(hash | KEY_FLAG)
     }
 
     /// Returns the hash of the member's key, or `None` if the incarnation is not based on a key.
     #[must_use]
-    pub fn key(self) -> Option<u128> {
-        (self.0 & KEY != 0).then_some(self.0 & !(KEY | TO_VOTE))
+    pub fn key_hash(self) -> Option<u128> {
+        (self.0 & KEY_FLAG != 0).then_some(self.0 & !(KEY_FLAG | AUTO_PROMOTE_FLAG))
     }
 
     #[must_use]
-    pub fn is_expected(self) -> bool {
-        self.without_vote() == Self::EXPECTED
+    pub fn is_awaiting_join(self) -> bool {
+        self.without_auto_promote() == Self::EXPECTED
     }
 
     /// Returns a copy with the flag that promotes this learner to a voter once it has caught up.
     #[must_use]
-    pub fn to_vote(self) -> Self {
-        Self(self.0 | TO_VOTE)
+    pub fn with_auto_promote(self) -> Self {
+        Self(self.0 | AUTO_PROMOTE_FLAG)
     }
 
     #[must_use]
-    pub fn is_to_vote(self) -> bool {
-        self.0 & TO_VOTE != 0
+    pub fn has_auto_promote(self) -> bool {
+        self.0 & AUTO_PROMOTE_FLAG != 0
     }
 
     /// Whether both identify the same data directory. Ignores the promotion flag.
     #[must_use]
-    pub fn is(self, other: Self) -> bool {
-        self.without_vote() == other.without_vote()
+    pub fn is_same_directory(self, other: Self) -> bool {
+        self.without_auto_promote() == other.without_auto_promote()
     }
 
-    fn without_vote(self) -> Self {
-        Self(self.0 & !TO_VOTE)
+    fn without_auto_promote(self) -> Self {
+        Self(self.0 & !AUTO_PROMOTE_FLAG)
     }
 }
 
@@ -75,17 +75,17 @@ mod tests {
     use crate::model::codec;
 
     #[test]
-    fn the_kinds_are_told_apart() {
-        let (drawn, key) = (Incarnation::from(u64::MAX), Incarnation::of_key(0));
-        assert!(drawn.key().is_none() && !drawn.is_expected() && !drawn.is_to_vote());
-        assert!(key.key() == Some(0) && !key.is_expected() && !key.is_to_vote());
-        let awaited = Incarnation::EXPECTED.to_vote();
-        assert!(awaited.is_expected() && awaited.is_to_vote() && awaited.key().is_none());
-        assert!(key.to_vote().is(key) && !key.is(drawn));
+    fn random_keyed_and_unjoined_incarnations_are_distinguished() {
+        let (drawn, key) = (Incarnation::from(u64::MAX), Incarnation::from_key_hash(0));
+        assert!(drawn.key_hash().is_none() && !drawn.is_awaiting_join() && !drawn.has_auto_promote());
+        assert!(key.key_hash() == Some(0) && !key.is_awaiting_join() && !key.has_auto_promote());
+        let awaited = Incarnation::EXPECTED.with_auto_promote();
+        assert!(awaited.is_awaiting_join() && awaited.has_auto_promote() && awaited.key_hash().is_none());
+        assert!(key.with_auto_promote().is_same_directory(key) && !key.is_same_directory(drawn));
     }
 
     #[test]
-    fn it_is_written_as_the_number_it_was() {
+    fn incarnation_is_encoded_as_a_plain_u128() {
         assert_eq!(codec::encode(&Incarnation::from(7)).unwrap(), codec::encode(&7_u128).unwrap());
     }
 }

@@ -188,7 +188,7 @@ pub(crate) enum Purpose {
 
 impl Purpose {
     /// Returns the namespace that a staged backup replaces, or `None` for other purposes.
-    pub(crate) fn staged_for(&self) -> Option<NamespaceId> {
+    pub(crate) fn staged_namespace(&self) -> Option<NamespaceId> {
         match self {
             Self::Stage => Some(DEFAULT_ID),
             Self::StageIn(namespace) => Some(*namespace),

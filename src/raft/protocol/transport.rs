@@ -27,9 +27,9 @@ pub enum TransportError {
 }
 
 /// The answers to a stream of requests.
-pub(crate) type Answers = BoxStream<'static, Result<Bytes, TransportError>>;
+pub(crate) type ResponseStream = BoxStream<'static, Result<Bytes, TransportError>>;
 
-pub(crate) fn failed(why: impl ToString) -> TransportError {
+pub(crate) fn to_transport_error(why: impl ToString) -> TransportError {
     TransportError::Failed(why.to_string())
 }
 
@@ -59,7 +59,7 @@ pub trait Transport: Debug + Send + Sync + 'static {
         lane: Lane,
         requests: BoxStream<'static, Bytes>,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<Answers, TransportError>>;
+    ) -> BoxFuture<'static, Result<ResponseStream, TransportError>>;
 
     /// Whether a leader has refused a call because this member was removed from the cluster.
     fn was_removed(&self) -> bool {
@@ -72,14 +72,14 @@ pub trait Transport: Debug + Send + Sync + 'static {
 pub struct NoPeers;
 
 impl NoPeers {
-    fn unreachable(peer: &Peer) -> TransportError {
+    fn unreachable_error(peer: &Peer) -> TransportError {
         TransportError::Unreachable(format!("this member has no way to reach member {}", peer.id))
     }
 }
 
 impl Transport for NoPeers {
     fn call(&self, peer: Peer, _: Lane, _: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
-        Box::pin(async move { Err(Self::unreachable(&peer)) })
+        Box::pin(async move { Err(Self::unreachable_error(&peer)) })
     }
 
     fn stream(
@@ -88,7 +88,7 @@ impl Transport for NoPeers {
         _: Lane,
         _: BoxStream<'static, Bytes>,
         _: Duration,
-    ) -> BoxFuture<'static, Result<Answers, TransportError>> {
-        Box::pin(async move { Err(Self::unreachable(&peer)) })
+    ) -> BoxFuture<'static, Result<ResponseStream, TransportError>> {
+        Box::pin(async move { Err(Self::unreachable_error(&peer)) })
     }
 }

@@ -118,11 +118,11 @@ impl<'de> Deserialize<'de> for Outcomes {
     }
 }
 
-pub(crate) fn position(log_id: &LogId) -> LogPosition {
+pub(crate) fn to_position(log_id: &LogId) -> LogPosition {
     LogPosition { term: log_id.leader_id.term, node: log_id.leader_id.node_id, index: log_id.index }
 }
 
-pub(crate) fn log_id(position: LogPosition) -> LogId {
+pub(crate) fn to_log_id(position: LogPosition) -> LogId {
     let leader = leader_id_adv::LeaderId { term: position.term, node_id: position.node };
     LogId::new(leader, position.index)
 }

@@ -14,18 +14,23 @@ pub struct DiskStall(Arc<Inner>);
 struct Inner {
     clock: Arc<dyn Clock>,
     /// When the outstanding write began, in nanoseconds (at least 1), or 0 if there is none.
-    begun: AtomicU64,
-    after: Duration,
+    write_began_ns: AtomicU64,
+    threshold: Duration,
     /// How long a stall may last before the process aborts. 0 means never.
     abort_after_ms: AtomicU64,
 }
 
 impl DiskStall {
-    /// A write that is outstanding for `after` counts as a stall. One that is outstanding for `abort_after` ends the
+    /// A write that is outstanding for `threshold` counts as a stall. One that is outstanding for `abort_after` ends the
     /// process.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, after: Duration, abort_after: Option<Duration>) -> Self {
-        let stall = Self(Arc::new(Inner { clock, begun: AtomicU64::new(0), after, abort_after_ms: AtomicU64::new(0) }));
+        let stall = Self(Arc::new(Inner {
+            clock,
+            write_began_ns: AtomicU64::new(0),
+            threshold: after,
+            abort_after_ms: AtomicU64::new(0),
+        }));
         stall.set_abort_after(abort_after);
         stall
     }
@@ -46,27 +51,27 @@ impl DiskStall {
     /// Records the start of a write to the log's disk. Writes never overlap.
     pub fn write_began(&self) {
         let now = u64::try_from(self.0.clock.monotonic().as_nanos()).unwrap_or(u64::MAX);
-        self.0.begun.store(now.max(1), Ordering::Relaxed);
+        self.0.write_began_ns.store(now.max(1), Ordering::Relaxed);
     }
 
     /// Records that the write has completed.
     pub fn write_ended(&self) {
-        self.0.begun.store(0, Ordering::Relaxed);
+        self.0.write_began_ns.store(0, Ordering::Relaxed);
     }
 
     /// A write outstanding for this long is a stall.
-    pub(crate) fn after(&self) -> Duration {
-        self.0.after
+    pub(crate) fn threshold(&self) -> Duration {
+        self.0.threshold
     }
 
     /// Returns how long the current write has been outstanding, if that is long enough to be a stall.
     #[must_use]
-    pub fn stalled(&self) -> Option<Duration> {
-        match self.0.begun.load(Ordering::Relaxed) {
+    pub fn stalled_for(&self) -> Option<Duration> {
+        match self.0.write_began_ns.load(Ordering::Relaxed) {
             0 => None,
             begun => {
                 let outstanding = self.0.clock.monotonic().saturating_sub(Duration::from_nanos(begun));
-                (outstanding >= self.0.after).then_some(outstanding)
+                (outstanding >= self.0.threshold).then_some(outstanding)
             }
         }
     }

@@ -54,12 +54,12 @@ impl Options {
     }
 }
 
-pub(crate) fn build(options: &Options) -> Result<Arc<Config>, Fault> {
-    let election_max_ms = millis(options.election_max);
+pub(crate) fn build_raft_config(options: &Options) -> Result<Arc<Config>, Fault> {
+    let election_max_ms = to_millis(options.election_max);
     let config = Config {
         cluster_name: "tenure".into(),
-        heartbeat_interval: millis(options.heartbeat),
-        election_timeout_min: millis(options.election_min),
+        heartbeat_interval: to_millis(options.heartbeat),
+        election_timeout_min: to_millis(options.election_min),
         election_timeout_max: election_max_ms,
         install_snapshot_timeout: 60_000,
         max_payload_entries: APPEND_ENTRIES_MAX,
@@ -82,7 +82,7 @@ pub(crate) fn build(options: &Options) -> Result<Arc<Config>, Fault> {
     Ok(Arc::new(config))
 }
 
-fn millis(duration: Duration) -> u64 {
+fn to_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn the_defaults_are_valid() {
-        let config = build(&Options::new(1)).unwrap();
+        let config = build_raft_config(&Options::new(1)).unwrap();
         assert_eq!(config.heartbeat_interval, 100);
         assert_eq!(config.enable_pre_vote, Some(true));
     }
@@ -100,6 +100,6 @@ mod tests {
     #[test]
     fn an_election_timeout_below_the_heartbeat_is_refused() {
         let options = Options { election_min: Duration::from_millis(50), ..Options::new(1) };
-        assert!(build(&options).is_err());
+        assert!(build_raft_config(&options).is_err());
     }
 }

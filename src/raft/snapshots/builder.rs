@@ -3,11 +3,11 @@
 use crate::machine::Images;
 use crate::model::{Fault, codec};
 use crate::raft::protocol::message::Meta;
-use crate::raft::protocol::types::{Types, log_id};
-use crate::raft::snapshots::stored::Stored;
-use crate::raft::snapshots::{BuiltBy, Local, Snapshots};
+use crate::raft::protocol::types::{Types, to_log_id};
+use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::raft::snapshots::{BuiltBy, LocalSnapshot, Snapshots};
 use crate::raft::state::applier::Applier;
-use crate::raft::state::restored::membership_of;
+use crate::raft::state::restored::decode_membership;
 use crate::storage::mutant::Mutant;
 use crate::storage::snapshot::SnapshotMeta;
 use openraft::alias::SnapshotOf;
@@ -19,27 +19,27 @@ use std::sync::Arc;
 pub(crate) struct Builder {
     snapshots: Arc<Snapshots>,
     applier: Arc<Applier>,
-    work: Option<Work>,
+    captured: Option<CapturedState>,
 }
 
-struct Work {
+struct CapturedState {
     image: Images,
-    stored: SnapshotMeta,
+    file_meta: SnapshotMeta,
     meta: Meta,
 }
 
 impl Builder {
-    async fn build(&self, work: Work) {
-        let Work { image, stored, meta } = work;
+    async fn write_and_publish(&self, work: CapturedState) {
+        let CapturedState { image, file_meta: stored, meta } = work;
         let at = stored.last.index;
-        if self.applier.planted() != Some(Mutant::SnapshotAheadOfFlush) {
-            self.applier.flushed.covers(at).await;
+        if self.applier.active_mutant() != Some(Mutant::SnapshotAheadOfFlush) {
+            self.applier.flush_tracker.wait_for_index(at).await;
         }
         let snapshots = self.snapshots.clone();
-        match self.snapshots.background(move || snapshots.write(&image, stored)).await {
+        match self.snapshots.run_low_priority(move || snapshots.write_snapshot_file(&image, stored)).await {
             Ok(Some(stored)) => {
-                self.snapshots.tail.end(true);
-                self.snapshots.published(Local { meta, stored });
+                self.snapshots.tail.finish_snapshot(true);
+                self.snapshots.set_newest(LocalSnapshot { meta, summary: stored });
             }
             Ok(None) => {}
             Err(fault) => {
@@ -47,43 +47,43 @@ impl Builder {
                 // more. Until then openraft keeps using the previous snapshot.
                 tracing::warn!(%fault, at, "failed to write a snapshot");
                 *self.snapshots.failure.lock() = Some(fault.to_string());
-                self.snapshots.tail.end(false);
+                self.snapshots.tail.finish_snapshot(false);
             }
         }
     }
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
-    type SnapshotData = Stored;
+    type SnapshotData = SnapshotHandle;
 
-    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, Stored>, io::Error> {
-        if let Some(work) = self.work.take() {
-            self.build(work).await;
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, SnapshotHandle>, io::Error> {
+        if let Some(work) = self.captured.take() {
+            self.write_and_publish(work).await;
         }
-        let nothing = Snapshot { meta: Meta::default(), snapshot: Stored::Nothing };
-        Ok(self.snapshots.current().unwrap_or(nothing))
+        let nothing = Snapshot { meta: Meta::default(), snapshot: SnapshotHandle::Nothing };
+        Ok(self.snapshots.newest_snapshot().unwrap_or(nothing))
     }
 }
 
 impl Snapshots {
     /// Returns a builder for a snapshot of the state that is applied now.
-    pub(crate) fn builder(self: &Arc<Self>, applier: &Arc<Applier>) -> Result<Builder, Fault> {
-        Ok(Builder { snapshots: self.clone(), applier: applier.clone(), work: self.pin(applier)? })
+    pub(crate) fn new_builder(self: &Arc<Self>, applier: &Arc<Applier>) -> Result<Builder, Fault> {
+        Ok(Builder { snapshots: self.clone(), applier: applier.clone(), captured: self.capture_state(applier)? })
     }
 
     /// A builder that builds nothing.
-    pub(crate) fn no_builder(self: &Arc<Self>, applier: &Arc<Applier>) -> Builder {
-        Builder { snapshots: self.clone(), applier: applier.clone(), work: None }
+    pub(crate) fn new_noop_builder(self: &Arc<Self>, applier: &Arc<Applier>) -> Builder {
+        Builder { snapshots: self.clone(), applier: applier.clone(), captured: None }
     }
 
     /// Captures the applied state for a snapshot. Returns `None` if nothing has been applied.
-    fn pin(&self, applier: &Applier) -> Result<Option<Work>, Fault> {
-        let machine = applier.machine();
+    fn capture_state(&self, applier: &Applier) -> Result<Option<CapturedState>, Fault> {
+        let machine = applier.lock_machines();
         let Some(at) = machine.applied() else { return Ok(None) };
-        let meta = Meta { last_log_id: Some(log_id(at)), last_membership: membership_of(&machine)? };
+        let meta = Meta { last_log_id: Some(to_log_id(at)), last_membership: decode_membership(&machine)? };
         let membership = machine.membership().map(|(_, bytes)| bytes).unwrap_or_default();
         let image = machine.image();
-        self.tail.begin();
+        self.tail.begin_snapshot();
         drop(machine);
         let stored = SnapshotMeta {
             cluster_id: self.cluster_id,
@@ -93,6 +93,6 @@ impl Snapshots {
             created_wall_ms: self.clock.wall_ms(),
             extra: codec::encode(&BuiltBy(self.id))?.into(),
         };
-        Ok(Some(Work { image, stored, meta }))
+        Ok(Some(CapturedState { image, file_meta: stored, meta }))
     }
 }

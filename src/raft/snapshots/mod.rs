@@ -15,15 +15,15 @@ pub(super) mod staging;
 pub(super) mod state_machine;
 pub(super) mod stored;
 
-use crate::env::{Clock, TaskSet, give_way};
+use crate::env::{Clock, TaskSet, yield_if_background};
 use crate::machine::{Images, Machines};
 use crate::model::{Fault, LogPosition, codec};
 use crate::raft::protocol::message::{Head, Meta};
-use crate::raft::protocol::types::{MemberId, log_id, position};
+use crate::raft::protocol::types::{MemberId, to_log_id, to_position};
 use crate::raft::settings::Options;
 use crate::raft::state::applier::Applier;
-use crate::raft::state::restored::{Digest, Restored, Restorer, membership_of};
-use crate::raft::state::tail::Tail;
+use crate::raft::state::restored::{Digest, MachineFactory, Restored, decode_membership};
+use crate::raft::state::tail::LogTail;
 use crate::storage::blocks::BlockStore;
 use crate::storage::snapshot::{SnapshotImport, SnapshotMeta, SnapshotReader, SnapshotStore, SnapshotSummary};
 use crate::telemetry::metrics::Metrics;
@@ -39,53 +39,53 @@ use tokio::sync::{Notify, watch};
 /// How many blocks are read ahead while the state machine is restored.
 const READ_AHEAD_BLOCKS: usize = 16;
 
-/// How long `renew` waits for a fresh snapshot.
-const RENEWAL_MAX: Duration = Duration::from_secs(15);
+/// How long `request_newer_and_wait` waits for a fresh snapshot.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The number of steps between the first member's snapshot threshold and twice that threshold.
-const STEPS: u64 = 8;
+const STAGGER_STEPS: u64 = 8;
 
 /// Returns how far this member's log may grow between snapshots. The threshold differs per member, so that members
 /// write their snapshots at different times. A write waits for a majority, most of which is then not busy with a
 /// snapshot.
-fn tail_max(usual: u64, voters_before: usize) -> u64 {
-    let steps = u64::try_from(voters_before).unwrap_or(u64::MAX).min(STEPS);
-    usual.saturating_add(usual / STEPS * steps)
+fn staggered_threshold(usual: u64, voters_before: usize) -> u64 {
+    let steps = u64::try_from(voters_before).unwrap_or(u64::MAX).min(STAGGER_STEPS);
+    usual.saturating_add(usual / STAGGER_STEPS * steps)
 }
 
 pub(crate) struct Snapshots {
     store: SnapshotStore,
-    restorer: Restorer,
+    restorer: MachineFactory,
     id: MemberId,
     cluster_id: u64,
     log_bytes_min: u64,
     tasks: TaskSet,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
-    current: Mutex<Option<Local>>,
-    tail: Arc<Tail>,
+    current: Mutex<Option<LocalSnapshot>>,
+    tail: Arc<LogTail>,
     /// The number of bytes applied since the last snapshot that triggers the next one.
-    tail_max: AtomicU64,
+    threshold_bytes: AtomicU64,
     due: Notify,
     newest: watch::Sender<Option<LogPosition>>,
     /// Whether the state is suspected of divergence, and so should not be written to a snapshot.
     suspect: AtomicBool,
     /// Why the last snapshot could not be written.
     failure: Mutex<Option<String>>,
-    partial: Mutex<Option<Partial>>,
+    partial: Mutex<Option<PartialSnapshot>>,
     staging: Staging,
 }
 
 /// A snapshot in this member's store.
 #[derive(Debug, Clone)]
-pub(crate) struct Local {
+pub(crate) struct LocalSnapshot {
     meta: Meta,
-    stored: SnapshotSummary,
+    summary: SnapshotSummary,
 }
 
 /// A partly received snapshot file, kept so that its transfer can resume.
 #[derive(Debug)]
-pub(crate) struct Partial {
+pub(crate) struct PartialSnapshot {
     digest: [u8; 32],
     bytes: u64,
     import: SnapshotImport,
@@ -95,14 +95,14 @@ pub(crate) struct Partial {
 #[derive(Debug)]
 pub(crate) struct Staging {
     /// A file that a log entry refers to and that this member lacks.
-    pub(crate) wanted: watch::Sender<Option<Digest>>,
+    pub(crate) missing: watch::Sender<Option<Digest>>,
     /// The index of the log entry that activated each file.
     pub(crate) activated: Mutex<BTreeMap<Digest, u64>>,
 }
 
 impl Default for Staging {
     fn default() -> Self {
-        Self { wanted: watch::Sender::new(None), activated: Mutex::default() }
+        Self { missing: watch::Sender::new(None), activated: Mutex::default() }
     }
 }
 
@@ -120,7 +120,7 @@ impl Snapshots {
     pub(crate) fn new(
         options: &Options,
         store: SnapshotStore,
-        restorer: Restorer,
+        restorer: MachineFactory,
         tasks: TaskSet,
         clock: Arc<dyn Clock>,
         metrics: Metrics,
@@ -136,7 +136,7 @@ impl Snapshots {
             metrics,
             current: Mutex::new(None),
             tail: Arc::default(),
-            tail_max: AtomicU64::new(options.snapshot_log_bytes),
+            threshold_bytes: AtomicU64::new(options.snapshot_log_bytes),
             due: Notify::new(),
             newest: watch::Sender::new(None),
             suspect: AtomicBool::new(false),
@@ -150,7 +150,7 @@ impl Snapshots {
     /// that snapshot came from a leader.
     pub(crate) async fn restore_newest(self: &Arc<Self>) -> Result<(Restored, bool), Fault> {
         let this = self.clone();
-        self.blocking(move || {
+        self.run_blocking(move || {
             let found = this.store.newest_verified()?;
             for damaged in &found.damaged {
                 tracing::error!(path = %damaged.path.display(), fault = %damaged.fault, "snapshot damaged, skipped");
@@ -158,12 +158,12 @@ impl Snapshots {
             match found.snapshot {
                 Some((stored, reader)) => {
                     let BuiltBy(builder) = codec::decode("snapshot's builder", &stored.meta.extra)?;
-                    let (restored, local) = this.restore(stored, reader, this.new_store()?)?;
-                    this.published(local);
+                    let (restored, local) = this.restore_from_file(stored, reader, this.new_block_store()?)?;
+                    this.set_newest(local);
                     Ok((restored, builder != this.id))
                 }
                 None => {
-                    let store = this.new_store()?;
+                    let store = this.new_block_store()?;
                     let machine = Machines::new(store.clone(), &this.restorer.machine);
                     Ok((Restored { machine, store }, false))
                 }
@@ -173,39 +173,40 @@ impl Snapshots {
     }
 
     /// Creates an empty block store. Its threads inherit the priority of the calling thread.
-    pub(crate) fn new_store(&self) -> Result<Arc<BlockStore>, Fault> {
+    pub(crate) fn new_block_store(&self) -> Result<Arc<BlockStore>, Fault> {
         (self.restorer.new_store)()
     }
 
-    pub(crate) fn restore(
+    pub(crate) fn restore_from_file(
         &self,
         stored: SnapshotSummary,
         reader: SnapshotReader,
         store: Arc<BlockStore>,
-    ) -> Result<(Restored, Local), Fault> {
-        self.check_cluster(&stored)?;
-        let Restored { machine, store } = self.load(reader, store)?;
+    ) -> Result<(Restored, LocalSnapshot), Fault> {
+        self.check_cluster_id(&stored)?;
+        let Restored { machine, store } = self.load_into_store(reader, store)?;
         if machine.applied() != Some(stored.meta.last) {
             let why = format!("it says {:?}, its content {:?}", stored.meta.last, machine.applied());
             return Err(Fault::corrupt("snapshot", why));
         }
-        let meta = Meta { last_log_id: Some(log_id(stored.meta.last)), last_membership: membership_of(&machine)? };
-        Ok((Restored { machine, store }, Local { meta, stored }))
+        let meta =
+            Meta { last_log_id: Some(to_log_id(stored.meta.last)), last_membership: decode_membership(&machine)? };
+        Ok((Restored { machine, store }, LocalSnapshot { meta, summary: stored }))
     }
 
     /// Loads a state machine from a snapshot file into an empty store.
-    pub(crate) fn load(&self, reader: SnapshotReader, store: Arc<BlockStore>) -> Result<Restored, Fault> {
-        let file = reader.bytes();
+    pub(crate) fn load_into_store(&self, reader: SnapshotReader, store: Arc<BlockStore>) -> Result<Restored, Fault> {
+        let file = reader.random_access_handle();
         let blocks = reader.read_ahead(READ_AHEAD_BLOCKS)?;
-        let machine = Machines::restore_over(file, store.clone(), &self.restorer.machine, blocks)?;
+        let machine = Machines::restore_from_file(file, store.clone(), &self.restorer.machine, blocks)?;
         Ok(Restored { machine, store })
     }
 
     /// Loads state machines from a snapshot file into the store of those that are serving.
-    fn load_beside(&self, reader: SnapshotReader, applier: &Applier) -> Result<Restored, Fault> {
+    fn load_into_serving_store(&self, reader: SnapshotReader, applier: &Applier) -> Result<Restored, Fault> {
         let blocks = reader.read_ahead(READ_AHEAD_BLOCKS)?;
-        let machine = Machines::restore_beside(&applier.reader(), &self.restorer.machine, blocks)?;
-        Ok(Restored { machine, store: applier.store() })
+        let machine = Machines::restore_with_shared_storage(&applier.default_reader(), &self.restorer.machine, blocks)?;
+        Ok(Restored { machine, store: applier.block_store() })
     }
 
     pub(crate) fn staging(&self) -> &Staging {
@@ -213,11 +214,11 @@ impl Snapshots {
     }
 
     /// Requests a snapshot, regardless of the log's size.
-    pub(crate) fn soon(&self) {
+    pub(crate) fn request_snapshot(&self) {
         self.due.notify_one();
     }
 
-    fn check_cluster(&self, stored: &SnapshotSummary) -> Result<(), Fault> {
+    fn check_cluster_id(&self, stored: &SnapshotSummary) -> Result<(), Fault> {
         if stored.meta.cluster_id == self.cluster_id {
             return Ok(());
         }
@@ -226,65 +227,67 @@ impl Snapshots {
     }
 
     /// Why this member could not write its last snapshot. Its log grows until it can.
-    pub(crate) fn failure(&self) -> Option<String> {
+    pub(crate) fn last_write_failure(&self) -> Option<String> {
         self.failure.lock().clone()
     }
 
     /// Records `local`, which must be verified, as the newest snapshot.
-    pub(crate) fn published(&self, local: Local) {
+    pub(crate) fn set_newest(&self, local: LocalSnapshot) {
         *self.failure.lock() = None;
-        let at = local.stored.meta.last;
+        let at = local.summary.meta.last;
         let before = local.meta.last_membership.voter_ids().filter(|voter| *voter < self.id).count();
-        let tail_max = tail_max(self.log_bytes_min.max(local.stored.file_bytes / 2), before);
-        self.tail_max.store(tail_max, Ordering::Relaxed);
+        let tail_max = staggered_threshold(self.log_bytes_min.max(local.summary.file_bytes / 2), before);
+        self.threshold_bytes.store(tail_max, Ordering::Relaxed);
         *self.current.lock() = Some(local);
         self.newest.send_replace(Some(at));
     }
 
-    pub(crate) async fn blocking<T: Send + 'static>(
+    pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, Fault> {
-        self.tasks.blocking(work).await.unwrap_or_else(panicked)
+        self.tasks.run_blocking(work).await.unwrap_or_else(panic_error)
     }
 
     /// Runs slow work (seconds) that no request waits for on a background thread.
-    pub(crate) async fn background<T: Send + 'static>(
+    pub(crate) async fn run_low_priority<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, Fault> {
-        self.tasks.background("snapshot", work).await.unwrap_or_else(panicked)
+        self.tasks.run_low_priority("snapshot", work).await.unwrap_or_else(panic_error)
     }
 
-    pub(crate) fn tail(&self) -> &Arc<Tail> {
+    pub(crate) fn log_tail(&self) -> &Arc<LogTail> {
         &self.tail
     }
 
     /// Requests a snapshot if the log has grown enough since the last one.
-    pub(crate) fn consider(&self) {
-        if !self.suspect.load(Ordering::SeqCst) && self.tail.since_begun() > self.tail_max.load(Ordering::Relaxed) {
+    pub(crate) fn request_snapshot_if_due(&self) {
+        if !self.suspect.load(Ordering::SeqCst)
+            && self.tail.bytes_since_snapshot_start() > self.threshold_bytes.load(Ordering::Relaxed)
+        {
             self.due.notify_one();
         }
     }
 
-    /// Requests a snapshot that is newer than `old`, and waits up to `RENEWAL_MAX` for it.
-    async fn renew(&self, old: LogPosition) {
+    /// Requests a snapshot that is newer than `old`, and waits up to `REFRESH_TIMEOUT` for it.
+    async fn request_newer_and_wait(&self, old: LogPosition) {
         let mut newest = self.newest.subscribe();
-        self.soon();
+        self.request_snapshot();
         let written = newest.wait_for(|newest| newest.is_some_and(|at| at.index > old.index));
         let written = self.tasks.stopping().run_until_cancelled(written);
         // If none can be written, the old one has to do.
-        drop(tokio::time::timeout(RENEWAL_MAX, written).await);
+        drop(tokio::time::timeout(REFRESH_TIMEOUT, written).await);
     }
 
     /// Writes a snapshot file. Returns `None` if the member is shutting down: shutdown must not wait for a large file,
     /// and the log still has all the data.
-    fn write(&self, image: &Images, meta: SnapshotMeta) -> Result<Option<SnapshotSummary>, Fault> {
+    fn write_snapshot_file(&self, image: &Images, meta: SnapshotMeta) -> Result<Option<SnapshotSummary>, Fault> {
         let begun = self.clock.monotonic();
         let stopping = self.tasks.stopping();
-        let mut writer = self.store.begin(meta)?;
+        let mut writer = self.store.begin_snapshot(meta)?;
         let go_on = || {
-            give_way();
+            yield_if_background();
             if stopping.is_cancelled() {
                 return Err(Fault::Invariant("a snapshot was written on after the end".into()));
             }
@@ -303,8 +306,8 @@ impl Snapshots {
 
     /// Checks that a received snapshot belongs to this cluster and ends at the announced entry.
     pub(crate) fn check_received(&self, received: &SnapshotSummary, announced: &Head) -> Result<(), Fault> {
-        self.check_cluster(received)?;
-        if Some(received.meta.last) == announced.meta.last_log_id.as_ref().map(position) {
+        self.check_cluster_id(received)?;
+        if Some(received.meta.last) == announced.meta.last_log_id.as_ref().map(to_position) {
             return Ok(());
         }
         let why = format!("announced as of {:?}, it is of {:?}", announced.meta.last_log_id, received.meta.last);
@@ -316,42 +319,46 @@ impl Snapshots {
     }
 
     /// The partly received file of an interrupted transfer, if any.
-    pub(crate) fn partial(&self) -> &Mutex<Option<Partial>> {
+    pub(crate) fn partial_snapshot(&self) -> &Mutex<Option<PartialSnapshot>> {
         &self.partial
     }
 
     /// Loads from disk whether this member's state was suspected of divergence when it last stopped.
-    pub(crate) fn was_suspect(&self) -> Result<bool, Fault> {
+    pub(crate) fn load_suspect_flag(&self) -> Result<bool, Fault> {
         let suspect = self.store.is_suspect()?;
         self.suspect.store(suspect, Ordering::SeqCst);
         Ok(suspect)
     }
 
     /// Records on disk whether this member's state, and any snapshot built from it, is suspected of divergence.
-    pub(crate) async fn suspect(&self, suspect: bool) {
+    pub(crate) async fn store_suspect_flag(&self, suspect: bool) {
         if self.suspect.swap(suspect, Ordering::SeqCst) == suspect {
             return;
         }
         let store = self.store.clone();
-        if let Err(fault) = self.blocking(move || store.set_suspect(suspect)).await {
+        if let Err(fault) = self.run_blocking(move || store.set_suspect(suspect)).await {
             tracing::warn!(%fault, "failed to record on disk whether this member's state may have diverged");
         }
     }
 }
 
-fn panicked<T>() -> Result<T, Fault> {
+fn panic_error<T>() -> Result<T, Fault> {
     Err(Fault::Invariant("work on a snapshot panicked".into()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::tail_max;
+    use super::staggered_threshold;
 
     #[test]
-    fn members_take_their_snapshots_after_logs_of_different_lengths() {
-        let of_three = [0, 1, 2].map(|before| tail_max(64 << 20, before) >> 20);
+    fn snapshot_thresholds_are_staggered_across_members() {
+        let of_three = [0, 1, 2].map(|before| staggered_threshold(64 << 20, before) >> 20);
         assert_eq!(of_three, [64, 72, 80]);
-        assert_eq!((tail_max(80, 8), tail_max(80, 1000)), (160, 160), "never more than twice as long");
-        assert_eq!(tail_max(u64::MAX, 3), u64::MAX);
+        assert_eq!(
+            (staggered_threshold(80, 8), staggered_threshold(80, 1000)),
+            (160, 160),
+            "never more than twice as long"
+        );
+        assert_eq!(staggered_threshold(u64::MAX, 3), u64::MAX);
     }
 }

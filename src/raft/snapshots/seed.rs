@@ -8,11 +8,11 @@ use crate::machine::{LeasePolicy, Machines, Options};
 use crate::model::{Batch, Fault, LogPosition, Revision, codec, limits};
 use crate::raft::log::store::LogStore;
 use crate::raft::protocol::entry;
-use crate::raft::protocol::types::{Member, MemberId, log_id, position};
+use crate::raft::protocol::types::{Member, MemberId, to_log_id, to_position};
 use crate::raft::snapshots::BuiltBy;
-use crate::raft::state::restored::{Digest, Wanted, restores};
+use crate::raft::state::restored::{Digest, RestoreTarget, find_restore_target};
 use crate::storage::snapshot::{SnapshotMeta, SnapshotStore, SnapshotSummary};
-use crate::storage::wal::{Done, Wal, WalEntry};
+use crate::storage::wal::{CompletionCallback, Wal, WalEntry};
 use bytes::Bytes;
 use openraft::{EntryPayload, Membership};
 use std::collections::BTreeMap;
@@ -34,16 +34,16 @@ pub struct Seed {
 ///
 /// # Errors
 /// A fault of the log, the snapshot directory or the machine's store.
-pub fn plant(
+pub fn seed_cluster(
     seed: Seed,
     machine: &mut Machines,
     wal: &Wal,
     snapshots: &SnapshotStore,
 ) -> Result<SnapshotSummary, Fault> {
-    plant_with(LeasePolicy::Drop, seed, machine, wal, snapshots)
+    seed_cluster_with_policy(LeasePolicy::Drop, seed, machine, wal, snapshots)
 }
 
-pub(crate) fn plant_with(
+pub(crate) fn seed_cluster_with_policy(
     policy: LeasePolicy,
     seed: Seed,
     machine: &mut Machines,
@@ -54,8 +54,8 @@ pub(crate) fn plant_with(
     let at = LogPosition { term: 0, node: seed.id, index: 0 };
     let members: Membership<MemberId, Member> = BTreeMap::from([(seed.id, seed.member)]).into();
     let membership = codec::encode(&members)?;
-    let revision = machine.renew_with(policy, seed.revision_bump, at, membership.clone().into())?;
-    let mut writer = snapshots.begin(SnapshotMeta {
+    let revision = machine.start_new_history_with_policy(policy, seed.revision_bump, at, membership.clone().into())?;
+    let mut writer = snapshots.begin_snapshot(SnapshotMeta {
         cluster_id: seed.cluster_id,
         last: at,
         membership: membership.into(),
@@ -73,17 +73,22 @@ pub(crate) fn plant_with(
 /// Writes a restored cluster's voters as log entry 1, before its founder first starts Raft. Does nothing if the log
 /// already has entries, so it can be repeated after a crash.
 ///
-/// No joint configuration is needed: the single voter that `plant` wrote has never run, so it has committed nothing.
-pub(crate) fn plant_voters(wal: &Wal, founder: MemberId, voters: BTreeMap<MemberId, Member>) -> Result<(), Fault> {
+/// No joint configuration is needed: the single voter that `seed_cluster` wrote has never run, so it has committed nothing.
+pub(crate) fn write_initial_voters(
+    wal: &Wal,
+    founder: MemberId,
+    voters: BTreeMap<MemberId, Member>,
+) -> Result<(), Fault> {
     if wal.last_index().is_some_and(|last| last > 0) {
         return Ok(());
     }
     let at = LogPosition { term: 0, node: founder, index: 1 };
-    let bytes = entry::encode(&entry::Entry { log_id: log_id(at), payload: EntryPayload::Membership(voters.into()) })?;
+    let bytes =
+        entry::encode(&entry::Entry { log_id: to_log_id(at), payload: EntryPayload::Membership(voters.into()) })?;
     write_durably(|done| wal.append(vec![WalEntry { index: at.index, bytes }], done))
 }
 
-fn write_durably(write: impl FnOnce(Done)) -> Result<(), Fault> {
+fn write_durably(write: impl FnOnce(CompletionCallback)) -> Result<(), Fault> {
     let (send, durable) = mpsc::sync_channel(1);
     // The send cannot fail: the receiver waits below for as long as the log can call this.
     write(Box::new(move |result| drop(send.send(result))));
@@ -109,8 +114,8 @@ pub(crate) fn replay_with_restores(
 ) -> Result<Option<u64>, Fault> {
     while let Some(RestoreEntry { at, batch, wanted }) = replay_until_restore(wal, machine)? {
         let Some(file) = snapshots.read_staged(&wanted.digest)? else { return Ok(Some(at.index)) };
-        let backup = Machines::restore_beside(&machine.reader(), options, file)?;
-        machine.apply_restore(wanted.only(), backup, at, &batch)?;
+        let backup = Machines::restore_with_shared_storage(&machine.reader(), options, file)?;
+        machine.apply_restore(wanted.single_namespace(), backup, at, &batch)?;
     }
     Ok(None)
 }
@@ -153,16 +158,16 @@ pub enum Replayed {
 /// If the entry cannot be decoded or applied.
 pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64>) -> Result<Replayed, Fault> {
     let entry = entry::decode(logged)?;
-    let at = position(&entry.log_id);
+    let at = to_position(&entry.log_id);
     match entry.payload {
-        EntryPayload::Blank => machine.note(at, None)?,
-        EntryPayload::Membership(members) => machine.note(at, Some(codec::encode(&members)?.into()))?,
+        EntryPayload::Blank => machine.apply_empty_entry(at, None)?,
+        EntryPayload::Membership(members) => machine.apply_empty_entry(at, Some(codec::encode(&members)?.into()))?,
         EntryPayload::Normal(batch) => {
             let batch: Batch = codec::decode("batch", &batch.bytes)?;
             if until_ms.is_some_and(|until_ms| batch.proposed_at_ms > until_ms) {
                 return Ok(Replayed::Later);
             }
-            if restores(&batch).is_some() {
+            if find_restore_target(&batch).is_some() {
                 return Ok(Replayed::Restores);
             }
             drop(machine.apply_entry(at, &batch)?);
@@ -181,7 +186,7 @@ pub fn is_restore(logged: &Bytes) -> bool {
 struct RestoreEntry {
     at: LogPosition,
     batch: Batch,
-    wanted: Wanted,
+    wanted: RestoreTarget,
 }
 
 impl RestoreEntry {
@@ -191,16 +196,16 @@ impl RestoreEntry {
         let entry = (logged.len() <= BYTES_MAX).then(|| entry::decode(logged))?.ok()?;
         let EntryPayload::Normal(batch) = entry.payload else { return None };
         let batch = codec::decode("batch", &batch.bytes).ok()?;
-        Some(Self { at: position(&entry.log_id), wanted: restores(&batch)?, batch })
+        Some(Self { at: to_position(&entry.log_id), wanted: find_restore_target(&batch)?, batch })
     }
 }
 
 /// Returns the digests of the backups that entries in the log refer to.
-pub(crate) fn find_restores(log: &LogStore) -> Result<Vec<Digest>, Fault> {
-    let [mut next, end] = [log.purged(), log.last()].map(|at| at.map_or(0, |at| at.index + 1));
+pub(crate) fn find_restore_digests(log: &LogStore) -> Result<Vec<Digest>, Fault> {
+    let [mut next, end] = [log.purged_position(), log.last_position()].map(|at| at.map_or(0, |at| at.index + 1));
     let mut digests = Vec::new();
     while next < end {
-        let entries = log.logged(next, end, limits::LOG_CACHE_BYTES)?;
+        let entries = log.read_raw_entries(next, end, limits::LOG_CACHE_BYTES)?;
         digests.extend(entries.iter().filter_map(|logged| Some(RestoreEntry::parse(&logged.bytes)?.wanted.digest)));
         next = entries.last().ok_or_else(|| Fault::Invariant(format!("entry {next} has left the log")))?.index + 1;
     }

@@ -7,7 +7,7 @@
 
 use crate::model::Fault;
 use crate::raft::protocol::message::Head;
-use crate::raft::snapshots::{Partial, Snapshots};
+use crate::raft::snapshots::{PartialSnapshot, Snapshots};
 use crate::storage::snapshot::{SnapshotImport, VerifiedImport};
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -50,28 +50,29 @@ impl Spool {
 impl Drop for Spool {
     fn drop(&mut self) {
         if let Some(import) = self.import.take().filter(|_| self.bytes > 0) {
-            *self.snapshots.partial().lock() = Some(Partial { digest: self.digest, bytes: self.bytes, import });
+            *self.snapshots.partial_snapshot().lock() =
+                Some(PartialSnapshot { digest: self.digest, bytes: self.bytes, import });
         }
     }
 }
 
 impl Snapshots {
     /// Opens the file that `head` announces, resuming a partial file if there is one.
-    pub(crate) async fn spool(self: &Arc<Self>, head: &Head) -> Result<Spool, Fault> {
-        let kept = self.partial().lock().take();
+    pub(crate) async fn open_spool(self: &Arc<Self>, head: &Head) -> Result<Spool, Fault> {
+        let kept = self.partial_snapshot().lock().take();
         let (digest, snapshots) = (head.digest, self.clone());
-        if let Some(Partial { bytes, import, .. }) =
+        if let Some(PartialSnapshot { bytes, import, .. }) =
             kept.filter(|kept| kept.digest == digest && kept.bytes <= head.bytes)
         {
             return Ok(Spool { snapshots, digest, bytes, import: Some(import) });
         }
         let store = self.store().clone();
-        let import = self.blocking(move || store.import()).await?;
+        let import = self.run_blocking(move || store.import()).await?;
         Ok(Spool { snapshots, digest, bytes: 0, import: Some(import) })
     }
 
     /// Receives the rest of the file and verifies all of it. Does not publish it.
-    pub(crate) async fn receive(
+    pub(crate) async fn receive_and_verify(
         self: &Arc<Self>,
         head: &Head,
         mut spool: Spool,
@@ -83,10 +84,10 @@ impl Snapshots {
                 let detail = format!("it broke off after {} of {bytes_max} bytes, which are kept", spool.bytes);
                 return Err(Fault::corrupt("received snapshot", detail));
             };
-            spool = self.blocking(move || spool.write(&piece, bytes_max).map(|()| spool)).await?;
+            spool = self.run_blocking(move || spool.write(&piece, bytes_max).map(|()| spool)).await?;
         }
-        let verified = self.background(move || spool.verify()).await?;
-        if head.purpose.staged_for().is_none() {
+        let verified = self.run_low_priority(move || spool.verify()).await?;
+        if head.purpose.staged_namespace().is_none() {
             self.check_received(verified.summary(), head)?;
         }
         Ok(Box::new(verified))

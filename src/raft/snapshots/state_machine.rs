@@ -1,13 +1,13 @@
 //! The state machine as openraft sees it: applies what is committed, builds and installs snapshots.
 
-use crate::machine::Away;
+use crate::machine::DetachedEntry;
 use crate::model::{Fault, codec};
-use crate::raft::protocol::types::{LogId, Payload, StoredMembership, Types, log_id, position};
+use crate::raft::protocol::types::{LogId, Payload, StoredMembership, Types, to_log_id, to_position};
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::builder::Builder;
-use crate::raft::snapshots::stored::Stored;
+use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::state::applier::{Applier, Step};
-use crate::raft::state::restored::membership_of;
+use crate::raft::state::restored::decode_membership;
 use crate::storage::mutant::Mutant;
 use futures_util::{Stream, StreamExt};
 use openraft::EntryPayload;
@@ -16,7 +16,7 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use std::io;
 use std::sync::Arc;
 
-pub(crate) type Core = openraft::Raft<Types, StateMachine>;
+pub(crate) type RaftNode = openraft::Raft<Types, StateMachine>;
 
 /// Our implementation of openraft's `RaftStateMachine`.
 #[derive(Debug)]
@@ -27,20 +27,21 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     fn apply_entry(&self, at: &LogId, payload: &Payload) -> Result<Step, Fault> {
-        let at = position(at);
+        let at = to_position(at);
         match payload {
             EntryPayload::Normal(batch) => self.applier.apply_batch(at, &batch.bytes),
-            EntryPayload::Blank => self.applier.note(at, None),
-            EntryPayload::Membership(membership) => self.applier.note(at, Some(codec::encode(membership)?)),
+            EntryPayload::Blank => self.applier.apply_raft_entry(at, None),
+            EntryPayload::Membership(membership) => self.applier.apply_raft_entry(at, Some(codec::encode(membership)?)),
         }
     }
 
     /// Applies one namespace's long command on another thread, so that entries of other namespaces can be applied
     /// meanwhile.
-    fn apply_away(&self, away: Away, responder: Option<ApplyResponder<Types>>) {
+    fn spawn_long_command(&self, away: DetachedEntry, responder: Option<ApplyResponder<Types>>) {
         let (applier, tasks) = (self.applier.clone(), self.snapshots.tasks.clone());
         tasks.clone().spawn("long command", async move {
-            let applied = tasks.blocking(move || applier.apply_away(away).map_err(|fault| applier.fail(fault)));
+            let applied = tasks
+                .run_blocking(move || applier.apply_long_command(away).map_err(|fault| applier.report_fatal(fault)));
             // After a fault or a panic, its handler has already ended the process.
             if let (Some(Ok(outcomes)), Some(responder)) = (applied.await, responder) {
                 responder.send(outcomes);
@@ -48,18 +49,18 @@ impl StateMachine {
         });
     }
 
-    fn state(&self) -> Result<(Option<LogId>, StoredMembership), Fault> {
-        let machine = self.applier.machine();
-        Ok((machine.applied().map(log_id), membership_of(&machine)?))
+    fn read_applied_state(&self) -> Result<(Option<LogId>, StoredMembership), Fault> {
+        let machine = self.applier.lock_machines();
+        Ok((machine.applied().map(to_log_id), decode_membership(&machine)?))
     }
 }
 
 impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotData = Stored;
+    type SnapshotData = SnapshotHandle;
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        self.state().map_err(|fault| self.applier.fail(fault))
+        self.read_applied_state().map_err(|fault| self.applier.report_fatal(fault))
     }
 
     async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
@@ -68,20 +69,20 @@ impl RaftStateMachine<Types> for StateMachine {
     {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
-            if self.applier.planted() == Some(Mutant::AppliedAheadOfData) {
-                self.applier.progress.send_modify(|progress| progress.applied = Some(position(&entry.log_id)));
+            if self.applier.active_mutant() == Some(Mutant::AppliedAheadOfData) {
+                self.applier.progress.send_modify(|progress| progress.applied = Some(to_position(&entry.log_id)));
                 tokio::task::yield_now().await;
             }
-            if self.applier.planted() != Some(Mutant::ApplyAheadOfFlush) {
-                self.applier.flushed.covers(entry.log_id.index).await;
+            if self.applier.active_mutant() != Some(Mutant::ApplyAheadOfFlush) {
+                self.applier.flush_tracker.wait_for_index(entry.log_id.index).await;
             }
             loop {
-                self.applier.allowed(entry.log_id.index).await;
+                self.applier.wait_until_allowed(entry.log_id.index).await;
                 let step = self.apply_entry(&entry.log_id, &entry.payload);
-                let step = step.map_err(|fault| self.applier.fail(fault))?;
+                let step = step.map_err(|fault| self.applier.report_fatal(fault))?;
                 if let Step::Restored(digest, _) = step {
-                    self.snapshots.note_activated(digest, entry.log_id.index);
-                    self.snapshots.soon();
+                    self.snapshots.record_activation(digest, entry.log_id.index);
+                    self.snapshots.request_snapshot();
                 }
                 match step {
                     Step::Done(outcomes) | Step::Restored(_, outcomes) => {
@@ -90,40 +91,44 @@ impl RaftStateMachine<Types> for StateMachine {
                         }
                         break;
                     }
-                    Step::Away(away) => {
-                        self.apply_away(*away, responder);
+                    Step::LongCommand(away) => {
+                        self.spawn_long_command(*away, responder);
                         break;
                     }
-                    Step::Wait => {}
-                    Step::WaitForBack => self.applier.all_back().await,
-                    Step::Load(wanted) => {
-                        let loaded = self.snapshots.prepare_for_apply(&self.applier, wanted).await;
-                        loaded.map_err(|fault| self.applier.fail(fault))?;
+                    Step::WaitForLimit => {}
+                    Step::WaitForLongCommand => self.applier.wait_for_long_commands().await,
+                    Step::LoadBackup(wanted) => {
+                        let loaded = self.snapshots.wait_for_backup_and_load(&self.applier, wanted).await;
+                        loaded.map_err(|fault| self.applier.report_fatal(fault))?;
                     }
                 }
             }
         }
-        self.snapshots.consider();
+        self.snapshots.request_snapshot_if_due();
         Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        self.applier.all_back().await;
-        match self.snapshots.builder(&self.applier) {
+        self.applier.wait_for_long_commands().await;
+        match self.snapshots.new_builder(&self.applier) {
             Ok(builder) => builder,
             Err(fault) => {
-                drop(self.applier.fail(fault));
-                self.snapshots.no_builder(&self.applier)
+                drop(self.applier.report_fatal(fault));
+                self.snapshots.new_noop_builder(&self.applier)
             }
         }
     }
 
-    async fn install_snapshot(&mut self, meta: &SnapshotMetaOf<Types>, stored: Stored) -> Result<(), io::Error> {
-        self.applier.all_back().await;
-        self.snapshots.install(&self.applier, meta, stored).await.map_err(|fault| self.applier.fail(fault))
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMetaOf<Types>,
+        stored: SnapshotHandle,
+    ) -> Result<(), io::Error> {
+        self.applier.wait_for_long_commands().await;
+        self.snapshots.install(&self.applier, meta, stored).await.map_err(|fault| self.applier.report_fatal(fault))
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<Types, Stored>>, io::Error> {
-        Ok(self.snapshots.current())
+    async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotOf<Types, SnapshotHandle>>, io::Error> {
+        Ok(self.snapshots.newest_snapshot())
     }
 }

@@ -17,11 +17,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// A fresh snapshot is written before sending if the log has grown by more than the snapshot threshold divided by this.
-const SENT_TAIL_PART: u64 = 8;
+const STALE_THRESHOLD_DIVISOR: u64 = 8;
 
 /// The handle to a snapshot file that openraft holds.
 #[derive(Clone)]
-pub(crate) enum Stored {
+pub(crate) enum SnapshotHandle {
     /// A snapshot in this member's store.
     Local {
         stored: SnapshotSummary,
@@ -38,7 +38,7 @@ pub(crate) enum Stored {
     Nothing,
 }
 
-impl fmt::Debug for Stored {
+impl fmt::Debug for SnapshotHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Local { stored, .. } => write!(f, "{:?}", stored.meta.last),
@@ -55,9 +55,9 @@ enum Source {
     Staged(Digest),
 }
 
-impl Stored {
+impl SnapshotHandle {
     /// Returns the file's digest and length, if it is a local snapshot or a staged backup.
-    pub(crate) fn digest(&self) -> Option<([u8; 32], u64)> {
+    pub(crate) fn digest_and_size(&self) -> Option<([u8; 32], u64)> {
         match self {
             Self::Local { stored, .. } => Some((stored.digest, stored.file_bytes)),
             Self::Staged { digest, bytes, .. } => Some((*digest, *bytes)),
@@ -67,23 +67,24 @@ impl Stored {
 
     /// Whether the log has grown so much since this snapshot that a fresh one should be sent. Applying those entries
     /// takes the receiver many times longer than loading the same data from a snapshot.
-    pub(crate) fn lacks_much(&self) -> bool {
+    pub(crate) fn is_too_stale_to_send(&self) -> bool {
         let Self::Local { snapshots, .. } = self else { return false };
         !snapshots.suspect.load(Ordering::SeqCst)
-            && snapshots.tail.bytes() > snapshots.tail_max.load(Ordering::Relaxed) / SENT_TAIL_PART
+            && snapshots.tail.bytes_not_in_snapshot()
+                > snapshots.threshold_bytes.load(Ordering::Relaxed) / STALE_THRESHOLD_DIVISOR
     }
 
     /// Requests a fresh snapshot and waits a limited time for it.
-    pub(crate) async fn renew(&self) {
+    pub(crate) async fn request_newer_and_wait(&self) {
         if let Self::Local { stored, snapshots } = self {
-            snapshots.renew(stored.meta.last).await;
+            snapshots.request_newer_and_wait(stored.meta.last).await;
         }
     }
 
     /// Streams the file's bytes from `offset` on. On an error the stream ends early, which the receiver detects.
-    pub(crate) fn pieces(self, offset: u64) -> BoxStream<'static, Bytes> {
+    pub(crate) fn into_chunks(self, offset: u64) -> BoxStream<'static, Bytes> {
         let (snapshots, opened) = match self {
-            Self::Local { stored, snapshots } => (snapshots, Source::Snapshot(SnapshotId::of(&stored.meta))),
+            Self::Local { stored, snapshots } => (snapshots, Source::Snapshot(SnapshotId::from_meta(&stored.meta))),
             Self::Staged { digest, snapshots, .. } => (snapshots, Source::Staged(digest)),
             Self::Received(_) | Self::Nothing => return stream::empty().boxed(),
         };
@@ -91,8 +92,8 @@ impl Stored {
             let store = snapshots.store.clone();
             let open = move || {
                 let mut raw = match opened {
-                    Source::Snapshot(id) => store.raw(id)?,
-                    Source::Staged(digest) => match store.raw_staged(&digest)? {
+                    Source::Snapshot(id) => store.read_raw(id)?,
+                    Source::Staged(digest) => match store.read_staged_raw(&digest)? {
                         Some(raw) => raw,
                         None => return Err(Fault::Invariant("a staged backup is gone".into())),
                     },
@@ -100,12 +101,12 @@ impl Stored {
                 raw.seek(offset);
                 Ok(raw)
             };
-            let raw = snapshots.blocking(open).await;
+            let raw = snapshots.run_blocking(open).await;
             raw.inspect_err(|fault| tracing::warn!(%fault, "snapshot cannot be sent")).ok().map(|raw| (raw, snapshots))
         };
         let next = |state: Option<(RawSnapshot, Arc<Snapshots>)>| async move {
             let (mut raw, snapshots) = state?;
-            let (piece, raw) = snapshots.blocking(move || Ok((raw.next().transpose()?, raw))).await.ok()?;
+            let (piece, raw) = snapshots.run_blocking(move || Ok((raw.next().transpose()?, raw))).await.ok()?;
             piece.map(|piece| (piece, Some((raw, snapshots))))
         };
         stream::once(begin).flat_map(move |state| stream::unfold(state, next)).boxed()
@@ -114,9 +115,12 @@ impl Stored {
 
 impl Snapshots {
     /// The newest snapshot, for sending.
-    pub(crate) fn current(self: &Arc<Self>) -> Option<SnapshotOf<Types, Stored>> {
+    pub(crate) fn newest_snapshot(self: &Arc<Self>) -> Option<SnapshotOf<Types, SnapshotHandle>> {
         let local = self.current.lock().clone()?;
-        Some(Snapshot { meta: local.meta, snapshot: Stored::Local { stored: local.stored, snapshots: self.clone() } })
+        Some(Snapshot {
+            meta: local.meta,
+            snapshot: SnapshotHandle::Local { stored: local.summary, snapshots: self.clone() },
+        })
     }
 
     /// Publishes a received snapshot and replaces the state machine with its contents.
@@ -124,18 +128,18 @@ impl Snapshots {
         self: &Arc<Self>,
         applier: &Arc<Applier>,
         meta: &Meta,
-        stored: Stored,
+        stored: SnapshotHandle,
     ) -> Result<(), Fault> {
-        let Stored::Received(import) = stored else {
+        let SnapshotHandle::Received(import) = stored else {
             return Err(Fault::Invariant("only a received snapshot can be installed".into()));
         };
-        applier.flushed.settled().await;
+        applier.flush_tracker.wait_for_all().await;
         let this = self.clone();
         // The store will serve requests later, so create it at normal priority and not on the background thread.
-        let store = self.blocking(move || this.new_store()).await?;
+        let store = self.run_blocking(move || this.new_block_store()).await?;
         let (this, expected) = (self.clone(), meta.clone());
-        let loading = self.background(move || {
-            let (restored, local) = this.restore(import.summary().clone(), import.read()?, store)?;
+        let loading = self.run_low_priority(move || {
+            let (restored, local) = this.restore_from_file(import.summary().clone(), import.read()?, store)?;
             if local.meta != expected {
                 return Err(Fault::corrupt("received snapshot", "it is not what the leader said it is"));
             }
@@ -144,10 +148,10 @@ impl Snapshots {
         });
         let (restored, local) = loading.await?;
         let (this, of) = (self.clone(), applier.clone());
-        self.blocking(move || {
-            of.replace(restored);
+        self.run_blocking(move || {
+            of.replace_state(restored);
             let at = local.meta.last_log_id.map_or(0, |last| last.index);
-            this.published(local);
+            this.set_newest(local);
             tracing::info!(at, "brought up to the others by a snapshot");
             Ok(())
         })

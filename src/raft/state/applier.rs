@@ -4,15 +4,15 @@
 //! Invariants: state never runs ahead of the log on this disk; entries are applied once and in order; every responder
 //! gets a response; a fault ends the process through the `fatal` handler. It must not know what a command means.
 
-use crate::env::{Clock, unhurried};
-use crate::machine::{AppliedEntry, Away, Changes, Machine, Machines, Reader, Readers, concerns};
+use crate::env::{Clock, block_in_place_if};
+use crate::machine::{AppliedEntry, Changes, DetachedEntry, Machine, Machines, Reader, Readers, affects_namespace};
 use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Op, Revision, codec, limits};
-use crate::raft::log::flushed::Flushed;
-use crate::raft::log::store::io_error;
+use crate::raft::log::flushed::FlushTracker;
+use crate::raft::log::store::to_io_error;
 use crate::raft::protocol::types::Outcomes;
-use crate::raft::state::marks::Marks;
-use crate::raft::state::restored::{Digest, Prepared, Restored, Wanted, restores};
-use crate::raft::state::tail::Tail;
+use crate::raft::state::marks::HashHistory;
+use crate::raft::state::restored::{Digest, PreparedBackup, RestoreTarget, Restored, find_restore_target};
+use crate::raft::state::tail::LogTail;
 use crate::storage::Fatal;
 use crate::storage::blocks::BlockStore;
 use crate::storage::mutant::Mutant;
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 /// With more bytes than this in the write-behind queue, applying is expected to block.
-const PENDING_BYTES_CROWDED: u64 = limits::WRITE_BEHIND_BYTES_MAX as u64 / 2;
+const PENDING_BYTES_HIGH: u64 = limits::WRITE_BEHIND_BYTES_MAX as u64 / 2;
 
 /// Receives the changes that apply makes, for the watch hubs and the lessor.
 pub trait Publisher: Debug + Send + Sync + 'static {
@@ -65,13 +65,13 @@ impl Progress {
 pub(crate) enum Step {
     Done(Outcomes),
     /// The entry is beyond the limit that a repair has set.
-    Wait,
+    WaitForLimit,
     /// The entry must wait until a namespace has finished its long command.
-    WaitForBack,
+    WaitForLongCommand,
     /// The entry is a long command, to be applied on another thread.
-    Away(Box<Away>),
+    LongCommand(Box<DetachedEntry>),
     /// This backup must be loaded first.
-    Load(Wanted),
+    LoadBackup(RestoreTarget),
     /// The entry has restored this backup.
     Restored(Digest, Outcomes),
 }
@@ -81,17 +81,17 @@ pub(crate) struct Applier {
     machine: Mutex<Machines>,
     readers: Readers,
     /// The namespace that is applying a long command on another thread, if any.
-    away: watch::Sender<Option<NamespaceId>>,
+    detached_namespace: watch::Sender<Option<NamespaceId>>,
     /// Stores that were deleted or replaced. Dropping them takes a while, so the trimmer does it.
     retired: Mutex<Vec<Machine>>,
     pub(crate) progress: watch::Sender<Progress>,
-    tail: Arc<Tail>,
-    marks: Marks,
+    tail: Arc<LogTail>,
+    hash_history: HashHistory,
     /// Entries beyond this index wait.
-    limit: watch::Sender<u64>,
+    index_limit: watch::Sender<u64>,
     /// A loaded backup, ready for a log entry to activate it.
-    pub(crate) prepared: Mutex<Prepared>,
-    pub(crate) flushed: Arc<Flushed>,
+    pub(crate) prepared: Mutex<PreparedBackup>,
+    pub(crate) flush_tracker: Arc<FlushTracker>,
     #[cfg_attr(not(any(test, debug_assertions)), expect(dead_code, reason = "no bug is planted in this build"))]
     mutant: Option<Mutant>,
     /// The block store under the machine.
@@ -109,8 +109,8 @@ impl Debug for Applier {
 }
 
 pub(crate) struct ApplierOptions {
-    pub(crate) flushed: Arc<Flushed>,
-    pub(crate) tail: Arc<Tail>,
+    pub(crate) flush_tracker: Arc<FlushTracker>,
+    pub(crate) tail: Arc<LogTail>,
     pub(crate) mutant: Option<Mutant>,
     pub(crate) publisher: Arc<dyn Publisher>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -121,23 +121,23 @@ pub(crate) struct ApplierOptions {
 impl Applier {
     pub(crate) fn new(restored: Restored, options: ApplierOptions) -> Self {
         let Restored { machine, store } = restored;
-        let ApplierOptions { flushed, tail, mutant, publisher, clock, metrics, fatal } = options;
+        let ApplierOptions { flush_tracker: flushed, tail, mutant, publisher, clock, metrics, fatal } = options;
         let readers = machine.readers();
-        let progress = measure_progress(&machine, &readers);
+        let progress = measure_applied_progress(&machine, &readers);
         notify_replaced(&*publisher, &readers);
-        let marks = Marks::default();
-        marks.begin(machine.applied(), machine.state_hash());
+        let marks = HashHistory::default();
+        marks.reset(machine.applied(), machine.state_hash());
         Self {
             machine: Mutex::new(machine),
             readers,
-            away: watch::Sender::new(None),
+            detached_namespace: watch::Sender::new(None),
             retired: Mutex::default(),
             progress: watch::Sender::new(progress),
             tail,
-            marks,
-            limit: watch::Sender::new(u64::MAX),
+            hash_history: marks,
+            index_limit: watch::Sender::new(u64::MAX),
             prepared: Mutex::new(None),
-            flushed,
+            flush_tracker: flushed,
             mutant,
             store: ArcSwap::new(store),
             publisher,
@@ -148,29 +148,29 @@ impl Applier {
     }
 
     #[cfg(any(test, debug_assertions))]
-    pub(crate) fn planted(&self) -> Option<Mutant> {
+    pub(crate) fn active_mutant(&self) -> Option<Mutant> {
         self.mutant
     }
 
     #[cfg(not(any(test, debug_assertions)))]
     #[expect(clippy::unused_self, reason = "the same call in both builds")]
-    pub(crate) const fn planted(&self) -> Option<Mutant> {
+    pub(crate) const fn active_mutant(&self) -> Option<Mutant> {
         None
     }
 
-    pub(crate) fn machine(&self) -> MutexGuard<'_, Machines> {
+    pub(crate) fn lock_machines(&self) -> MutexGuard<'_, Machines> {
         self.machine.lock()
     }
 
-    pub(crate) fn reader(&self) -> Reader {
-        self.readers.root().clone()
+    pub(crate) fn default_reader(&self) -> Reader {
+        self.readers.default_reader().clone()
     }
 
     pub(crate) fn readers(&self) -> &Readers {
         &self.readers
     }
 
-    pub(crate) fn drop_retired(&self) {
+    pub(crate) fn drop_retired_stores(&self) {
         let retired = std::mem::take(&mut *self.retired.lock());
         drop(retired);
     }
@@ -179,69 +179,69 @@ impl Applier {
         *self.progress.borrow()
     }
 
-    pub(crate) fn watch(&self) -> watch::Receiver<Progress> {
+    pub(crate) fn watch_progress(&self) -> watch::Receiver<Progress> {
         self.progress.subscribe()
     }
 
-    pub(crate) fn marks(&self) -> &Marks {
-        &self.marks
+    pub(crate) fn hash_history(&self) -> &HashHistory {
+        &self.hash_history
     }
 
     /// Pauses applying, and returns the index of the last applied entry.
-    pub(crate) fn hold(&self) -> u64 {
+    pub(crate) fn pause(&self) -> u64 {
         let machine = self.machine.lock();
         let applied = machine.applied().map_or(0, |at| at.index);
-        self.limit.send_replace(applied);
+        self.index_limit.send_replace(applied);
         applied
     }
 
-    pub(crate) fn allow_up_to(&self, index: u64) {
-        self.limit.send_replace(index);
+    pub(crate) fn resume_up_to(&self, index: u64) {
+        self.index_limit.send_replace(index);
     }
 
-    pub(crate) fn allow_all(&self) {
-        self.limit.send_replace(u64::MAX);
+    pub(crate) fn resume(&self) {
+        self.index_limit.send_replace(u64::MAX);
     }
 
-    pub(crate) async fn allowed(&self, index: u64) {
-        if *self.limit.borrow() >= index {
+    pub(crate) async fn wait_until_allowed(&self, index: u64) {
+        if *self.index_limit.borrow() >= index {
             return;
         }
         // This cannot fail, because `self` owns the sender.
-        drop(self.limit.subscribe().wait_for(|limit| *limit >= index).await);
+        drop(self.index_limit.subscribe().wait_for(|limit| *limit >= index).await);
     }
 
     /// Waits until this namespace has finished its long command, if it is applying one.
-    pub(crate) async fn back(&self, namespace: NamespaceId) {
-        self.until(|away| *away != Some(namespace)).await;
+    pub(crate) async fn wait_for_long_command_in(&self, namespace: NamespaceId) {
+        self.wait_for_detached_state(|away| *away != Some(namespace)).await;
     }
 
     /// Waits until no namespace is applying a long command.
-    pub(crate) async fn all_back(&self) {
-        self.until(Option::is_none).await;
+    pub(crate) async fn wait_for_long_commands(&self) {
+        self.wait_for_detached_state(Option::is_none).await;
     }
 
-    async fn until(&self, holds: impl Fn(&Option<NamespaceId>) -> bool) {
-        if !holds(&self.away.borrow()) {
+    async fn wait_for_detached_state(&self, holds: impl Fn(&Option<NamespaceId>) -> bool) {
+        if !holds(&self.detached_namespace.borrow()) {
             // This cannot fail, because `self` owns the sender.
-            drop(self.away.subscribe().wait_for(holds).await);
+            drop(self.detached_namespace.subscribe().wait_for(holds).await);
         }
     }
 
-    pub(crate) fn is_away(&self, namespace: NamespaceId) -> bool {
-        *self.away.borrow() == Some(namespace)
+    pub(crate) fn is_applying_long_command(&self, namespace: NamespaceId) -> bool {
+        *self.detached_namespace.borrow() == Some(namespace)
     }
 
     /// Records the state hash at `at`. The hash covers all namespaces, so it is skipped while one is applying a long
     /// command.
-    fn mark(&self, at: LogPosition, machine: &Machines) {
-        if self.away.borrow().is_none() {
-            self.marks.note(at, machine.state_hash());
+    fn record_state_hash(&self, at: LogPosition, machine: &Machines) {
+        if self.detached_namespace.borrow().is_none() {
+            self.hash_history.record(at, machine.state_hash());
         }
     }
 
     /// Applies the long command of a detached namespace, notifies the watchers and reattaches the namespace.
-    pub(crate) fn apply_away(&self, away: Away) -> Result<Outcomes, Fault> {
+    pub(crate) fn apply_long_command(&self, away: DetachedEntry) -> Result<Outcomes, Fault> {
         let begun = self.clock.monotonic();
         let mut back = away.apply()?;
         let took = self.clock.monotonic().saturating_sub(begun);
@@ -250,11 +250,11 @@ impl Applier {
         // Watchers must be notified before anything else is applied to that store.
         self.publisher.notify(&back.told);
         let mut machine = self.machine.lock();
-        let changes = machine.take_back(back);
+        let changes = machine.reattach(back);
         self.update_progress(&machine);
-        self.away.send_replace(None);
+        self.detached_namespace.send_replace(None);
         if let Some(at) = machine.applied() {
-            self.mark(at, &machine);
+            self.record_state_hash(at, &machine);
         }
         // Dropping many events takes a while, so release the lock first.
         drop(machine);
@@ -263,129 +263,129 @@ impl Applier {
     }
 
     /// Returns the block store that holds the state machines.
-    pub(crate) fn store(&self) -> Arc<BlockStore> {
+    pub(crate) fn block_store(&self) -> Arc<BlockStore> {
         self.store.load_full()
     }
 
     /// Replaces the machine by one restored from a snapshot.
-    pub(crate) fn replace(&self, restored: Restored) {
+    pub(crate) fn replace_state(&self, restored: Restored) {
         let current = self.machine.lock();
-        self.replace_locked(current, restored);
+        self.replace_state_locked(current, restored);
     }
 
-    /// Like `replace`, but only if `at` is the last applied entry. Returns whether it was.
-    pub(crate) fn replace_at(&self, at: LogPosition, restored: Restored) -> bool {
+    /// Like `replace_state`, but only if `at` is the last applied entry. Returns whether it was.
+    pub(crate) fn replace_state_if_at(&self, at: LogPosition, restored: Restored) -> bool {
         let current = self.machine.lock();
         let fits = current.applied() == Some(at);
         if fits {
-            self.replace_locked(current, restored);
+            self.replace_state_locked(current, restored);
         }
         fits
     }
 
-    fn replace_locked(&self, mut current: MutexGuard<'_, Machines>, restored: Restored) {
+    fn replace_state_locked(&self, mut current: MutexGuard<'_, Machines>, restored: Restored) {
         let Restored { machine, store } = restored;
         self.store.store(store);
         let former = self.readers.ids();
         current.install(machine);
-        self.marks.begin(current.applied(), current.state_hash());
+        self.hash_history.reset(current.applied(), current.state_hash());
         notify_replaced(&*self.publisher, &self.readers);
         former.into_iter().for_each(|id| self.notify_if_deleted(id));
-        self.tail.forget();
+        self.tail.reset();
         self.update_progress(&current);
     }
 
     /// Reports a fault to the `fatal` handler, which normally ends the process. The returned error stops Raft in any
     /// case.
-    pub(crate) fn fail(&self, fault: Fault) -> io::Error {
+    pub(crate) fn report_fatal(&self, fault: Fault) -> io::Error {
         (self.fatal)(&fault);
-        io_error(fault)
+        to_io_error(fault)
     }
 
-    pub(crate) fn is_prepared(&self, wanted: &Wanted) -> bool {
+    pub(crate) fn is_backup_prepared(&self, wanted: &RestoreTarget) -> bool {
         self.prepared.lock().as_ref().is_some_and(|(prepared, _)| prepared == wanted)
     }
 
-    pub(crate) fn prepare(&self, wanted: Wanted, restored: Restored) {
+    pub(crate) fn set_prepared_backup(&self, wanted: RestoreTarget, restored: Restored) {
         *self.prepared.lock() = Some((wanted, restored));
     }
 
-    pub(crate) fn forget_prepared(&self, digest: &Digest) {
+    pub(crate) fn discard_prepared_backup(&self, digest: &Digest) {
         self.prepared.lock().take_if(|(prepared, _)| prepared.digest == *digest);
     }
 
-    fn apply_restore(&self, at: LogPosition, batch: &Batch, wanted: Wanted) -> Result<Step, Fault> {
+    fn apply_restore(&self, at: LogPosition, batch: &Batch, wanted: RestoreTarget) -> Result<Step, Fault> {
         let mut current = self.machine.lock();
-        if *self.limit.borrow() < at.index {
-            return Ok(Step::Wait);
+        if *self.index_limit.borrow() < at.index {
+            return Ok(Step::WaitForLimit);
         }
-        if self.away.borrow().is_some() {
-            return Ok(Step::WaitForBack);
+        if self.detached_namespace.borrow().is_some() {
+            return Ok(Step::WaitForLongCommand);
         }
         let prepared = self.prepared.lock().take_if(|(prepared, _)| *prepared == wanted);
-        let Some((_, Restored { machine, store })) = prepared else { return Ok(Step::Load(wanted)) };
-        let only = wanted.only();
+        let Some((_, Restored { machine, store })) = prepared else { return Ok(Step::LoadBackup(wanted)) };
+        let only = wanted.single_namespace();
         let mut applied = current.apply_restore(only, machine, at, batch)?;
-        self.mark(at, &current);
+        self.record_state_hash(at, &current);
         if let Some(namespace) = only {
             tracing::info!(namespace, "restored a namespace from a backup");
         } else {
             self.store.store(store);
-            self.tail.forget();
-            tracing::info!(revision = self.reader().view().revision(), "restored the state from a backup");
+            self.tail.reset();
+            tracing::info!(revision = self.default_reader().view().revision(), "restored the state from a backup");
         }
-        self.publish(current, &mut applied);
+        self.publish_changes(current, &mut applied);
         Ok(Step::Restored(wanted.digest, Outcomes(applied.outcomes)))
     }
 
     pub(crate) fn apply_batch(&self, at: LogPosition, bytes: &[u8]) -> Result<Step, Fault> {
         let mut batch: Batch = codec::decode("batch", bytes)?;
-        if self.planted() == Some(Mutant::FlipStateByte) {
-            flip(&mut batch);
+        if self.active_mutant() == Some(Mutant::FlipStateByte) {
+            corrupt_put_values(&mut batch);
         }
-        if let Some(wanted) = restores(&batch) {
+        if let Some(wanted) = find_restore_target(&batch) {
             return self.apply_restore(at, &batch, wanted);
         }
         // Applying waits for the engine when the write-behind queue is full.
-        let crowded = self.store.load().stats().pending_bytes > PENDING_BYTES_CROWDED;
-        let brief = batch.proposals.iter().all(|proposal| proposal.command.is_brief());
-        unhurried(crowded || !brief, || self.apply_decoded(at, &batch, bytes.len()))
+        let crowded = self.store.load().stats().pending_bytes > PENDING_BYTES_HIGH;
+        let brief = batch.proposals.iter().all(|proposal| proposal.command.touches_only_single_keys());
+        block_in_place_if(crowded || !brief, || self.apply_decoded(at, &batch, bytes.len()))
     }
 
     fn apply_decoded(&self, at: LogPosition, batch: &Batch, bytes: usize) -> Result<Step, Fault> {
         let begun = self.clock.monotonic();
         let mut machine = self.machine.lock();
-        if *self.limit.borrow() < at.index {
-            return Ok(Step::Wait);
+        if *self.index_limit.borrow() < at.index {
+            return Ok(Step::WaitForLimit);
         }
-        let away = *self.away.borrow();
-        if away.is_some_and(|away| concerns(batch, away)) {
-            return Ok(Step::WaitForBack);
+        let away = *self.detached_namespace.borrow();
+        if away.is_some_and(|away| affects_namespace(batch, away)) {
+            return Ok(Step::WaitForLongCommand);
         }
         if let [proposal] = &*batch.proposals
-            && self.readers.is_long(&proposal.command)
+            && self.readers.is_slow_command(&proposal.command)
         {
             if away.is_some() {
-                return Ok(Step::WaitForBack);
+                return Ok(Step::WaitForLongCommand);
             }
             if let Some(away) = machine.detach(at, batch)? {
-                self.away.send_replace(Some(away.namespace()));
-                self.tail.grow(bytes);
+                self.detached_namespace.send_replace(Some(away.namespace()));
+                self.tail.add_bytes(bytes);
                 self.update_progress(&machine);
-                return Ok(Step::Away(Box::new(away)));
+                return Ok(Step::LongCommand(Box::new(away)));
             }
         }
         let mut applied = machine.apply_entry(at, batch)?;
-        self.mark(at, &machine);
+        self.record_state_hash(at, &machine);
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
-        self.tail.grow(bytes);
-        self.publish(machine, &mut applied);
+        self.tail.add_bytes(bytes);
+        self.publish_changes(machine, &mut applied);
         Ok(Step::Done(Outcomes(applied.outcomes)))
     }
 
     /// Notifies watchers, the lessor and waiting reads of an applied entry, and then unlocks the machine.
-    fn publish(&self, machine: MutexGuard<'_, Machines>, applied: &mut AppliedEntry) {
+    fn publish_changes(&self, machine: MutexGuard<'_, Machines>, applied: &mut AppliedEntry) {
         applied.changes.iter().for_each(|changes| self.publisher.notify(changes));
         for (namespace, store) in applied.retired.drain(..) {
             self.notify_if_deleted(namespace);
@@ -402,23 +402,23 @@ impl Applier {
 
     /// Must be called with the machine locked, because a long command reports its progress from another thread.
     fn update_progress(&self, machine: &Machines) {
-        self.progress.send_replace(measure_progress(machine, &self.readers));
+        self.progress.send_replace(measure_applied_progress(machine, &self.readers));
     }
 
-    pub(crate) fn note(&self, at: LogPosition, membership: Option<Vec<u8>>) -> Result<Step, Fault> {
+    pub(crate) fn apply_raft_entry(&self, at: LogPosition, membership: Option<Vec<u8>>) -> Result<Step, Fault> {
         let mut machine = self.machine.lock();
-        if *self.limit.borrow() < at.index {
-            return Ok(Step::Wait);
+        if *self.index_limit.borrow() < at.index {
+            return Ok(Step::WaitForLimit);
         }
-        machine.note(at, membership.map(Into::into))?;
-        self.mark(at, &machine);
+        machine.apply_empty_entry(at, membership.map(Into::into))?;
+        self.record_state_hash(at, &machine);
         self.update_progress(&machine);
         Ok(Step::Done(Outcomes::default()))
     }
 }
 
 /// A planted bug: corrupts values, so that this member applies something other than what was proposed.
-fn flip(batch: &mut Batch) {
+fn corrupt_put_values(batch: &mut Batch) {
     for proposal in &mut batch.proposals {
         let Command::Txn(txn) = &mut proposal.command else { continue };
         for op in &mut txn.success {
@@ -432,12 +432,16 @@ fn flip(batch: &mut Batch) {
     }
 }
 
-fn measure_progress(machine: &Machines, readers: &Readers) -> Progress {
-    Progress { applied: machine.applied(), revision: readers.root().view().revision(), now_ms: machine.now_ms() }
+fn measure_applied_progress(machine: &Machines, readers: &Readers) -> Progress {
+    Progress {
+        applied: machine.applied(),
+        revision: readers.default_reader().view().revision(),
+        now_ms: machine.now_ms(),
+    }
 }
 
 fn notify_replaced(publisher: &dyn Publisher, readers: &Readers) {
     for (namespace, reader) in readers.all().iter() {
-        publisher.notify(&Changes { replaced_at: Some(reader.view().revision()), ..Changes::none(*namespace) });
+        publisher.notify(&Changes { replaced_at: Some(reader.view().revision()), ..Changes::empty(*namespace) });
     }
 }

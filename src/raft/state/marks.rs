@@ -6,19 +6,19 @@ use std::collections::VecDeque;
 
 /// A bounded list of the state hash after each recent entry.
 #[derive(Debug, Default)]
-pub(crate) struct Marks(Mutex<VecDeque<(LogPosition, u128)>>);
+pub(crate) struct HashHistory(Mutex<VecDeque<(LogPosition, u128)>>);
 
-impl Marks {
-    pub(crate) fn note(&self, at: LogPosition, hash: u128) {
+impl HashHistory {
+    pub(crate) fn record(&self, at: LogPosition, hash: u128) {
         let mut marks = self.0.lock();
-        if marks.len() == limits::STATE_MARKS_MAX {
+        if marks.len() == limits::STATE_HASHES_KEPT_MAX {
             marks.pop_front();
         }
         marks.push_back((at, hash));
     }
 
     /// Restarts the list after the state was replaced, because the recorded hashes belong to the old state.
-    pub(crate) fn begin(&self, at: Option<LogPosition>, hash: u128) {
+    pub(crate) fn reset(&self, at: Option<LogPosition>, hash: u128) {
         let mut marks = self.0.lock();
         marks.clear();
         marks.extend(at.map(|at| (at, hash)));
@@ -28,7 +28,7 @@ impl Marks {
         self.0.lock().back().copied()
     }
 
-    pub(crate) fn at(&self, at: LogPosition) -> Option<u128> {
+    pub(crate) fn hash_at(&self, at: LogPosition) -> Option<u128> {
         let marks = self.0.lock();
         let found = marks.binary_search_by_key(&at.index, |(noted, _)| noted.index).ok()?;
         marks.get(found).filter(|(noted, _)| *noted == at).map(|(_, hash)| *hash)
@@ -40,15 +40,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn marks_are_found_by_their_whole_position_and_bounded() {
-        let marks = Marks::default();
+    fn hashes_are_found_by_exact_position_and_history_is_bounded() {
+        let marks = HashHistory::default();
         let at = |term, index| LogPosition { term, node: 1, index };
-        let last = u64::try_from(limits::STATE_MARKS_MAX).unwrap();
-        (0..=last).for_each(|index| marks.note(at(1, index), u128::from(index)));
-        assert_eq!(marks.at(at(1, 0)), None, "the oldest went");
-        assert_eq!(marks.at(at(1, last)), Some(u128::from(last)));
-        assert_eq!(marks.at(at(2, last)), None, "another leader's entry");
-        marks.begin(Some(at(3, 5)), 1);
-        assert_eq!((marks.newest(), marks.at(at(1, last))), (Some((at(3, 5), 1)), None));
+        let last = u64::try_from(limits::STATE_HASHES_KEPT_MAX).unwrap();
+        (0..=last).for_each(|index| marks.record(at(1, index), u128::from(index)));
+        assert_eq!(marks.hash_at(at(1, 0)), None, "the oldest went");
+        assert_eq!(marks.hash_at(at(1, last)), Some(u128::from(last)));
+        assert_eq!(marks.hash_at(at(2, last)), None, "another leader's entry");
+        marks.reset(Some(at(3, 5)), 1);
+        assert_eq!((marks.newest(), marks.hash_at(at(1, last))), (Some((at(3, 5), 1)), None));
     }
 }

@@ -3,7 +3,7 @@
 use crate::machine::{self, LeasePolicy, Machines};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Batch, Command, Fault, NamespaceId, Proposal, codec};
-use crate::raft::protocol::types::{StoredMembership, log_id};
+use crate::raft::protocol::types::{StoredMembership, to_log_id};
 use crate::storage::blocks::BlockStore;
 use std::sync::Arc;
 
@@ -12,15 +12,15 @@ pub(crate) type Digest = [u8; 32];
 
 /// A staged backup, and where it is to be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct RestoreTarget {
     /// The namespace to replace. `default` stands for all namespaces.
     pub(crate) namespace: NamespaceId,
     pub(crate) digest: Digest,
 }
 
-impl Wanted {
+impl RestoreTarget {
     /// The namespace to restore, unless all are restored.
-    pub(crate) fn only(self) -> Option<NamespaceId> {
+    pub(crate) fn single_namespace(self) -> Option<NamespaceId> {
         (self.namespace != DEFAULT_ID).then_some(self.namespace)
     }
 }
@@ -29,7 +29,7 @@ impl Wanted {
 pub type NewStore = Arc<dyn Fn() -> Result<Arc<BlockStore>, Fault> + Send + Sync>;
 
 /// The factory and options for creating an empty state machine.
-pub(crate) struct Restorer {
+pub(crate) struct MachineFactory {
     pub(crate) new_store: NewStore,
     pub(crate) machine: machine::Options,
 }
@@ -41,25 +41,25 @@ pub(crate) struct Restored {
 }
 
 /// Returns the backup that a batch restores, if any. Only a lease policy may follow the restore command in its batch.
-pub(crate) fn restores(batch: &Batch) -> Option<Wanted> {
+pub(crate) fn find_restore_target(batch: &Batch) -> Option<RestoreTarget> {
     let (Proposal { command, .. }, rest) = batch.proposals.split_first()?;
     if !rest.is_empty() && LeasePolicy::from_batch(batch) != LeasePolicy::Keep {
         return None;
     }
     let inner = if let Command::In { command, .. } = command { command } else { command };
     let Command::Restore { digest } = *inner else { return None };
-    Some(Wanted { namespace: command.namespace(), digest })
+    Some(RestoreTarget { namespace: command.namespace(), digest })
 }
 
 /// A staged backup that is loaded next to the current state, if any.
-pub(crate) type Prepared = Option<(Wanted, Restored)>;
+pub(crate) type PreparedBackup = Option<(RestoreTarget, Restored)>;
 
 /// Returns the last membership that the machine applied, as openraft's type.
-pub(crate) fn membership_of(machine: &Machines) -> Result<StoredMembership, Fault> {
+pub(crate) fn decode_membership(machine: &Machines) -> Result<StoredMembership, Fault> {
     match machine.membership() {
         Some((at, bytes)) => {
             let membership = codec::decode("membership", &bytes)?;
-            Ok(StoredMembership::new(at.map(log_id), membership))
+            Ok(StoredMembership::new(at.map(to_log_id), membership))
         }
         None => Ok(StoredMembership::default()),
     }

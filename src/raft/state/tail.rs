@@ -4,40 +4,40 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Bytes of applied entries that are in no snapshot.
 #[derive(Debug, Default)]
-pub(crate) struct Tail {
-    since_begun: AtomicU64,
+pub(crate) struct LogTail {
+    since_snapshot_start: AtomicU64,
     /// The bytes that are covered by the snapshot that is being written.
-    in_writing: AtomicU64,
+    in_pending_snapshot: AtomicU64,
 }
 
-impl Tail {
-    pub(crate) fn grow(&self, bytes: usize) {
-        self.since_begun.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
+impl LogTail {
+    pub(crate) fn add_bytes(&self, bytes: usize) {
+        self.since_snapshot_start.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Resets the count after the state was replaced from a snapshot.
-    pub(crate) fn forget(&self) {
-        self.since_begun.store(0, Ordering::Relaxed);
-        self.in_writing.store(0, Ordering::Relaxed);
+    pub(crate) fn reset(&self) {
+        self.since_snapshot_start.store(0, Ordering::Relaxed);
+        self.in_pending_snapshot.store(0, Ordering::Relaxed);
     }
 
-    pub(crate) fn begin(&self) {
-        self.in_writing.store(self.since_begun.swap(0, Ordering::Relaxed), Ordering::Relaxed);
+    pub(crate) fn begin_snapshot(&self) {
+        self.in_pending_snapshot.store(self.since_snapshot_start.swap(0, Ordering::Relaxed), Ordering::Relaxed);
     }
 
-    pub(crate) fn end(&self, is_written: bool) {
-        let bytes = self.in_writing.swap(0, Ordering::Relaxed);
+    pub(crate) fn finish_snapshot(&self, is_written: bool) {
+        let bytes = self.in_pending_snapshot.swap(0, Ordering::Relaxed);
         if !is_written {
-            self.since_begun.fetch_add(bytes, Ordering::Relaxed);
+            self.since_snapshot_start.fetch_add(bytes, Ordering::Relaxed);
         }
     }
 
-    pub(crate) fn since_begun(&self) -> u64 {
-        self.since_begun.load(Ordering::Relaxed)
+    pub(crate) fn bytes_since_snapshot_start(&self) -> u64 {
+        self.since_snapshot_start.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn bytes(&self) -> u64 {
-        self.since_begun().saturating_add(self.in_writing.load(Ordering::Relaxed))
+    pub(crate) fn bytes_not_in_snapshot(&self) -> u64 {
+        self.bytes_since_snapshot_start().saturating_add(self.in_pending_snapshot.load(Ordering::Relaxed))
     }
 }
 
@@ -46,23 +46,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_tail_is_what_no_snapshot_has() {
-        let tail = Tail::default();
-        let both = || (tail.since_begun(), tail.bytes());
-        tail.grow(100);
+    fn tail_counts_bytes_that_no_snapshot_covers() {
+        let tail = LogTail::default();
+        let both = || (tail.bytes_since_snapshot_start(), tail.bytes_not_in_snapshot());
+        tail.add_bytes(100);
         assert_eq!(both(), (100, 100));
-        tail.begin();
-        tail.grow(10);
+        tail.begin_snapshot();
+        tail.add_bytes(10);
         assert_eq!(both(), (10, 110), "what is written does not count yet");
-        tail.end(false);
+        tail.finish_snapshot(false);
         assert_eq!(both(), (110, 110), "it was not written");
-        tail.begin();
-        tail.grow(1);
-        tail.end(true);
+        tail.begin_snapshot();
+        tail.add_bytes(1);
+        tail.finish_snapshot(true);
         assert_eq!(both(), (1, 1));
-        tail.begin();
-        tail.forget();
-        tail.end(false);
+        tail.begin_snapshot();
+        tail.reset();
+        tail.finish_snapshot(false);
         assert_eq!(both(), (0, 0), "a state from elsewhere was put in its place");
     }
 }

@@ -19,12 +19,12 @@ const BUDGET_MAX: usize = 8192;
 /// The minimum budget doubles after this many consecutive steps. Under a load that makes every step wait for the lock,
 /// small steps would never catch up.
 const BEHIND_STEPS: u32 = 16;
-const HELD_LONG: Duration = Duration::from_millis(4);
-const HELD_SHORT: Duration = Duration::from_millis(1);
+const LOCK_TIME_HIGH: Duration = Duration::from_millis(4);
+const LOCK_TIME_LOW: Duration = Duration::from_millis(1);
 /// The pause after a step that took no lock, so that the engine can catch up.
 const PAUSE: Duration = Duration::from_millis(1);
 /// The pause when there was nothing to trim.
-const IDLE: Duration = Duration::from_millis(500);
+const IDLE_PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: TaskSet) {
     let (mut budget, mut behind, mut after) = (BUDGET_MIN, 0u32, DEFAULT_ID);
@@ -32,12 +32,12 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
         let step = {
             let (applier, clock) = (applier.clone(), clock.clone());
             move || {
-                applier.drop_retired();
-                let (namespace, step) =
-                    next_step(applier.readers(), after, budget).map_err(|fault| applier.fail(fault))?;
+                applier.drop_retired_stores();
+                let (namespace, step) = trim_next_namespace(applier.readers(), after, budget)
+                    .map_err(|fault| applier.report_fatal(fault))?;
                 let mut held = Duration::ZERO;
                 if let TrimStep::Index(compacted) = &step {
-                    let mut machine = applier.machine();
+                    let mut machine = applier.lock_machines();
                     let begun = clock.monotonic();
                     let trimmed = machine.trim_index(namespace, compacted);
                     drop(machine);
@@ -52,19 +52,19 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
             }
         };
         // After a fault or a panic, its handler has already ended the process, so stop trimming.
-        let Some(Ok((namespace, step, held))) = tasks.blocking(step).await else { return };
+        let Some(Ok((namespace, step, held))) = tasks.run_blocking(step).await else { return };
         after = namespace;
         let pause = match step {
             TrimStep::Index(_) => {
                 behind = behind.saturating_add(1);
-                budget = next_budget(budget, held, behind);
+                budget = adjust_budget(budget, held, behind);
                 // Leave the lock to apply for as long as we held it. Reading the records took time too.
                 held
             }
             TrimStep::More => PAUSE,
             TrimStep::Rest => {
                 behind = 0;
-                IDLE
+                IDLE_PAUSE
             }
         };
         tokio::time::sleep(pause).await;
@@ -72,11 +72,11 @@ pub(crate) async fn run(applier: Arc<Applier>, clock: Arc<dyn Clock>, tasks: Tas
 }
 
 /// Runs one step for the next namespace that has work, in round-robin order.
-fn next_step(readers: &Readers, after: NamespaceId, budget: usize) -> Result<(NamespaceId, TrimStep), Fault> {
+fn trim_next_namespace(readers: &Readers, after: NamespaceId, budget: usize) -> Result<(NamespaceId, TrimStep), Fault> {
     let ids = readers.ids();
     let (former, later) = ids.split_at(ids.partition_point(|id| *id <= after));
     for id in later.iter().chain(former) {
-        let step = readers.of(*id).map_or(Ok(TrimStep::Rest), |reader| reader.trim(budget))?;
+        let step = readers.get(*id).map_or(Ok(TrimStep::Rest), |reader| reader.trim(budget))?;
         if !matches!(step, TrimStep::Rest) {
             return Ok((*id, step));
         }
@@ -84,11 +84,11 @@ fn next_step(readers: &Readers, after: NamespaceId, budget: usize) -> Result<(Na
     Ok((after, TrimStep::Rest))
 }
 
-fn next_budget(budget: usize, held: Duration, behind: u32) -> usize {
+fn adjust_budget(budget: usize, held: Duration, behind: u32) -> usize {
     let least = BUDGET_MIN.saturating_mul(1 << (behind / BEHIND_STEPS).min(8)).min(BUDGET_MAX);
-    let next = if held > HELD_LONG {
+    let next = if held > LOCK_TIME_HIGH {
         budget / 2
-    } else if held < HELD_SHORT {
+    } else if held < LOCK_TIME_LOW {
         budget * 2
     } else {
         budget
@@ -101,20 +101,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_budget_follows_the_time_the_lock_was_held_within_bounds() {
-        assert_eq!(next_budget(2048, Duration::from_millis(9), 1), 1024);
-        assert_eq!(next_budget(BUDGET_MIN, Duration::from_millis(9), 1), BUDGET_MIN);
-        assert_eq!(next_budget(1024, Duration::from_micros(10), 1), 2048);
-        assert_eq!(next_budget(BUDGET_MAX, Duration::from_micros(10), 1), BUDGET_MAX);
-        assert_eq!(next_budget(1024, Duration::from_millis(2), 1), 1024);
+    fn budget_adapts_to_lock_time_within_bounds() {
+        assert_eq!(adjust_budget(2048, Duration::from_millis(9), 1), 1024);
+        assert_eq!(adjust_budget(BUDGET_MIN, Duration::from_millis(9), 1), BUDGET_MIN);
+        assert_eq!(adjust_budget(1024, Duration::from_micros(10), 1), 2048);
+        assert_eq!(adjust_budget(BUDGET_MAX, Duration::from_micros(10), 1), BUDGET_MAX);
+        assert_eq!(adjust_budget(1024, Duration::from_millis(2), 1), 1024);
     }
 
     #[test]
-    fn who_falls_behind_takes_larger_steps_however_long_they_take() {
+    fn minimum_budget_grows_while_the_trimmer_is_behind() {
         let long = Duration::from_millis(50);
-        assert_eq!(next_budget(BUDGET_MIN, long, BEHIND_STEPS - 1), BUDGET_MIN);
-        assert_eq!(next_budget(BUDGET_MIN, long, BEHIND_STEPS), 2 * BUDGET_MIN);
-        assert_eq!(next_budget(BUDGET_MIN, long, 4 * BEHIND_STEPS), BUDGET_MAX);
-        assert_eq!(next_budget(BUDGET_MIN, long, u32::MAX), BUDGET_MAX);
+        assert_eq!(adjust_budget(BUDGET_MIN, long, BEHIND_STEPS - 1), BUDGET_MIN);
+        assert_eq!(adjust_budget(BUDGET_MIN, long, BEHIND_STEPS), 2 * BUDGET_MIN);
+        assert_eq!(adjust_budget(BUDGET_MIN, long, 4 * BEHIND_STEPS), BUDGET_MAX);
+        assert_eq!(adjust_budget(BUDGET_MIN, long, u32::MAX), BUDGET_MAX);
     }
 }

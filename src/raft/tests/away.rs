@@ -12,9 +12,9 @@ const KEYS: usize = 10_000;
 
 /// A publisher that blocks on a large delete, so that the test controls how long the command takes.
 #[derive(Debug)]
-struct Gate(watch::Sender<bool>);
+struct BlockingPublisher(watch::Sender<bool>);
 
-impl Publisher for Gate {
+impl Publisher for BlockingPublisher {
     fn notify(&self, changes: &Changes) {
         if changes.events.iter().any(|revision| revision.events.len() >= KEYS) {
             while !*self.0.borrow() {
@@ -24,19 +24,19 @@ impl Publisher for Gate {
     }
 }
 
-fn system(command: Command) -> Proposal {
+fn build_system_proposal(command: Command) -> Proposal {
     Proposal { caller: Caller::System, idempotency: None, command }
 }
 
-fn within(namespace: NamespaceId, key: &str) -> Proposal {
-    system(put(key, "v").command.within(namespace))
+fn build_namespaced_put(namespace: NamespaceId, key: &str) -> Proposal {
+    build_system_proposal(build_put_proposal(key, "v").command.in_namespace(namespace))
 }
 
-async fn create(node: &Node, name: &str) -> NamespaceId {
+async fn create_namespace(node: &Node, name: &str) -> NamespaceId {
     let limits =
         NamespaceLimits { bytes: 1 << 30, keys: None, leases: None, history_ms: None, requests: None, watches: None };
     let create = NamespaceCommand::Create { name: name.to_owned(), limits, hosts: Vec::new() };
-    let outcome = node.consensus.propose(&system(Command::Namespace(create)), LONG).await.unwrap();
+    let outcome = node.consensus.propose(&build_system_proposal(Command::Namespace(create)), LONG).await.unwrap();
     match outcome.result {
         Ok(Reply::Namespace { id }) => id,
         other => panic!("{other:?}"),
@@ -44,46 +44,48 @@ async fn create(node: &Node, name: &str) -> NamespaceId {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn others_go_on_beside_what_takes_long_in_one_namespace() {
-    others_go_on_beside(1, DEFAULT_ID).await;
+async fn long_command_in_a_named_namespace_does_not_block_others() {
+    assert_long_command_does_not_block_others(1, DEFAULT_ID).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn others_go_on_beside_what_takes_long_in_default() {
-    others_go_on_beside(DEFAULT_ID, 1).await;
+async fn long_command_in_default_namespace_does_not_block_others() {
+    assert_long_command_does_not_block_others(DEFAULT_ID, 1).await;
 }
 
-async fn others_go_on_beside(busy: NamespaceId, other: NamespaceId) {
-    let (disk, gate) = (SimDisk::new(), Arc::new(Gate(watch::Sender::new(false))));
+async fn assert_long_command_does_not_block_others(busy: NamespaceId, other: NamespaceId) {
+    let (disk, gate) = (SimDisk::new(), Arc::new(BlockingPublisher(watch::Sender::new(false))));
     let open = |disk: &SimDisk, faults: &_| open_wal(disk, faults, Threading::Own);
-    let node = Node::start_with(&disk, options(), (Arc::new(NoPeers), gate.clone()), open).await.unwrap();
-    node.consensus.membership().bootstrap([(1, member(1))].into()).await.unwrap();
+    let node = Node::start_with(&disk, default_options(), (Arc::new(NoPeers), gate.clone()), open).await.unwrap();
+    node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.unwrap();
     assert!(node.consensus.wait_recovered(LONG).await);
-    let level = system(Command::RaiseFeatureLevel { level: crate::machine::OWNERS_FEATURE_LEVEL });
+    let level = build_system_proposal(Command::RaiseFeatureLevel { level: crate::machine::OWNERS_FEATURE_LEVEL });
     node.consensus.propose(&level, LONG).await.unwrap();
-    let (first, quiet) = (create(&node, "first").await, create(&node, "quiet").await);
+    let (first, quiet) = (create_namespace(&node, "first").await, create_namespace(&node, "quiet").await);
     assert_eq!(first, 1);
     for first in (0..KEYS).step_by(limits::TXN_OPS_MAX) {
-        let puts = (first..KEYS.min(first + limits::TXN_OPS_MAX)).map(|at| match put(&format!("k{at}"), "v").command {
-            Command::Txn(mut txn) => txn.success.remove(0),
-            other => panic!("{other:?}"),
+        let puts = (first..KEYS.min(first + limits::TXN_OPS_MAX)).map(|at| {
+            match build_put_proposal(&format!("k{at}"), "v").command {
+                Command::Txn(mut txn) => txn.success.remove(0),
+                other => panic!("{other:?}"),
+            }
         });
         let txn = Command::Txn(Txn { success: puts.collect(), ..Txn::default() });
-        node.consensus.propose(&system(txn.within(busy)), LONG).await.unwrap();
+        node.consensus.propose(&build_system_proposal(txn.in_namespace(busy)), LONG).await.unwrap();
     }
 
     let all = Op::Delete { range: KeyRange::all(), prev_kv: false };
-    let long = system(Command::Txn(Txn { success: vec![all], ..Txn::default() }).within(busy));
+    let long = build_system_proposal(Command::Txn(Txn { success: vec![all], ..Txn::default() }).in_namespace(busy));
     let mut long = Box::pin(node.consensus.propose(&long, LONG));
     assert!(long.as_mut().now_or_never().is_none());
-    let is_away = || node.consensus.link().applier.is_away(busy);
+    let is_away = || node.consensus.link().applier.is_applying_long_command(busy);
     eventually("it is applied apart", is_away).await;
     for key in ["a", "b"] {
-        node.consensus.propose(&within(quiet, key), LONG).await.unwrap();
-        node.consensus.propose(&within(other, key), LONG).await.unwrap();
+        node.consensus.propose(&build_namespaced_put(quiet, key), LONG).await.unwrap();
+        node.consensus.propose(&build_namespaced_put(other, key), LONG).await.unwrap();
     }
     assert!(node.consensus.reads().wait_for_namespace(quiet, LONG).now_or_never().is_some());
-    let own = within(busy, "after");
+    let own = build_namespaced_put(busy, "after");
     let mut own = Box::pin(node.consensus.propose(&own, LONG));
     let mut read = Box::pin(node.consensus.reads().wait_for_namespace(busy, LONG));
     let mut snapshot = Box::pin(node.consensus.storage().write_snapshot(LONG));
@@ -96,13 +98,13 @@ async fn others_go_on_beside(busy: NamespaceId, other: NamespaceId) {
     read.await.unwrap();
     own.await.unwrap();
     snapshot.await.unwrap();
-    let keys = |node: &Node| node.consensus.readers().of(busy).unwrap().view().stats().keys;
+    let keys = |node: &Node| node.consensus.readers().get(busy).unwrap().view().stats().keys;
     assert_eq!(keys(&node), 1);
-    let hash = node.consensus.link().applier.machine().state_hash();
+    let hash = node.consensus.link().applier.lock_machines().state_hash();
     node.stop().await;
     // The state is the same after a restart.
     let node = Node::restart(&disk).await;
     assert_eq!((keys(&node), node.consensus.readers().ids().len()), (1, 3));
-    assert_eq!(node.consensus.link().applier.machine().state_hash(), hash);
+    assert_eq!(node.consensus.link().applier.lock_machines().state_hash(), hash);
     node.stop().await;
 }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::env::Clock as _;
 use crate::model::{Outcome as Known, Why, codec};
-use crate::raft::link::read_index::Asker;
+use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::Call;
 use crate::storage::mutant::Mutant;
 use futures_util::StreamExt;
@@ -21,36 +21,36 @@ const LOG_BYTES: u64 = 1 << 20;
 #[derive(Debug, Default)]
 pub(crate) struct Net {
     members: Mutex<BTreeMap<MemberId, Consensus>>,
-    pub(crate) cut: Mutex<BTreeSet<MemberId>>,
+    pub(crate) partitioned: Mutex<BTreeSet<MemberId>>,
     /// How many of the next leadership transfer requests get lost.
-    lost_offers: Mutex<usize>,
+    transfers_to_drop: Mutex<usize>,
     /// If set, members reject `Call::ReadIndexFor`, as older releases do.
-    is_old: AtomicBool,
+    is_old_release: AtomicBool,
     /// The directions in which messages are held back until they are released.
-    held: watch::Sender<BTreeSet<Way>>,
+    held: watch::Sender<BTreeSet<Direction>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Way {
-    Question { from: MemberId, to: MemberId },
-    Answer { from: MemberId, to: MemberId },
+enum Direction {
+    Request { from: MemberId, to: MemberId },
+    Response { from: MemberId, to: MemberId },
 }
 
 impl Net {
-    async fn passes(&self, way: Way) {
+    async fn wait_until_released(&self, way: Direction) {
         drop(self.held.subscribe().wait_for(|held| !held.contains(&way)).await);
     }
 
-    fn hold(&self, way: Way) {
+    fn hold_messages(&self, way: Direction) {
         self.held.send_modify(|held| held.extend([way]));
     }
 
-    fn release(&self, way: Way) {
+    fn release_messages(&self, way: Direction) {
         self.held.send_modify(|held| held.retain(|other| *other != way));
     }
 
-    fn reach(&self, from: MemberId, to: MemberId) -> Result<Consensus, TransportError> {
-        let cut = self.cut.lock();
+    fn connect(&self, from: MemberId, to: MemberId) -> Result<Consensus, TransportError> {
+        let cut = self.partitioned.lock();
         let member = self.members.lock().get(&to).cloned();
         match member {
             Some(member) if !cut.contains(&from) && !cut.contains(&to) => Ok(member),
@@ -58,27 +58,27 @@ impl Net {
         }
     }
 
-    fn loses(&self, request: &[u8]) -> bool {
+    fn should_drop_request(&self, request: &[u8]) -> bool {
         match codec::decode("request", request) {
             Ok(Call::TransferLeader(_)) => {
-                let mut lost = self.lost_offers.lock();
+                let mut lost = self.transfers_to_drop.lock();
                 let is_lost = *lost > 0;
                 *lost -= usize::from(is_lost);
                 is_lost
             }
-            Ok(Call::ReadIndexFor { .. }) => self.is_old.load(Ordering::Relaxed),
+            Ok(Call::ReadIndexFor { .. }) => self.is_old_release.load(Ordering::Relaxed),
             _ => false,
         }
     }
 }
 
 #[derive(Debug, Clone)]
-struct Wire {
+struct MemoryTransport {
     net: Arc<Net>,
     from: MemberId,
 }
 
-impl Transport for Wire {
+impl Transport for MemoryTransport {
     fn call(
         &self,
         peer: Peer,
@@ -88,13 +88,13 @@ impl Transport for Wire {
     ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         let wire = self.clone();
         Box::pin(async move {
-            if wire.net.loses(&request) {
+            if wire.net.should_drop_request(&request) {
                 return Err(TransportError::Failed("the connection was reset".to_owned()));
             }
-            let member = wire.net.reach(wire.from, peer.id)?;
-            wire.net.passes(Way::Question { from: wire.from, to: peer.id }).await;
+            let member = wire.net.connect(wire.from, peer.id)?;
+            wire.net.wait_until_released(Direction::Request { from: wire.from, to: peer.id }).await;
             let answer = member.responder().answer(request).await;
-            wire.net.passes(Way::Answer { from: peer.id, to: wire.from }).await;
+            wire.net.wait_until_released(Direction::Response { from: peer.id, to: wire.from }).await;
             answer
         })
     }
@@ -108,21 +108,21 @@ impl Transport for Wire {
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>> {
         let wire = self.clone();
         Box::pin(async move {
-            let member = wire.net.reach(wire.from, peer.id)?;
+            let member = wire.net.connect(wire.from, peer.id)?;
             let there = wire.clone();
             let requests = requests.take_while(move |_| {
                 let there = there.clone();
                 async move {
-                    there.net.passes(Way::Question { from: there.from, to: peer.id }).await;
-                    there.net.reach(there.from, peer.id).is_ok()
+                    there.net.wait_until_released(Direction::Request { from: there.from, to: peer.id }).await;
+                    there.net.connect(there.from, peer.id).is_ok()
                 }
             });
             let answers = member.responder().answer_stream(lane, requests.boxed());
             let back = answers.then(move |answer| {
                 let wire = wire.clone();
                 async move {
-                    wire.net.passes(Way::Answer { from: peer.id, to: wire.from }).await;
-                    wire.net.reach(wire.from, peer.id).and(answer)
+                    wire.net.wait_until_released(Direction::Response { from: peer.id, to: wire.from }).await;
+                    wire.net.connect(wire.from, peer.id).and(answer)
                 }
             });
             Ok(back.boxed())
@@ -131,20 +131,20 @@ impl Transport for Wire {
 }
 
 /// Drives a log's writer, and can pause it to simulate a hung disk.
-struct Pump {
+struct WalDriver {
     hung: Arc<AtomicBool>,
     ended: Arc<AtomicBool>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
-impl Pump {
+impl WalDriver {
     fn start(wal: Wal) -> Self {
         let (hung, ended) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
         let (hangs, ends) = (hung.clone(), ended.clone());
         let thread = std::thread::spawn(move || {
             while !ends.load(Ordering::SeqCst) {
                 if !hangs.load(Ordering::SeqCst) {
-                    wal.pump();
+                    wal.run_writer_inline();
                 }
                 std::thread::sleep(Duration::from_millis(1));
             }
@@ -152,12 +152,12 @@ impl Pump {
         Self { hung, ended, thread: Some(thread) }
     }
 
-    fn hang(&self, hung: bool) {
+    fn set_hung(&self, hung: bool) {
         self.hung.store(hung, Ordering::SeqCst);
     }
 }
 
-impl Drop for Pump {
+impl Drop for WalDriver {
     fn drop(&mut self) {
         self.ended.store(true, Ordering::SeqCst);
         self.thread.take().unwrap().join().unwrap();
@@ -169,21 +169,21 @@ pub(crate) struct Cluster {
     pub(crate) nodes: BTreeMap<MemberId, Node>,
     pub(crate) disks: BTreeMap<MemberId, SimDisk>,
     /// Drives member 1's log.
-    pump: Pump,
+    wal_driver: WalDriver,
     /// The stall detector for member 1's disk.
     stall: DiskStall,
 }
 
 impl Cluster {
     async fn start(mutant: Option<Mutant>) -> Self {
-        Self::start_with(mutant, |_| Arc::new(Unwatched)).await
+        Self::start_with(mutant, |_| Arc::new(NoopPublisher)).await
     }
 
     pub(crate) async fn start_with(mutant: Option<Mutant>, publisher: impl Fn(MemberId) -> Arc<dyn Publisher>) -> Self {
-        Self::start_each(|_| mutant, publisher).await
+        Self::start_with_member_mutants(|_| mutant, publisher).await
     }
 
-    pub(crate) async fn start_each(
+    pub(crate) async fn start_with_member_mutants(
         mutant: impl Fn(MemberId) -> Option<Mutant>,
         publisher: impl Fn(MemberId) -> Arc<dyn Publisher>,
     ) -> Self {
@@ -192,7 +192,7 @@ impl Cluster {
         let (mut nodes, mut disks, mut pump) = (BTreeMap::new(), BTreeMap::new(), None);
         for id in 1..=3 {
             let disk = SimDisk::new();
-            let wire = Arc::new(Wire { net: net.clone(), from: id });
+            let wire = Arc::new(MemoryTransport { net: net.clone(), from: id });
             let watched = (id == 1).then(|| stall.clone());
             let options =
                 Options { mutant: mutant(id), snapshot_log_bytes: LOG_BYTES, disk: watched, ..Options::new(id) };
@@ -200,7 +200,7 @@ impl Cluster {
                 let threading = if id == 1 { Threading::Pumped } else { Threading::Own };
                 let (wal, recovered) = open_wal(disk, faults, threading);
                 if id == 1 {
-                    pump = Some(Pump::start(wal.clone()));
+                    pump = Some(WalDriver::start(wal.clone()));
                 }
                 (wal, recovered)
             };
@@ -210,25 +210,25 @@ impl Cluster {
             disks.insert(id, disk);
         }
         let first = &nodes[&1].consensus;
-        first.membership().bootstrap([(1, member(1))].into()).await.unwrap();
+        first.membership().bootstrap([(1, build_member(1))].into()).await.unwrap();
         assert!(first.wait_recovered(LONG).await);
         for id in 2..=3 {
-            first.raft().add_learner(id, member(id), true).await.unwrap();
+            first.raft().add_learner(id, build_member(id), true).await.unwrap();
         }
         let voters = ChangeMembers::AddVoterIds([2, 3].into());
         first.raft().change_membership(voters, false).await.unwrap();
-        Self { net, nodes, disks, pump: pump.unwrap(), stall }
+        Self { net, nodes, disks, wal_driver: pump.unwrap(), stall }
     }
 
     pub(crate) async fn stop(mut self) {
         // Stop the followers first, so that the leader has no member to transfer leadership to.
         for (_, node) in std::mem::take(&mut self.nodes).into_iter().rev() {
-            self.net.cut.lock().insert(node.consensus.state().id);
+            self.net.partitioned.lock().insert(node.consensus.state().id);
             node.stop().await;
         }
     }
 
-    pub(crate) async fn leader_among(&self, ids: &[MemberId]) -> MemberId {
+    pub(crate) async fn wait_for_leader_among(&self, ids: &[MemberId]) -> MemberId {
         let mut leader = 0;
         eventually("a leader is elected", || {
             let found = ids.iter().find(|id| self.nodes[id].consensus.state().is_leader);
@@ -241,7 +241,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_reach_every_member_and_survive_the_leader() {
+async fn writes_reach_every_member_and_survive_leader_loss() {
     let cluster = Cluster::start(None).await;
     for i in 0..30 {
         cluster.nodes[&1].put(&format!("k{i}"), "v").await.unwrap();
@@ -257,24 +257,24 @@ async fn writes_reach_every_member_and_survive_the_leader() {
             "a follower's barrier waits for the leader's log"
         );
     }
-    cluster.net.cut.lock().insert(1);
-    let leader = cluster.leader_among(&[2, 3]).await;
+    cluster.net.partitioned.lock().insert(1);
+    let leader = cluster.wait_for_leader_among(&[2, 3]).await;
     cluster.nodes[&leader].put("after", "v").await.unwrap();
     // The old leader still thinks it leads; it can neither write nor confirm a read.
     let barrier = cluster.nodes[&1].consensus.read_barrier(Duration::from_secs(3)).await;
     assert!(barrier.is_err());
-    let write = cluster.nodes[&1].consensus.propose(&put("lost", "v"), Duration::from_secs(1)).await;
+    let write = cluster.nodes[&1].consensus.propose(&build_put_proposal("lost", "v"), Duration::from_secs(1)).await;
     assert!(matches!(write, Err(Failure::Unavailable { .. })), "{write:?}");
-    cluster.net.cut.lock().clear();
+    cluster.net.partitioned.lock().clear();
     eventually("the old leader follows", || cluster.nodes[&1].get("after").is_some()).await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_left_behind_is_brought_up_by_a_snapshot() {
+async fn lagging_member_catches_up_from_a_snapshot() {
     let cluster = Cluster::start(None).await;
     cluster.nodes[&1].put("k0", "v").await.unwrap();
-    cluster.net.cut.lock().insert(3);
+    cluster.net.partitioned.lock().insert(3);
     let first = &cluster.nodes[&1];
     for round in 0..3 {
         for i in 0..20 {
@@ -283,7 +283,7 @@ async fn a_member_left_behind_is_brought_up_by_a_snapshot() {
         first.consensus.storage().write_snapshot(LONG).await.unwrap();
     }
     eventually("the log is purged", || first.consensus.state().purged.is_some()).await;
-    cluster.net.cut.lock().clear();
+    cluster.net.partitioned.lock().clear();
     eventually("the third catches up", || cluster.nodes[&3].get("r2-19").is_some()).await;
     eventually("it was by a snapshot", || {
         let third = cluster.nodes[&3].consensus.state();
@@ -303,9 +303,9 @@ async fn a_member_left_behind_is_brought_up_by_a_snapshot() {
 
 /// Otherwise the member would have to apply the whole log since the last snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_is_written_anew_for_a_member_if_the_log_has_grown_since() {
+async fn lagging_member_gets_a_fresh_snapshot_if_the_log_has_grown() {
     let cluster = Cluster::start(None).await;
-    cluster.net.cut.lock().insert(3);
+    cluster.net.partitioned.lock().insert(3);
     let first = &cluster.nodes[&1];
     for key in ["a", "b"] {
         first.put(key, "v").await.unwrap();
@@ -317,11 +317,11 @@ async fn a_snapshot_is_written_anew_for_a_member_if_the_log_has_grown_since() {
         first.put(&format!("k{i}"), &long).await.unwrap();
     }
     let last = first.consensus.state().last_log;
-    cluster.net.cut.lock().clear();
+    cluster.net.partitioned.lock().clear();
     eventually("the third catches up", || cluster.nodes[&3].get("k9").is_some()).await;
     eventually("by a snapshot of now", || cluster.nodes[&3].consensus.state().snapshot >= last).await;
     // If the log has grown only a little, the existing snapshot is sent.
-    cluster.net.cut.lock().insert(3);
+    cluster.net.partitioned.lock().insert(3);
     let mut newest = None;
     for key in ["c", "d"] {
         first.put(key, "v").await.unwrap();
@@ -329,7 +329,7 @@ async fn a_snapshot_is_written_anew_for_a_member_if_the_log_has_grown_since() {
     }
     eventually("the log is purged", || first.consensus.state().purged > last).await;
     first.put("e", "v").await.unwrap();
-    cluster.net.cut.lock().clear();
+    cluster.net.partitioned.lock().clear();
     eventually("the third catches up again", || cluster.nodes[&3].get("e").is_some()).await;
     eventually("by a snapshot", || cluster.nodes[&3].consensus.state().snapshot == newest).await;
     assert_eq!(first.consensus.state().snapshot, newest, "none was written for it");
@@ -337,47 +337,47 @@ async fn a_snapshot_is_written_anew_for_a_member_if_the_log_has_grown_since() {
 }
 
 /// Returns whether the leader applies an entry that the followers commit while its own disk hangs.
-async fn applies_while_its_disk_hangs(mutant: Option<Mutant>) -> bool {
+async fn leader_applies_while_disk_hangs(mutant: Option<Mutant>) -> bool {
     let cluster = Cluster::start(mutant).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
-    cluster.pump.hang(true);
-    let answered = first.consensus.propose(&put("hung", "v"), Duration::from_millis(1500)).await;
+    cluster.wal_driver.set_hung(true);
+    let answered = first.consensus.propose(&build_put_proposal("hung", "v"), Duration::from_millis(1500)).await;
     let applied = first.get("hung").is_some();
     assert_eq!(answered.is_ok(), applied);
     let elsewhere = cluster.nodes[&2].consensus.state().last_log;
     assert!(elsewhere >= first.consensus.state().last_log, "the entry did not reach the others: nothing was shown");
-    cluster.pump.hang(false);
+    cluster.wal_driver.set_hung(false);
     eventually("it is applied in the end", || first.get("hung").is_some()).await;
     cluster.stop().await;
     applied
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_applies_nothing_that_its_own_disk_does_not_hold() {
-    assert!(!applies_while_its_disk_hangs(None).await);
+async fn leader_applies_only_entries_flushed_to_its_own_disk() {
+    assert!(!leader_applies_while_disk_hangs(None).await);
     assert!(
-        applies_while_its_disk_hangs(Some(Mutant::ApplyAheadOfFlush)).await,
+        leader_applies_while_disk_hangs(Some(Mutant::ApplyAheadOfFlush)).await,
         "the check does not find the bug it is there for"
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_disk_hangs_gives_the_lead_away_and_refuses_at_once() {
+async fn leader_with_hung_disk_transfers_leadership_and_rejects_requests() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
-    cluster.pump.hang(true);
+    cluster.wal_driver.set_hung(true);
     cluster.stall.write_began();
     // The leader keeps sending heartbeats, so no follower would start an election by itself.
-    let leader = cluster.leader_among(&[2, 3]).await;
+    let leader = cluster.wait_for_leader_among(&[2, 3]).await;
     cluster.nodes[&leader].put("meanwhile", "v").await.unwrap();
     let stalled =
         |result| matches!(result, Err(Failure::Unavailable { why: Why::DiskStalled, outcome: Known::NotProposed }));
     assert!(stalled(first.put("refused", "v").await.map(drop)));
     assert!(stalled(first.consensus.read_barrier(LONG).await));
     assert!(first.get("meanwhile").is_none(), "nothing is applied that this disk does not hold");
-    cluster.pump.hang(false);
+    cluster.wal_driver.set_hung(false);
     cluster.stall.write_ended();
     eventually("it follows", || first.get("meanwhile").is_some()).await;
     assert!(first.get("refused").is_none());
@@ -387,38 +387,41 @@ async fn a_leader_whose_disk_hangs_gives_the_lead_away_and_refuses_at_once() {
 /// A deposed leader receives old responses late. The first lets it commit, and it announces that to the followers. It
 /// must not mistake the second for a response to that announcement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_that_come_late_confirm_no_leader() {
+async fn late_responses_do_not_confirm_a_deposed_leader() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("k", "old").await.unwrap();
     let last = |id: MemberId| cluster.nodes[&id].consensus.state().last_log;
     let before = last(1);
     eventually("all have it", || (2..=3).all(|id| last(id) == before)).await;
-    (2..=3).for_each(|from| cluster.net.hold(Way::Answer { from, to: 1 }));
+    (2..=3).for_each(|from| cluster.net.hold_messages(Direction::Response { from, to: 1 }));
     let tasks = TaskSet::new();
     let (written, late) = oneshot::channel();
     let old_leader = first.consensus.clone();
-    tasks.spawn("late write", async move { drop(written.send(old_leader.propose(&put("late", "v"), LONG).await)) });
+    tasks.spawn("late write", async move {
+        drop(written.send(old_leader.propose(&build_put_proposal("late", "v"), LONG).await))
+    });
     eventually("the others have it", || (2..=3).all(|id| last(id) > before)).await;
-    let questions = (2..=3).flat_map(|id| [Way::Question { from: 1, to: id }, Way::Question { from: id, to: 1 }]);
-    questions.clone().for_each(|way| cluster.net.hold(way));
-    let leader = cluster.leader_among(&[2, 3]).await;
+    let questions =
+        (2..=3).flat_map(|id| [Direction::Request { from: 1, to: id }, Direction::Request { from: id, to: 1 }]);
+    questions.clone().for_each(|way| cluster.net.hold_messages(way));
+    let leader = cluster.wait_for_leader_among(&[2, 3]).await;
     cluster.nodes[&leader].put("k", "new").await.unwrap();
     let (passed, mut barrier) = oneshot::channel();
     let old_leader = first.consensus.clone();
     tasks.spawn("read", async move { drop(passed.send(old_leader.read_barrier(LONG).await)) });
     let a_moment = Duration::from_millis(50);
     tokio::time::sleep(a_moment).await;
-    cluster.net.release(Way::Answer { from: 2, to: 1 });
+    cluster.net.release_messages(Direction::Response { from: 2, to: 1 });
     eventually("it commits", || first.get("late").is_some()).await;
     tokio::time::sleep(a_moment).await;
     assert!(first.consensus.state().is_leader, "in its own eyes");
-    cluster.net.release(Way::Answer { from: 3, to: 1 });
+    cluster.net.release_messages(Direction::Response { from: 3, to: 1 });
     tokio::time::sleep(a_moment).await;
     if let Ok(Ok(())) = barrier.try_recv() {
         assert_eq!(first.get("k").as_deref(), Some("new"), "a read that was stale");
     }
-    questions.for_each(|way| cluster.net.release(way));
+    questions.for_each(|way| cluster.net.release_messages(way));
     assert!(late.await.unwrap().is_ok());
     while first.consensus.read_barrier(LONG).await.is_err() {}
     assert_eq!(first.get("k").as_deref(), Some("new"));
@@ -426,7 +429,7 @@ async fn answers_that_come_late_confirm_no_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_hangs_holds_up_no_reads_of_the_leader() {
+async fn hung_follower_does_not_delay_leader_reads() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("k", "v").await.unwrap();
@@ -434,9 +437,9 @@ async fn a_member_that_hangs_holds_up_no_reads_of_the_leader() {
     let begun = clock.monotonic();
     // Always block the member that responded last time.
     for hung in [2, 3].repeat(10) {
-        cluster.net.hold(Way::Answer { from: hung, to: 1 });
+        cluster.net.hold_messages(Direction::Response { from: hung, to: 1 });
         first.consensus.read_barrier(LONG).await.unwrap();
-        cluster.net.release(Way::Answer { from: hung, to: 1 });
+        cluster.net.release_messages(Direction::Response { from: hung, to: 1 });
     }
     // Each read would take half a second if the other member were only asked after the first had timed out.
     let took = clock.monotonic().saturating_sub(begun);
@@ -445,24 +448,25 @@ async fn a_member_that_hangs_holds_up_no_reads_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_confirms_the_leader_that_it_asks_unless_it_knows_of_a_later_term() {
+async fn follower_read_confirms_leader_unless_its_term_is_later() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("k", "v").await.unwrap();
     let state = first.consensus.state();
-    (2..=3).for_each(|id| cluster.net.hold(Way::Question { from: 1, to: id }));
-    let index = async |id, term| first.consensus.link().read_index_for(Asker { id, term }).await.unwrap();
+    (2..=3).for_each(|id| cluster.net.hold_messages(Direction::Request { from: 1, to: id }));
+    let index =
+        async |id, term| first.consensus.link().confirm_read_index_with_follower(Requester { id, term }).await.unwrap();
     assert_eq!(index(2, state.term).await, state.applied);
     assert_eq!(index(2, state.term + 1).await, None);
     assert_eq!(index(9, state.term).await, None, "it has no vote");
-    (2..=3).for_each(|id| cluster.net.release(Way::Question { from: 1, to: id }));
+    (2..=3).for_each(|id| cluster.net.release_messages(Direction::Request { from: 1, to: id }));
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_reads_through_a_leader_of_an_older_release() {
     let cluster = Cluster::start(None).await;
-    cluster.net.is_old.store(true, Ordering::Relaxed);
+    cluster.net.is_old_release.store(true, Ordering::Relaxed);
     cluster.nodes[&1].put("k", "v").await.unwrap();
     let follower = &cluster.nodes[&2];
     follower.consensus.read_barrier(LONG).await.unwrap();
@@ -471,7 +475,7 @@ async fn a_follower_reads_through_a_leader_of_an_older_release() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transfer_that_is_not_taken_is_taken_back() {
+async fn leader_resumes_writes_after_a_failed_transfer() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
@@ -479,12 +483,12 @@ async fn a_transfer_that_is_not_taken_is_taken_back() {
     for id in 2..=3 {
         cluster.nodes[&id].consensus.raft().runtime_config().elect(false);
     }
-    *cluster.net.lost_offers.lock() = usize::MAX;
+    *cluster.net.transfers_to_drop.lock() = usize::MAX;
     let term = first.consensus.state().term;
     let moved = first.consensus.membership().change(Change::Lead { to: Some(3) }, LONG).await;
     let refused = matches!(moved, Err(Failure::Unavailable { why: Why::Timeout, outcome: Known::NotProposed }));
     assert!(refused, "{moved:?}");
-    let written = first.consensus.propose(&put("after", "v"), Duration::from_secs(10)).await;
+    let written = first.consensus.propose(&build_put_proposal("after", "v"), Duration::from_secs(10)).await;
     assert!(written.is_ok(), "a transfer that nobody took ended all writes: {written:?}");
     let state = first.consensus.state();
     assert!(state.is_leader && state.term > term, "{state:?}");
@@ -493,21 +497,21 @@ async fn a_transfer_that_is_not_taken_is_taken_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_offer_that_was_lost_is_made_again() {
+async fn lost_transfer_request_is_retried() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
     // One attempt sends a message to each of the other two members, not only to the target.
-    *cluster.net.lost_offers.lock() = 2;
+    *cluster.net.transfers_to_drop.lock() = 2;
     let moved = first.consensus.membership().change(Change::Lead { to: Some(3) }, LONG).await;
     assert!(moved.is_ok(), "{moved:?}");
-    assert_eq!(*cluster.net.lost_offers.lock(), 0);
-    assert_eq!(cluster.leader_among(&[3]).await, 3);
+    assert_eq!(*cluster.net.transfers_to_drop.lock(), 0);
+    assert_eq!(cluster.wait_for_leader_among(&[3]).await, 3);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_lead_is_offered_to_nobody_who_would_not_take_it() {
+async fn transfer_skips_unreachable_and_resigned_voters() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
@@ -517,7 +521,7 @@ async fn the_lead_is_offered_to_nobody_who_would_not_take_it() {
         state.is_leader && state.term == term
     };
     // One follower is unreachable, and the other has resigned.
-    cluster.net.cut.lock().insert(2);
+    cluster.net.partitioned.lock().insert(2);
     cluster.nodes[&3].consensus.leader().resign().await;
     first.consensus.leader().transfer().await;
     assert!(leads_on());
@@ -525,39 +529,39 @@ async fn the_lead_is_offered_to_nobody_who_would_not_take_it() {
     assert!(matches!(moved, Err(Failure::Unavailable { why: Why::Timeout, .. })), "{moved:?}");
     assert!(leads_on());
     first.put("after", "v").await.unwrap();
-    cluster.net.cut.lock().clear();
+    cluster.net.partitioned.lock().clear();
     first.consensus.leader().transfer().await;
-    assert_eq!(cluster.leader_among(&[2]).await, 2);
+    assert_eq!(cluster.wait_for_leader_among(&[2]).await, 2);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_is_forsaken_once_no_leader_is_known() {
+async fn isolated_leader_reports_that_it_is_leaderless() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
     let mut forsaken = Box::pin(first.consensus.leader().wait_until_leaderless());
     let patience = first.consensus.options().election_max;
     assert!(tokio::time::timeout(patience * 3, &mut forsaken).await.is_err(), "it leads");
-    cluster.net.cut.lock().extend([2, 3]);
+    cluster.net.partitioned.lock().extend([2, 3]);
     // It still considers itself the leader, but no follower hears from it.
     tokio::time::timeout(LONG, forsaken).await.unwrap();
-    cluster.net.cut.lock().clear();
+    cluster.net.partitioned.lock().clear();
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_lead_is_handed_to_a_voter_that_is_heard() {
+async fn leadership_is_transferred_to_a_reachable_voter() {
     let cluster = Cluster::start(None).await;
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
     eventually("both have it", || (2..=3).all(|id| cluster.nodes[&id].get("before").is_some())).await;
-    cluster.net.cut.lock().insert(3);
-    eventually("its silence is noticed", || first.consensus.link().heirs() == [2]).await;
+    cluster.net.partitioned.lock().insert(3);
+    eventually("its silence is noticed", || first.consensus.link().transfer_candidates() == [2]).await;
     first.consensus.leader().transfer().await;
     eventually("it leads no more", || !first.consensus.state().is_leader).await;
-    assert_eq!(cluster.leader_among(&[2]).await, 2);
+    assert_eq!(cluster.wait_for_leader_among(&[2]).await, 2);
     first.put("after", "v").await.unwrap();
-    cluster.net.cut.lock().clear();
+    cluster.net.partitioned.lock().clear();
     cluster.stop().await;
 }

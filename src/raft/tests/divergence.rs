@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::*;
 use crate::model::{Outcome as Known, Why, codec};
-use crate::raft::link::agreement::Standing;
+use crate::raft::link::agreement::DivergenceStatus;
 use crate::raft::protocol::message::{Head, Purpose};
 use crate::raft::protocol::transport::Lane;
 use crate::storage::mutant::Mutant;
@@ -12,29 +12,30 @@ use futures_util::stream;
 use openraft::async_runtime::watch::WatchReceiver;
 
 /// Starts a cluster in which only member `odd` corrupts values that begin with "flip".
-async fn with_flipping(odd: MemberId) -> Cluster {
+async fn start_with_corrupting_member(odd: MemberId) -> Cluster {
     let mutant = move |id| (id == odd).then_some(Mutant::FlipStateByte);
-    Cluster::start_each(mutant, |_| Arc::new(Unwatched)).await
+    Cluster::start_with_member_mutants(mutant, |_| Arc::new(NoopPublisher)).await
 }
 
-fn refused(result: Result<(), Failure>) -> bool {
+fn is_rejected_as_diverged(result: Result<(), Failure>) -> bool {
     matches!(result, Err(Failure::Unavailable { why: Why::Diverged, outcome: Known::NotProposed }))
 }
 
 /// Waits until a member's state is rebuilt and confirmed, and checks that it does not serve meanwhile.
-async fn rebuilt(consensus: Consensus) {
-    let mut standing = consensus.link().agreement.watch();
+async fn wait_until_rebuilt(consensus: Consensus) {
+    let mut standing = consensus.link().agreement.watch_status();
     let following = async {
-        standing.wait_for(|standing| *standing == Standing::Outvoted).await.unwrap();
+        standing.wait_for(|standing| *standing == DivergenceStatus::Outvoted).await.unwrap();
         loop {
             let now = *standing.borrow_and_update();
-            if now == Standing::Sound {
+            if now == DivergenceStatus::Sound {
                 break;
             }
             let barrier = consensus.read_barrier(LONG).await;
             // The state may have been confirmed between the two checks.
             assert!(
-                refused(barrier) || consensus.integrity().standing() == Standing::Sound,
+                is_rejected_as_diverged(barrier)
+                    || consensus.integrity().divergence_status() == DivergenceStatus::Sound,
                 "a wrong state was served"
             );
             standing.changed().await.unwrap();
@@ -43,7 +44,7 @@ async fn rebuilt(consensus: Consensus) {
     assert!(tokio::time::timeout(LONG, following).await.is_ok(), "never found or never rebuilt");
 }
 
-fn one_hash(cluster: &Cluster) -> bool {
+fn have_same_state_hash(cluster: &Cluster) -> bool {
     let hashes = cluster.nodes.values().map(|node| {
         let view = node.consensus.reader().view();
         (view.applied(), view.state_hash())
@@ -53,10 +54,10 @@ fn one_hash(cluster: &Cluster) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_with_a_flipped_byte_takes_the_others_state() {
-    let cluster = with_flipping(3).await;
+async fn diverged_follower_is_rebuilt_from_the_majority() {
+    let cluster = start_with_corrupting_member(3).await;
     let third = &cluster.nodes[&3];
-    tokio::join!(rebuilt(third.consensus.clone()), async {
+    tokio::join!(wait_until_rebuilt(third.consensus.clone()), async {
         cluster.nodes[&1].put("k", "flip").await.unwrap();
         eventually("the wrong value is there", || third.get("k").as_deref() == Some("glip")).await;
         // The member must not restart from this snapshot of its wrong state later.
@@ -65,7 +66,7 @@ async fn a_follower_with_a_flipped_byte_takes_the_others_state() {
     assert_eq!(third.get("k").as_deref(), Some("flip"));
     cluster.nodes[&1].put("after", "v").await.unwrap();
     third.put("through-it", "v").await.unwrap();
-    eventually("one hash", || one_hash(&cluster)).await;
+    eventually("one hash", || have_same_state_hash(&cluster)).await;
     let disk = cluster.disks[&3].clone();
     cluster.stop().await;
     let node = Node::start(&disk, Options { mutant: None, ..Options::new(3) }).await.unwrap();
@@ -74,64 +75,73 @@ async fn a_follower_with_a_flipped_byte_takes_the_others_state() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_with_a_flipped_byte_gives_the_lead_away_and_is_rebuilt() {
-    let cluster = with_flipping(1).await;
+async fn diverged_leader_transfers_leadership_and_is_rebuilt() {
+    let cluster = start_with_corrupting_member(1).await;
     let first = &cluster.nodes[&1];
-    let (_, written) = tokio::join!(rebuilt(first.consensus.clone()), first.put("k", "flip"));
+    let (_, written) = tokio::join!(wait_until_rebuilt(first.consensus.clone()), first.put("k", "flip"));
     written.unwrap();
     assert_eq!(cluster.nodes[&1].get("k").as_deref(), Some("flip"));
-    let leader = cluster.leader_among(&[2, 3]).await;
+    let leader = cluster.wait_for_leader_among(&[2, 3]).await;
     cluster.nodes[&leader].put("after", "v").await.unwrap();
-    eventually("one hash", || one_hash(&cluster)).await;
+    eventually("one hash", || have_same_state_hash(&cluster)).await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_majority_writes_are_refused_until_there_is_one() {
-    let cluster = with_flipping(2).await;
+async fn writes_are_rejected_until_a_majority_agrees_on_the_state() {
+    let cluster = start_with_corrupting_member(2).await;
     let first = &cluster.nodes[&1];
-    cluster.net.cut.lock().insert(3);
+    cluster.net.partitioned.lock().insert(3);
     first.put("k", "flip").await.unwrap();
     eventually("both know that they differ", || {
-        [1, 2].iter().all(|id| cluster.nodes[id].consensus.integrity().standing() == Standing::Undecided)
+        [1, 2]
+            .iter()
+            .all(|id| cluster.nodes[id].consensus.integrity().divergence_status() == DivergenceStatus::Undecided)
     })
     .await;
-    assert!(refused(first.put("refused", "v").await.map(drop)));
-    assert!(refused(cluster.nodes[&2].put("refused", "v").await.map(drop)));
+    assert!(is_rejected_as_diverged(first.put("refused", "v").await.map(drop)));
+    assert!(is_rejected_as_diverged(cluster.nodes[&2].put("refused", "v").await.map(drop)));
     first.consensus.read_barrier(LONG).await.unwrap();
-    tokio::join!(rebuilt(cluster.nodes[&2].consensus.clone()), async { cluster.net.cut.lock().clear() });
-    eventually("the majority writes again", || first.consensus.integrity().standing() == Standing::Sound).await;
+    tokio::join!(wait_until_rebuilt(cluster.nodes[&2].consensus.clone()), async {
+        cluster.net.partitioned.lock().clear()
+    });
+    eventually("the majority writes again", || {
+        first.consensus.integrity().divergence_status() == DivergenceStatus::Sound
+    })
+    .await;
     first.put("after", "v").await.unwrap();
     assert!(first.get("refused").is_none());
     assert_eq!(cluster.nodes[&2].get("k").as_deref(), Some("flip"), "called right without having been replaced");
-    eventually("one hash", || one_hash(&cluster)).await;
+    eventually("one hash", || have_same_state_hash(&cluster)).await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_that_agree_are_left_alone() {
-    let cluster = with_flipping(0).await;
+async fn members_with_equal_state_are_not_flagged_as_diverged() {
+    let cluster = start_with_corrupting_member(0).await;
     for i in 0..50 {
         cluster.nodes[&1].put(&format!("k{i}"), "flip").await.unwrap();
     }
     let index = cluster.nodes[&1].consensus.state().applied.unwrap();
-    let agreed = |id: &MemberId| cluster.nodes[id].consensus.link().agreement.known().agreed >= index;
+    let agreed = |id: &MemberId| cluster.nodes[id].consensus.link().agreement.findings().agreed_index >= index;
     eventually("all are told that they agree", || [1, 2, 3].iter().all(agreed)).await;
-    assert!(cluster.nodes.values().all(|node| node.consensus.integrity().standing() == Standing::Sound));
+    assert!(
+        cluster.nodes.values().all(|node| node.consensus.integrity().divergence_status() == DivergenceStatus::Sound)
+    );
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_doubt_outlives_a_restart() {
+async fn suspected_divergence_persists_across_a_restart() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
     node.put("k", "v").await.unwrap();
-    node.consensus.snapshots().suspect(true).await;
+    node.consensus.snapshots().store_suspect_flag(true).await;
     node.stop().await;
     let node = Node::restart(&disk).await;
-    assert!(refused(node.consensus.read_barrier(LONG).await));
+    assert!(is_rejected_as_diverged(node.consensus.read_barrier(LONG).await));
     // A sole voter is its own majority.
-    eventually("it is confirmed", || node.consensus.integrity().standing() == Standing::Sound).await;
+    eventually("it is confirmed", || node.consensus.integrity().divergence_status() == DivergenceStatus::Sound).await;
     node.put("after", "v").await.unwrap();
     eventually("and that is noted", || {
         !SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot").unwrap().is_suspect().unwrap()
@@ -141,21 +151,21 @@ async fn a_doubt_outlives_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_broke_off_is_sent_on_from_there() {
-    let cluster = Cluster::start_with(None, |_| Arc::new(Unwatched)).await;
+async fn interrupted_snapshot_transfer_resumes_at_its_offset() {
+    let cluster = Cluster::start_with(None, |_| Arc::new(NoopPublisher)).await;
     let first = &cluster.nodes[&1];
-    cluster.net.cut.lock().insert(3);
+    cluster.net.partitioned.lock().insert(3);
     let value: String = (0..2000u32).map(|i| format!("{i:x}")).collect();
     for i in 0..200 {
         first.put(&format!("k{i}"), &value).await.unwrap();
     }
     first.consensus.storage().write_snapshot(LONG).await.unwrap();
-    let snapshot = first.consensus.snapshots().current().unwrap();
-    let (digest, bytes) = snapshot.snapshot.digest().unwrap();
+    let snapshot = first.consensus.snapshots().newest_snapshot().unwrap();
+    let (digest, bytes) = snapshot.snapshot.digest_and_size().unwrap();
     let vote = first.consensus.raft().metrics().borrow_watched().vote;
     let head = Head { purpose: Purpose::Install(vote), meta: snapshot.meta, digest, bytes };
     let head = Bytes::from(codec::encode(&head).unwrap());
-    let pieces: Vec<Bytes> = snapshot.snapshot.pieces(0).collect().await;
+    let pieces: Vec<Bytes> = snapshot.snapshot.into_chunks(0).collect().await;
     assert!(pieces.len() > 2, "{} pieces are too few to break off between them", pieces.len());
     let third = cluster.nodes[&3].consensus.clone();
     let send = |pieces: Vec<Bytes>| {
@@ -171,6 +181,6 @@ async fn a_snapshot_that_broke_off_is_sent_on_from_there() {
     assert_eq!(offset(&answers[0]), u64::try_from(pieces[0].len()).unwrap());
     assert!(answers[1].is_ok(), "{:?}", answers[1]);
     assert_eq!(cluster.nodes[&3].get("k199"), Some(value));
-    cluster.net.cut.lock().clear();
+    cluster.net.partitioned.lock().clear();
     cluster.stop().await;
 }

@@ -26,13 +26,13 @@ use std::time::Duration;
 pub(crate) const LONG: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
-struct Unwatched;
+struct NoopPublisher;
 
-impl Publisher for Unwatched {
+impl Publisher for NoopPublisher {
     fn notify(&self, _: &crate::machine::Changes) {}
 }
 
-fn new_store() -> NewStore {
+fn memory_store_factory() -> NewStore {
     Arc::new(|| {
         let fatal: crate::storage::Fatal = Arc::new(|fault: &Fault| panic!("{fault}"));
         Ok(Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal))?))
@@ -46,7 +46,7 @@ pub(crate) struct Node {
     faults: Arc<Mutex<Vec<String>>>,
 }
 
-fn member(id: MemberId) -> Member {
+fn build_member(id: MemberId) -> Member {
     Member { name: format!("m{id}"), ..Member::default() }
 }
 
@@ -72,7 +72,7 @@ impl Node {
             wal,
             recovered,
             snapshots: SnapshotStore::open(Arc::new(disk.clone()), "/data/snapshot")?,
-            new_store: new_store(),
+            new_store: memory_store_factory(),
             machine: machine::Options::default(),
             transport,
             publisher,
@@ -89,35 +89,35 @@ impl Node {
 
     async fn start(disk: &SimDisk, options: Options) -> Result<Self, StartError> {
         let open = |disk: &SimDisk, faults: &_| open_wal(disk, faults, Threading::Own);
-        Self::start_with(disk, options, (Arc::new(NoPeers), Arc::new(Unwatched)), open).await
+        Self::start_with(disk, options, (Arc::new(NoPeers), Arc::new(NoopPublisher)), open).await
     }
 
     /// Starts a new single-member cluster and waits until it is ready.
     async fn bootstrap(disk: &SimDisk) -> Self {
-        let node = Self::start(disk, options()).await.unwrap();
-        node.consensus.membership().bootstrap([(1, member(1))].into()).await.unwrap();
+        let node = Self::start(disk, default_options()).await.unwrap();
+        node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.unwrap();
         assert!(node.consensus.wait_recovered(LONG).await);
         node
     }
 
     /// Restarts a single-member cluster from `disk` and waits until it is ready.
     async fn restart(disk: &SimDisk) -> Self {
-        let node = Self::start(disk, options()).await.unwrap();
+        let node = Self::start(disk, default_options()).await.unwrap();
         assert!(node.consensus.wait_recovered(LONG).await);
         node
     }
 
     async fn put(&self, key: &str, value: &str) -> Result<Outcome, Failure> {
-        self.consensus.propose(&put(key, value), LONG).await
+        self.consensus.propose(&build_put_proposal(key, value), LONG).await
     }
 
     /// Pauses applying. Entries are still committed.
-    pub(crate) fn hold_applying(&self) {
-        self.consensus.link().applier.hold();
+    pub(crate) fn pause_applying(&self) {
+        self.consensus.link().applier.pause();
     }
 
-    pub(crate) fn apply_on(&self) {
-        self.consensus.link().applier.allow_all();
+    pub(crate) fn resume_applying(&self) {
+        self.consensus.link().applier.resume();
     }
 
     fn get(&self, key: &str) -> Option<String> {
@@ -134,17 +134,17 @@ impl Node {
     }
 
     /// Shuts down a member whose disk has failed, and ignores its faults.
-    async fn abandon(self) {
+    async fn stop_ignoring_faults(self) {
         self.consensus.shutdown().await;
         assert!(self.tasks.stop(LONG).await);
     }
 }
 
-fn options() -> Options {
+fn default_options() -> Options {
     Options { mutant: None, ..Options::new(1) }
 }
 
-fn put(key: &str, value: &str) -> Proposal {
+fn build_put_proposal(key: &str, value: &str) -> Proposal {
     let op = Op::Put(PutOp {
         key: Bytes::copy_from_slice(key.as_bytes()),
         value: Bytes::copy_from_slice(value.as_bytes()),
@@ -157,7 +157,7 @@ fn put(key: &str, value: &str) -> Proposal {
     Proposal { caller: Caller::Anonymous, idempotency: None, command: Command::Txn(txn) }
 }
 
-fn key_of(outcome: &Outcome) -> String {
+fn unwrap_put_key(outcome: &Outcome) -> String {
     match &outcome.result {
         Ok(Reply::Txn(txn)) => match txn.results.as_slice() {
             [OpReply::Put { key, .. }] => String::from_utf8(key.to_vec()).unwrap(),

@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::model::{LogPosition, codec};
-use crate::raft::link::network::{Directory, Network};
+use crate::raft::link::network::{AddressBook, Network};
 use crate::raft::log::store::LogStore;
-use crate::raft::protocol::types::{LogBatch, LogId, Types, Vote, log_id};
+use crate::raft::protocol::types::{LogBatch, LogId, Types, Vote, to_log_id};
 use crate::telemetry::peers::PeerMetrics;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -15,41 +15,41 @@ use openraft::network::{NetStreamAppend, RPCOption, RaftNetworkFactory};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError};
 use openraft::storage::{IOFlushed, RaftLogReader, RaftLogStorage};
 
-fn at(index: u64) -> LogId {
-    log_id(LogPosition { term: 1, node: 1, index })
+fn log_id_at(index: u64) -> LogId {
+    to_log_id(LogPosition { term: 1, node: 1, index })
 }
 
-fn entry(index: u64) -> EntryOf<Types> {
+fn build_entry(index: u64) -> EntryOf<Types> {
     let payload = EntryPayload::Normal(LogBatch { bytes: Bytes::from_static(b"x") });
-    EntryOf::<Types> { log_id: at(index), payload }
+    EntryOf::<Types> { log_id: log_id_at(index), payload }
 }
 
 /// Returns a log of entries 0 to 30 that is purged up to entry 20.
-async fn purged_log() -> LogStore {
+async fn build_purged_log() -> LogStore {
     let (wal, recovered) = open_wal(&SimDisk::new(), &Arc::default(), Threading::Own);
     let mut log = LogStore::new(wal, &recovered).unwrap();
-    log.append((0..=30).map(entry).collect::<Vec<_>>(), IOFlushed::noop()).await.unwrap();
-    log.purge(at(20)).await.unwrap();
+    log.append((0..=30).map(build_entry).collect::<Vec<_>>(), IOFlushed::noop()).await.unwrap();
+    log.purge(log_id_at(20)).await.unwrap();
     log
 }
 
 #[tokio::test]
-async fn a_range_that_begins_behind_the_purged_part_has_no_entries() {
-    let mut log = purged_log().await;
+async fn range_that_starts_in_the_purged_part_returns_no_entries() {
+    let mut log = build_purged_log().await;
     let read = async |log: &mut LogStore, from, to| {
         let entries = log.limited_get_log_entries(from, to).await.unwrap();
         entries.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>()
     };
-    eventually_purged(&mut log).await;
+    wait_until_purged(&mut log).await;
     assert_eq!(read(&mut log, 10, 31).await, [] as [u64; 0], "entries from 21 on are not those from 10 on");
     assert_eq!(read(&mut log, 20, 31).await, [] as [u64; 0]);
     assert_eq!(read(&mut log, 21, 31).await, (21..31).collect::<Vec<_>>());
-    assert!(log.is_purged_behind(None) && log.is_purged_behind(Some(at(19))));
-    assert!(!log.is_purged_behind(Some(at(20))) && !log.is_purged_behind(Some(at(30))));
+    assert!(log.is_next_entry_purged(None) && log.is_next_entry_purged(Some(log_id_at(19))));
+    assert!(!log.is_next_entry_purged(Some(log_id_at(20))) && !log.is_next_entry_purged(Some(log_id_at(30))));
 }
 
 /// Waits until the log's writer has processed the purge.
-async fn eventually_purged(log: &mut LogStore) {
+async fn wait_until_purged(log: &mut LogStore) {
     for _ in 0..1000 {
         if log.limited_get_log_entries(20, 21).await.unwrap().is_empty() {
             return;
@@ -61,9 +61,9 @@ async fn eventually_purged(log: &mut LogStore) {
 
 /// A transport that records its requests. Streams get no responses, and calls get a heartbeat response.
 #[derive(Debug, Default)]
-struct Sent(Arc<Mutex<Vec<Bytes>>>);
+struct RecordingTransport(Arc<Mutex<Vec<Bytes>>>);
 
-impl Transport for Sent {
+impl Transport for RecordingTransport {
     fn call(&self, _: Peer, _: Lane, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         self.0.lock().push(request);
         let answer = codec::encode(&AppendEntriesResponse::<Types>::Conflict).unwrap();
@@ -86,24 +86,24 @@ impl Transport for Sent {
     }
 }
 
-fn append_behind(index: u64) -> AppendEntriesRequest<Types> {
+fn build_append_after(index: u64) -> AppendEntriesRequest<Types> {
     AppendEntriesRequest {
         vote: Vote::new_committed(1, 1),
-        prev_log_id: Some(at(index)),
+        prev_log_id: Some(log_id_at(index)),
         entries: Vec::new(),
         leader_commit: None,
     }
 }
 
 #[tokio::test]
-async fn a_stream_of_appends_ends_with_an_error_before_what_was_purged_and_heartbeats_go_on() {
-    let log = purged_log().await;
-    let (sent, option) = (Sent::default(), RPCOption::new(LONG));
+async fn append_stream_fails_at_purged_entries_but_heartbeats_continue() {
+    let log = build_purged_log().await;
+    let (sent, option) = (RecordingTransport::default(), RPCOption::new(LONG));
     let kept = sent.0.clone();
-    let mut network = Network::new(Arc::new(sent), Directory::default(), log, PeerMetrics::default());
-    let requests = || stream::iter([25, 20, 5, 26].map(append_behind)).boxed();
+    let mut network = Network::new(Arc::new(sent), AddressBook::default(), log, PeerMetrics::default());
+    let requests = || stream::iter([25, 20, 5, 26].map(build_append_after)).boxed();
 
-    let mut client = network.new_client(2, &member(2)).await;
+    let mut client = network.new_client(2, &build_member(2)).await;
     let answers: Vec<_> = client.stream_append(requests(), option.clone()).await.unwrap().collect().await;
     assert_eq!(
         std::mem::take(&mut *kept.lock()).len(),
@@ -113,9 +113,9 @@ async fn a_stream_of_appends_ends_with_an_error_before_what_was_purged_and_heart
     let [Err(error)] = answers.as_slice() else { panic!("{answers:?}") };
     assert!(error.to_string().contains("purged"), "{error}");
 
-    let mut heartbeats = network.new_heartbeat_client(2, &member(2)).await;
+    let mut heartbeats = network.new_heartbeat_client(2, &build_member(2)).await;
     let answers: Vec<_> = heartbeats.stream_append(requests(), option).await.unwrap().collect().await;
     assert_eq!(kept.lock().len(), 4, "heartbeats carry no entries");
-    let conflicts = [25, 20, 5, 26].map(|index| Err(StreamAppendError::Conflict(at(index))));
+    let conflicts = [25, 20, 5, 26].map(|index| Err(StreamAppendError::Conflict(log_id_at(index))));
     assert_eq!(answers.into_iter().map(Result::unwrap).collect::<Vec<_>>(), conflicts);
 }

@@ -8,13 +8,13 @@ use openraft::RaftSnapshotBuilder;
 use std::path::Path;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_written_is_there_after_a_restart() {
+async fn writes_survive_a_restart() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
     let revision_before = node.consensus.reads().watch_applied().borrow().revision;
     for i in 0..20 {
         let outcome = node.put(&format!("k{i}"), &format!("v{i}")).await.unwrap();
-        assert_eq!(key_of(&outcome), format!("k{i}"));
+        assert_eq!(unwrap_put_key(&outcome), format!("k{i}"));
     }
     node.consensus.read_barrier(LONG).await.unwrap();
     let revision = node.consensus.reads().watch_applied().borrow().revision;
@@ -29,7 +29,7 @@ async fn what_was_written_is_there_after_a_restart() {
     assert!(state.is_leader && state.recovered, "{state:?}");
     assert_eq!(state.millis_since_quorum_ack, Some(0));
     assert_eq!(node.consensus.reads().watch_applied().borrow().revision, revision);
-    assert_eq!(node.consensus.roster().list(), [(1, member(1))].into());
+    assert_eq!(node.consensus.roster().list(), [(1, build_member(1))].into());
     node.stop().await;
 }
 
@@ -42,7 +42,7 @@ async fn concurrent_proposals_get_their_own_outcomes() {
     let mut revisions = std::collections::BTreeSet::new();
     for (key, outcome) in keys.iter().zip(outcomes) {
         let outcome = outcome.unwrap();
-        assert_eq!(&key_of(&outcome), key);
+        assert_eq!(&unwrap_put_key(&outcome), key);
         let Ok(Reply::Txn(txn)) = outcome.result else { panic!() };
         revisions.insert(txn.revision);
     }
@@ -53,7 +53,7 @@ async fn concurrent_proposals_get_their_own_outcomes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_served_before_recovery() {
     let disk = SimDisk::new();
-    let node = Node::start(&disk, options()).await.unwrap();
+    let node = Node::start(&disk, default_options()).await.unwrap();
     let refused =
         |result| matches!(result, Err(Failure::Unavailable { why: Why::NotReady, outcome: Known::NotProposed }));
     assert!(refused(node.put("k", "v").await.map(drop)));
@@ -63,42 +63,42 @@ async fn nothing_is_served_before_recovery() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_begins_once() {
+async fn second_bootstrap_is_rejected() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    assert!(node.consensus.membership().bootstrap([(1, member(1))].into()).await.is_err());
+    assert!(node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.is_err());
     node.stop().await;
     let node = Node::restart(&disk).await;
-    assert!(node.consensus.membership().bootstrap([(1, member(1))].into()).await.is_err());
+    assert!(node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.is_err());
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn shutdown_refuses_or_leaves_unknown() {
+async fn proposal_after_shutdown_fails_as_shutting_down() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
     let consensus = node.consensus.clone();
     node.stop().await;
-    let answer = consensus.propose(&put("k", "v"), LONG).await;
+    let answer = consensus.propose(&build_put_proposal("k", "v"), LONG).await;
     assert!(matches!(answer, Err(Failure::Unavailable { why: Why::ShuttingDown, .. })), "{answer:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_power_cut_keeps_what_was_answered() {
+async fn acknowledged_writes_survive_a_power_cut() {
     for seed in 0..6u64 {
         let disk = SimDisk::new();
         let node = Node::bootstrap(&disk).await;
-        disk.cut_after(disk.operations() + 5 + seed * 7);
+        disk.cut_power_after(disk.operation_count() + 5 + seed * 7);
         let mut answered = Vec::new();
         for i in 0.. {
             let key = format!("k{i}");
-            match node.consensus.propose(&put(&key, "v"), Duration::from_secs(2)).await {
+            match node.consensus.propose(&build_put_proposal(&key, "v"), Duration::from_secs(2)).await {
                 Ok(_) => answered.push(key),
                 Err(_) => break,
             }
         }
         assert!(!answered.is_empty(), "the cut came too early to show anything");
-        node.abandon().await;
+        node.stop_ignoring_faults().await;
         disk.crash(Survivors::Seeded(seed));
         let node = Node::restart(&disk).await;
         for key in answered {
@@ -109,14 +109,14 @@ async fn a_power_cut_keeps_what_was_answered() {
     }
 }
 
-async fn fill(node: &Node, from: u32, to: u32) {
+async fn put_keys(node: &Node, from: u32, to: u32) {
     let value = "v".repeat(1000);
     for i in from..to {
         node.put(&format!("k{i}"), &value).await.unwrap();
     }
 }
 
-async fn snapshot(node: &Node) -> u64 {
+async fn write_snapshot(node: &Node) -> u64 {
     node.consensus.storage().write_snapshot(LONG).await.unwrap().index
 }
 
@@ -124,14 +124,14 @@ async fn snapshot(node: &Node) -> u64 {
 async fn the_log_is_purged_up_to_the_older_of_two_snapshots() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    fill(&node, 0, 50).await;
-    let first = snapshot(&node).await;
-    fill(&node, 50, 100).await;
+    put_keys(&node, 0, 50).await;
+    let first = write_snapshot(&node).await;
+    put_keys(&node, 50, 100).await;
     assert_eq!(node.consensus.state().purged, None, "one snapshot alone lets nothing go");
-    let second = snapshot(&node).await;
+    let second = write_snapshot(&node).await;
     eventually("the log is purged", || node.consensus.state().purged == Some(first)).await;
     assert_eq!(node.consensus.state().snapshot, Some(second));
-    fill(&node, 100, 120).await;
+    put_keys(&node, 100, 120).await;
     node.stop().await;
 
     let node = Node::restart(&disk).await;
@@ -139,28 +139,28 @@ async fn the_log_is_purged_up_to_the_older_of_two_snapshots() {
     for i in 0..120 {
         assert!(node.get(&format!("k{i}")).is_some());
     }
-    let third = snapshot(&node).await;
+    let third = write_snapshot(&node).await;
     assert!(third > second);
     eventually("the log is purged further", || node.consensus.state().purged == Some(second)).await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_growing_log_brings_snapshots_by_itself() {
+async fn log_growth_triggers_snapshots() {
     let disk = SimDisk::new();
-    let options = Options { snapshot_log_bytes: 20_000, ..options() };
+    let options = Options { snapshot_log_bytes: 20_000, ..default_options() };
     let node = Node::start(&disk, options).await.unwrap();
-    node.consensus.membership().bootstrap([(1, member(1))].into()).await.unwrap();
+    node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.unwrap();
     assert!(node.consensus.wait_recovered(LONG).await);
-    fill(&node, 0, 200).await;
+    put_keys(&node, 0, 200).await;
     eventually("snapshots were taken and log purged", || node.consensus.state().purged.is_some()).await;
     node.stop().await;
 }
 
-const SNAPSHOTS: &str = "/data/snapshot";
+const SNAPSHOT_DIR: &str = "/data/snapshot";
 
-fn damage_newest(disk: &SimDisk) {
-    let dir = Path::new(SNAPSHOTS);
+fn corrupt_newest_snapshot(disk: &SimDisk) {
+    let dir = Path::new(SNAPSHOT_DIR);
     let name = disk.list(dir).unwrap().into_iter().rfind(|name| name.ends_with(".snap")).unwrap();
     let file = disk.open(&dir.join(name)).unwrap();
     let middle = file.len().unwrap() / 2;
@@ -174,13 +174,13 @@ fn damage_newest(disk: &SimDisk) {
 async fn a_damaged_newest_snapshot_falls_back_to_the_older_and_the_log() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    fill(&node, 0, 50).await;
-    let first = snapshot(&node).await;
-    fill(&node, 50, 100).await;
-    snapshot(&node).await;
+    put_keys(&node, 0, 50).await;
+    let first = write_snapshot(&node).await;
+    put_keys(&node, 50, 100).await;
+    write_snapshot(&node).await;
     eventually("the log is purged", || node.consensus.state().purged == Some(first)).await;
     node.stop().await;
-    damage_newest(&disk);
+    corrupt_newest_snapshot(&disk);
 
     let node = Node::restart(&disk).await;
     assert_eq!(node.consensus.state().snapshot, Some(first));
@@ -188,11 +188,11 @@ async fn a_damaged_newest_snapshot_falls_back_to_the_older_and_the_log() {
         assert!(node.get(&format!("k{i}")).is_some());
     }
     // Two good snapshots must exist again before more of the log is purged.
-    snapshot(&node).await;
-    fill(&node, 100, 110).await;
-    snapshot(&node).await;
+    write_snapshot(&node).await;
+    put_keys(&node, 100, 110).await;
+    write_snapshot(&node).await;
     node.stop().await;
-    damage_newest(&disk);
+    corrupt_newest_snapshot(&disk);
     let node = Node::restart(&disk).await;
     for i in 0..110 {
         assert!(node.get(&format!("k{i}")).is_some());
@@ -201,35 +201,35 @@ async fn a_damaged_newest_snapshot_falls_back_to_the_older_and_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_both_snapshots_damaged_it_refuses_to_start() {
+async fn start_fails_when_both_snapshots_are_unusable() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    fill(&node, 0, 10).await;
-    let first = snapshot(&node).await;
-    fill(&node, 10, 20).await;
-    snapshot(&node).await;
+    put_keys(&node, 0, 10).await;
+    let first = write_snapshot(&node).await;
+    put_keys(&node, 10, 20).await;
+    write_snapshot(&node).await;
     eventually("the log is purged", || node.consensus.state().purged == Some(first)).await;
     node.stop().await;
-    damage_newest(&disk);
-    let dir = Path::new(SNAPSHOTS);
+    corrupt_newest_snapshot(&disk);
+    let dir = Path::new(SNAPSHOT_DIR);
     let names = disk.list(dir).unwrap();
     disk.remove(&dir.join(&names[0])).unwrap();
-    let refused = Node::start(&disk, options()).await.err().unwrap();
+    let refused = Node::start(&disk, default_options()).await.err().unwrap();
     assert!(matches!(refused, StartError::LogBeginsTooLate { snapshot: None, .. }), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_log_that_lost_what_was_applied_is_refused() {
+async fn start_fails_when_the_log_lost_applied_entries() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    fill(&node, 0, 10).await;
-    snapshot(&node).await;
+    put_keys(&node, 0, 10).await;
+    write_snapshot(&node).await;
     node.stop().await;
     let wal = Path::new("/data/wal");
     for name in disk.list(wal).unwrap() {
         disk.remove(&wal.join(name)).unwrap();
     }
-    let refused = Node::start(&disk, options()).await.err().unwrap();
+    let refused = Node::start(&disk, default_options()).await.err().unwrap();
     assert!(matches!(refused, StartError::AppliedBeyondLog { .. }), "{refused}");
 }
 
@@ -237,54 +237,54 @@ async fn a_log_that_lost_what_was_applied_is_refused() {
 async fn a_snapshot_of_another_cluster_is_refused() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    fill(&node, 0, 10).await;
-    snapshot(&node).await;
+    put_keys(&node, 0, 10).await;
+    write_snapshot(&node).await;
     node.stop().await;
-    let refused = Node::start(&disk, Options { cluster_id: 7, ..options() }).await.err().unwrap();
+    let refused = Node::start(&disk, Options { cluster_id: 7, ..default_options() }).await.err().unwrap();
     assert!(matches!(refused, StartError::Fault(Fault::Corrupt { .. })), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_that_cannot_be_written_costs_only_a_warning() {
+async fn failed_snapshot_write_does_not_stop_the_member() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    fill(&node, 0, 10).await;
+    put_keys(&node, 0, 10).await;
     // The log is preallocated, so it can still be written. Nothing else can.
     disk.set_capacity(Some(0));
     let failed = node.consensus.storage().write_snapshot(Duration::from_millis(300)).await;
     assert!(failed.is_err());
-    fill(&node, 10, 15).await;
+    put_keys(&node, 10, 15).await;
     disk.set_capacity(None);
-    snapshot(&node).await;
+    write_snapshot(&node).await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_end_does_not_wait_for_a_snapshot() {
+async fn shutdown_does_not_wait_for_a_snapshot() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    fill(&node, 0, 10).await;
-    snapshot(&node).await;
-    let before = disk.list(Path::new(SNAPSHOTS)).unwrap();
-    fill(&node, 10, 20).await;
+    put_keys(&node, 0, 10).await;
+    write_snapshot(&node).await;
+    let before = disk.list(Path::new(SNAPSHOT_DIR)).unwrap();
+    put_keys(&node, 10, 20).await;
     node.tasks.stopping().cancel();
     let (snapshots, applier) = (node.consensus.snapshots(), &node.consensus.link().applier);
-    let under_way = snapshots.builder(applier).unwrap().build_snapshot().await;
+    let under_way = snapshots.new_builder(applier).unwrap().build_snapshot().await;
     assert!(under_way.is_ok(), "an error would end Raft: {under_way:?}");
     let asked_for = node.consensus.storage().write_snapshot(LONG).await;
     let refused = matches!(asked_for, Err(Failure::Unavailable { why: Why::ShuttingDown, .. }));
     assert!(refused, "{asked_for:?}");
     node.stop().await;
-    assert_eq!(disk.list(Path::new(SNAPSHOTS)).unwrap(), before, "nothing more, and nothing half-written");
+    assert_eq!(disk.list(Path::new(SNAPSHOT_DIR)).unwrap(), before, "nothing more, and nothing half-written");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_log_fails_does_not_live_on() {
+async fn log_failure_is_fatal() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
-    disk.cut_after(disk.operations());
-    let answer = node.consensus.propose(&put("k", "v"), Duration::from_secs(2)).await;
+    disk.cut_power_after(disk.operation_count());
+    let answer = node.consensus.propose(&build_put_proposal("k", "v"), Duration::from_secs(2)).await;
     assert!(matches!(answer, Err(Failure::Unavailable { outcome: Known::Unknown, .. })), "{answer:?}");
     eventually("the log's fault and the end of raft are told", || node.faults.lock().len() >= 2).await;
-    node.abandon().await;
+    node.stop_ignoring_faults().await;
 }

@@ -8,23 +8,25 @@
 //! Live statistics (`looks`) are collected from the same requests at the same point, with or without a log.
 
 mod accounts;
-mod heaviest;
+mod frequent_items;
 mod latency;
-mod looks;
+mod observations;
 mod terms;
 mod trail;
 
-pub use heaviest::{Heavies, Heavy};
-pub use looks::{Look, Seen, SeenKind};
+#[doc(hidden)]
+pub use crate::compat::renamed::service_audit::*;
+pub use frequent_items::{FrequentItem, FrequentItems};
+pub use observations::{Observation, OperationStats, RequestStats};
 pub use terms::Ending;
-pub(super) use trail::changes;
-pub use trail::{Came, Request, Trail};
+pub(super) use trail::is_mutating;
+pub use trail::{AuthMethod, Request, Trail};
 
-use crate::env::{Clock, moment};
+use crate::env::{Clock, format_timestamp};
 use crate::model::{KeyRange, LeaseId, Revision};
 use crate::telemetry::Metrics;
 use bytes::Bytes;
-use looks::Looks;
+use observations::Observations;
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::sync::Arc;
@@ -36,7 +38,7 @@ const WAITING_BYTES_MAX: usize = 8 << 20;
 /// The initial capacity of a line. Most lines are shorter.
 const LINE_BYTES: usize = 320;
 /// How long lines are batched. A write per line would cost more than building the line.
-const GATHER: Duration = Duration::from_millis(10);
+const BATCH_DELAY: Duration = Duration::from_millis(10);
 
 /// Which reads are audited, in addition to the events that always are.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -60,30 +62,30 @@ pub struct AuditOptions {
 struct Line(Vec<u8>);
 
 impl Line {
-    fn text(&mut self, name: &str, text: &str) {
-        self.name(name);
+    fn add_string_field(&mut self, name: &str, text: &str) {
+        self.write_field_name(name);
         if text.bytes().all(|byte| byte >= b' ' && byte != b'"' && byte != b'\\') {
             self.0.push(b'"');
             self.0.extend_from_slice(text.as_bytes());
             self.0.push(b'"');
         } else {
-            self.value(text);
+            self.write_value(text);
         }
     }
 
-    fn member(&mut self, name: &str, value: &(impl Serialize + ?Sized)) {
-        self.name(name);
-        self.value(value);
+    fn add_json_field(&mut self, name: &str, value: &(impl Serialize + ?Sized)) {
+        self.write_field_name(name);
+        self.write_value(value);
     }
 
-    fn name(&mut self, name: &str) {
+    fn write_field_name(&mut self, name: &str) {
         self.0.extend_from_slice(if self.0.is_empty() { b"{\"" } else { b",\"" });
         self.0.extend_from_slice(name.as_bytes());
         self.0.extend_from_slice(b"\":");
     }
 
     /// Appends a JSON value. Serialization cannot fail for the types that are logged.
-    fn value(&mut self, value: &(impl Serialize + ?Sized)) {
+    fn write_value(&mut self, value: &(impl Serialize + ?Sized)) {
         if serde_json::to_writer(&mut self.0, value).is_err() {
             self.0.extend_from_slice(b"null");
         }
@@ -94,7 +96,7 @@ impl Line {
 #[derive(Debug, Clone, Default)]
 pub struct Audit {
     log: Option<Arc<Log>>,
-    looks: Arc<Looks>,
+    observations: Arc<Observations>,
 }
 
 #[derive(Debug)]
@@ -103,12 +105,12 @@ struct Log {
     member: Arc<str>,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
-    waiting: Mutex<Waiting>,
-    filled: Notify,
+    buffer: Mutex<LineBuffer>,
+    has_lines: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct LineBuffer {
     lines: Vec<u8>,
     /// The number of lines dropped because the buffer was full, and not yet reported.
     lost: u64,
@@ -120,26 +122,26 @@ impl Audit {
     #[must_use]
     pub fn new(options: AuditOptions, member: Arc<str>, clock: Arc<dyn Clock>, metrics: Metrics) -> Self {
         let (waiting, filled) = (Mutex::default(), Notify::new());
-        let log = Some(Arc::new(Log { options, member, clock, metrics, waiting, filled }));
-        Self { log, looks: Arc::default() }
+        let log = Some(Arc::new(Log { options, member, clock, metrics, buffer: waiting, has_lines: filled }));
+        Self { log, observations: Arc::default() }
     }
 
     /// Starts the audit trail of a request. Returns `None` if there is no log and no active observation.
     #[must_use]
-    pub fn begin<'a>(&self, request: impl FnOnce() -> Request<'a>) -> Option<Arc<Trail>> {
-        let rounds = self.looks.rounds();
+    pub fn start_trail<'a>(&self, request: impl FnOnce() -> Request<'a>) -> Option<Arc<Trail>> {
+        let rounds = self.observations.active_recorders();
         let is_told = self.log.is_some() || !rounds.is_empty();
         is_told.then(|| Arc::new(Trail::new(self.log.clone(), rounds, &request())))
     }
 
     /// Starts collecting live request statistics. Returns `None` if too many observations are active.
     #[must_use]
-    pub fn look(&self) -> Option<Look> {
-        self.looks.begin()
+    pub fn start_observation(&self) -> Option<Observation> {
+        self.observations.start()
     }
 
     /// Logs that a lease expired, with the keys that were deleted with it.
-    pub fn expired(
+    pub fn log_lease_expiry(
         &self,
         namespace: Option<&Arc<str>>,
         lease: LeaseId,
@@ -150,9 +152,9 @@ impl Audit {
         let Some(log) = &self.log else { return };
         let request = Request { api: "member", operation: "lease_expire", ..Request::default() };
         let trail = Trail::new(Some(Arc::clone(log)), Vec::new(), &request);
-        namespace.into_iter().for_each(|namespace| trail.within(namespace));
-        trail.expired(lease, owner, keys, revision);
-        trail.ended(Ending::Done, "");
+        namespace.into_iter().for_each(|namespace| trail.record_namespace(namespace));
+        trail.record_lease_expiry(lease, owner, keys, revision);
+        trail.finish(Ending::Done, "");
     }
 
     #[must_use]
@@ -161,14 +163,14 @@ impl Audit {
     }
 
     /// Takes the next batch of lines to write. Waits for a first line, then briefly for more.
-    pub async fn lines(&self) -> Vec<u8> {
+    pub async fn wait_for_lines(&self) -> Vec<u8> {
         let Some(log) = &self.log else { return std::future::pending().await };
         loop {
-            if log.waiting.lock().lines.is_empty() {
-                log.filled.notified().await;
+            if log.buffer.lock().lines.is_empty() {
+                log.has_lines.notified().await;
             }
-            tokio::time::sleep(GATHER).await;
-            let lines = log.take();
+            tokio::time::sleep(BATCH_DELAY).await;
+            let lines = log.take_lines();
             if !lines.is_empty() {
                 return lines;
             }
@@ -177,19 +179,19 @@ impl Audit {
 
     /// Takes the buffered lines without waiting.
     #[must_use]
-    pub fn rest(&self) -> Vec<u8> {
-        self.log.as_ref().map(|log| log.take()).unwrap_or_default()
+    pub fn take_buffered_lines(&self) -> Vec<u8> {
+        self.log.as_ref().map(|log| log.take_lines()).unwrap_or_default()
     }
 
-    /// Records whether the last attempt to write a batch from `lines` failed.
+    /// Records whether the last attempt to write a batch from `wait_for_lines` failed.
     pub fn set_stuck(&self, is_stuck: bool) {
         if let Some(log) = &self.log {
-            log.waiting.lock().is_stuck = is_stuck;
+            log.buffer.lock().is_stuck = is_stuck;
         }
     }
 
     /// Counts lines that were taken but never written.
-    pub fn lose(&self, lines: u64) {
+    pub fn count_lost_lines(&self, lines: u64) {
         if let Some(log) = &self.log {
             log.metrics.audit_lost.inc_by(lines);
         }
@@ -198,22 +200,22 @@ impl Audit {
 
 impl Log {
     /// Whether changes must be refused now, because they could not be audited.
-    fn forbids_changes(&self) -> bool {
+    fn should_reject_changes(&self) -> bool {
         self.options.strict && {
-            let waiting = self.waiting.lock();
+            let waiting = self.buffer.lock();
             waiting.is_stuck || waiting.lines.len() >= WAITING_BYTES_MAX / 2
         }
     }
 
-    fn begin(&self) -> Line {
+    fn start_line(&self) -> Line {
         let mut line = Line(Vec::with_capacity(LINE_BYTES));
-        line.text("time", &moment(self.clock.wall_ms()));
-        line.text("member", &self.member);
+        line.add_string_field("time", &format_timestamp(self.clock.wall_ms()));
+        line.add_string_field("member", &self.member);
         line
     }
 
-    fn push(&self, Line(line): &Line) {
-        let mut waiting = self.waiting.lock();
+    fn buffer_line(&self, Line(line): &Line) {
+        let mut waiting = self.buffer.lock();
         if waiting.lines.len() >= WAITING_BYTES_MAX {
             waiting.lost += 1;
             drop(waiting);
@@ -226,18 +228,18 @@ impl Log {
         drop(waiting);
         self.metrics.audit_lines.inc();
         if was_empty {
-            self.filled.notify_one();
+            self.has_lines.notify_one();
         }
     }
 
-    fn take(&self) -> Vec<u8> {
-        let mut waiting = self.waiting.lock();
+    fn take_lines(&self) -> Vec<u8> {
+        let mut waiting = self.buffer.lock();
         let mut lines = std::mem::take(&mut waiting.lines);
         let lost = std::mem::take(&mut waiting.lost);
         drop(waiting);
         if lost > 0 {
-            let mut told = self.begin();
-            told.member("lost", &lost);
+            let mut told = self.start_line();
+            told.add_json_field("lost", &lost);
             lines.extend_from_slice(&told.0);
             lines.extend_from_slice(b"}\n");
         }

@@ -32,7 +32,7 @@ impl Ending {
 
 /// An object that a request changed, read or asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum On {
+pub(super) enum AuditTarget {
     Key(Bytes),
     Keys(KeyRange),
     Lease(LeaseId),
@@ -49,15 +49,15 @@ pub(super) enum On {
     Namespace(String),
 }
 
-impl On {
-    pub(super) fn keys(range: &KeyRange) -> Self {
+impl AuditTarget {
+    pub(super) fn from_range(range: &KeyRange) -> Self {
         range.single_key().map_or_else(|| Self::Keys(range.clone()), |key| Self::Key(key.clone()))
     }
 
     pub(super) fn from_need(need: &Need) -> Option<Self> {
         match need {
             Need::Read(range) | Need::Write(range) => Some(match Target::from_range(range) {
-                Target::Keys(_) => Self::keys(range),
+                Target::Keys(_) => Self::from_range(range),
                 Target::Claims { kind, pattern } => Self::Claims { kind: kind.singular(), name: pattern },
             }),
             Need::Lease(id) | Need::LeaseKeys(id) | Need::Session(id) => Some(Self::Lease(*id)),
@@ -67,7 +67,7 @@ impl On {
         }
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(super) fn size_bytes(&self) -> usize {
         match self {
             Self::Key(key) => key.len(),
             Self::Keys(range) => range.start.len() + range.end.as_ref().map_or(0, |end| end.len()),
@@ -82,7 +82,7 @@ impl On {
         }
     }
 
-    pub(super) fn meets(&self, prefix: &KeyRange) -> bool {
+    pub(super) fn overlaps(&self, prefix: &KeyRange) -> bool {
         match self {
             Self::Key(key) => prefix.contains(key),
             Self::Keys(range) => {
@@ -94,7 +94,7 @@ impl On {
     }
 }
 
-impl Serialize for On {
+impl Serialize for AuditTarget {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let mut members = to.serialize_map(None)?;
         let mut bytes = |name: &str, bytes: &[u8]| match std::str::from_utf8(bytes) {

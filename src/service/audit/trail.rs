@@ -1,13 +1,13 @@
 //! The audit trail of one request. The code that handles the request adds notes to it along the way.
 
 use super::accounts::describe_change;
-use super::looks::{self, Round};
-use super::terms::{Ending, On};
+use super::observations::{self, Recorder};
+use super::terms::{AuditTarget, Ending};
 use super::{AuditedReads, Line, Log};
 use crate::env::host_time;
 use crate::machine::AccountChange;
 use crate::model::{
-    AuthCommand, Caller, Command, Failure, KeyId, KeyRange, LeaseId, Op, Rejection, Reply, Revision, Txn, Why,
+    AuthCommand, Caller, Command, Failure, KeyRange, LeaseId, NamedTokenId, Op, Rejection, Reply, Revision, Txn, Why,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -16,12 +16,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// A line lists objects up to this many bytes in total, and only counts the rest.
-const NAMED_BYTES_MAX: usize = 64 << 10;
+const TARGET_BYTES_MAX: usize = 64 << 10;
 const ACCOUNT_CHANGES_MAX: usize = 256;
 
 /// How the caller authenticated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Came {
+pub enum AuthMethod {
     #[default]
     Nobody,
     Password,
@@ -34,7 +34,7 @@ pub enum Came {
     Host,
 }
 
-impl Came {
+impl AuthMethod {
     fn name(self) -> &'static str {
         match self {
             Self::Nobody => "nobody",
@@ -51,7 +51,7 @@ impl Came {
 /// What the API layer knows about a request.
 #[derive(Debug, Default)]
 pub struct Request<'a> {
-    /// `rest`, `grpc` or `gateway`; `member` or `host` for actions that did not come through an API.
+    /// `rest`, `grpc` or `gateway`; `add_member_target` or `host` for actions that did not come through an API.
     pub api: &'static str,
     pub operation: &'static str,
     pub address: Option<IpAddr>,
@@ -68,9 +68,9 @@ pub struct Trail {
     /// `None` if the trail only feeds live statistics.
     log: Option<Arc<Log>>,
     /// The observations that were active when the request arrived.
-    rounds: Vec<Arc<Round>>,
+    recorders: Vec<Arc<Recorder>>,
     /// The arrival time, or zero if no observation was active.
-    came: Duration,
+    arrived_at: Duration,
     api: &'static str,
     operation: &'static str,
     address: Option<IpAddr>,
@@ -82,48 +82,59 @@ pub struct Trail {
 
 #[derive(Debug, Clone, Default)]
 struct Notes {
-    by: Came,
+    auth_method: AuthMethod,
     user: Option<String>,
     /// The namespace that has the user's account.
     user_namespace: Option<String>,
-    token_id: Option<KeyId>,
+    token_id: Option<NamedTokenId>,
     token_name: Option<String>,
     /// The operation's name that both APIs share.
     action: Option<&'static str>,
     /// The namespace, unless it is the default one.
     namespace: Option<Arc<str>>,
-    on: Vec<On>,
+    targets: Vec<AuditTarget>,
     /// Keys that were read. Used only if an observation is active and reads are not audited.
-    looked_at: Vec<On>,
-    bytes: usize,
-    more: u64,
+    observed_reads: Vec<AuditTarget>,
+    target_bytes: usize,
+    omitted_targets: u64,
     /// A change was proposed, whatever its outcome.
-    changes: bool,
+    has_proposed_change: bool,
     refusal: Option<Failure>,
     account_changes: Vec<AccountChange>,
     /// Users or roles were changed by somebody else at the same moment.
     has_raced: bool,
     /// The request is a dry run.
-    is_trial: bool,
+    is_dry_run: bool,
     revision: Option<Revision>,
     /// The response has begun.
     has_ended: bool,
 }
 
 impl Trail {
-    pub(super) fn new(log: Option<Arc<Log>>, rounds: Vec<Arc<Round>>, request: &Request<'_>) -> Self {
+    pub(super) fn new(log: Option<Arc<Log>>, rounds: Vec<Arc<Recorder>>, request: &Request<'_>) -> Self {
         let Request { api, operation, address, request_id, administers, is_public } = *request;
-        let (request_id, notes, came) = (request_id.to_owned(), Mutex::default(), now(&rounds));
-        Self { log, rounds, came, api, operation, address, request_id, administers, is_public, notes }
+        let (request_id, notes, came) = (request_id.to_owned(), Mutex::default(), now_if_observed(&rounds));
+        Self {
+            log,
+            recorders: rounds,
+            arrived_at: came,
+            api,
+            operation,
+            address,
+            request_id,
+            administers,
+            is_public,
+            notes,
+        }
     }
 
     /// Returns a trail for one request on a stream, which gets its own line.
     #[must_use]
-    pub fn part(&self) -> Self {
+    pub fn fork_for_stream_request(&self) -> Self {
         Self {
             log: self.log.clone(),
-            rounds: self.rounds.clone(),
-            came: now(&self.rounds),
+            recorders: self.recorders.clone(),
+            arrived_at: now_if_observed(&self.recorders),
             request_id: self.request_id.clone(),
             notes: Mutex::new(self.notes.lock().copy_caller()),
             ..*self
@@ -131,79 +142,79 @@ impl Trail {
     }
 
     /// Suppresses this trail's line, because its parts have their own.
-    pub fn is_told_in_parts(&self) {
+    pub fn suppress_line(&self) {
         self.notes.lock().has_ended = true;
     }
 
     /// Records the authentication method and the claimed user, verified or not.
-    pub fn came(&self, by: Came, user: Option<&str>) {
+    pub fn record_auth_method(&self, by: AuthMethod, user: Option<&str>) {
         let mut notes = self.notes.lock();
-        notes.by = by;
+        notes.auth_method = by;
         notes.user = user.map(str::to_owned).or(notes.user.take());
     }
 
     /// Records the namespace that the request runs in.
-    pub fn within(&self, namespace: &Arc<str>) {
+    pub fn record_namespace(&self, namespace: &Arc<str>) {
         self.notes.lock().namespace = Some(Arc::clone(namespace));
     }
 
     /// Records the authenticated caller.
-    pub fn identified(&self, caller: &Caller) {
+    pub fn record_caller(&self, caller: &Caller) {
         if let Some(name) = caller.name() {
             self.notes.lock().user = Some(name.to_owned());
         }
     }
 
     /// Records the failure if it is an authentication or permission error.
-    pub fn failed(&self, failure: &Failure) {
+    pub fn record_access_denial(&self, failure: &Failure) {
         if failure.is_access_denied() {
             self.notes.lock().refusal = Some(failure.clone());
         }
     }
 
-    pub(crate) fn note_user_namespace(&self, name: &str) {
+    pub(crate) fn record_user_namespace(&self, name: &str) {
         self.notes.lock().user_namespace = Some(name.to_owned());
     }
 
-    pub(crate) fn note_token(&self, id: KeyId, name: Option<String>) {
+    pub(crate) fn record_token(&self, id: NamedTokenId, name: Option<String>) {
         let mut notes = self.notes.lock();
         (notes.token_id, notes.token_name) = (Some(id), name);
     }
 
-    pub(crate) fn note_action(&self, name: &'static str) {
+    pub(crate) fn record_action(&self, name: &'static str) {
         self.notes.lock().action = Some(name);
     }
 
     /// Notes what a request is about, unless something is noted already. `kind` is a plural, such as `users`.
-    pub(crate) fn note_target(&self, kind: &str, name: &str) {
+    pub(crate) fn record_target(&self, kind: &str, name: &str) {
         let make = match kind {
-            "users" => On::User,
-            "roles" => On::Role,
-            "tokens" => On::Token,
-            "members" => On::Member,
-            "namespaces" => On::Namespace,
+            "users" => AuditTarget::User,
+            "roles" => AuditTarget::Role,
+            "tokens" => AuditTarget::Token,
+            "members" => AuditTarget::Member,
+            "namespaces" => AuditTarget::Namespace,
             _ => return,
         };
         let mut notes = self.notes.lock();
-        if notes.on.is_empty() {
-            notes.add(make(name.to_owned()));
+        if notes.targets.is_empty() {
+            notes.add_target(make(name.to_owned()));
         }
     }
 
-    pub(in super::super) fn note_account_changes(&self, changes: Vec<AccountChange>, is_exact: bool) {
+    pub(in super::super) fn record_account_changes(&self, changes: Vec<AccountChange>, is_exact: bool) {
         let mut notes = self.notes.lock();
         notes.has_raced |= !is_exact;
         notes.account_changes.extend(changes);
     }
 
-    pub(in super::super) fn read(&self, range: &KeyRange) {
+    pub(in super::super) fn record_read(&self, range: &KeyRange) {
         // Record the keys only if the log or an observation needs them.
         if self.log.as_ref().is_some_and(|log| log.options.reads != AuditedReads::None) {
-            self.notes.lock().add(On::keys(range));
-        } else if !self.rounds.is_empty() {
+            self.notes.lock().add_target(AuditTarget::from_range(range));
+        } else if !self.recorders.is_empty() {
             let mut notes = self.notes.lock();
-            if notes.looked_at.len() < looks::TOUCHED_MAX {
-                notes.looked_at.push(On::keys(range));
+            if notes.observed_reads.len() < observations::KEYS_PER_REQUEST_MAX {
+                notes.observed_reads.push(AuditTarget::from_range(range));
             }
         }
     }
@@ -212,24 +223,29 @@ impl Trail {
     ///
     /// # Errors
     /// `Unaudited`: the line could not be written.
-    pub(in super::super) fn may_change(&self) -> Result<(), Failure> {
-        if self.log.as_ref().is_some_and(|log| log.forbids_changes()) {
+    pub(in super::super) fn ensure_auditable(&self) -> Result<(), Failure> {
+        if self.log.as_ref().is_some_and(|log| log.should_reject_changes()) {
             Err(Failure::not_proposed(Why::Unaudited))
         } else {
             Ok(())
         }
     }
 
-    pub(in super::super) fn namespace(&self, name: &str) {
-        self.notes.lock().add(On::Namespace(name.to_owned()));
+    pub(in super::super) fn add_namespace_target(&self, name: &str) {
+        self.notes.lock().add_target(AuditTarget::Namespace(name.to_owned()));
     }
 
-    pub(in super::super) fn member(&self, name: &str) {
-        self.notes.lock().add(On::Member(name.to_owned()));
+    pub(in super::super) fn add_member_target(&self, name: &str) {
+        self.notes.lock().add_target(AuditTarget::Member(name.to_owned()));
     }
 
     /// Records a proposed command, and its reply if there was one.
-    pub(in super::super) fn proposed(&self, command: &Command, reply: Option<&Reply>, revision: Option<Revision>) {
+    pub(in super::super) fn record_proposal(
+        &self,
+        command: &Command,
+        reply: Option<&Reply>,
+        revision: Option<Revision>,
+    ) {
         let mut notes = self.notes.lock();
         let mut later = notes.has_ended.then(|| Notes { has_ended: true, ..notes.copy_caller() });
         let noted = later.as_mut().unwrap_or(&mut notes);
@@ -239,179 +255,190 @@ impl Trail {
             Some(Reply::Outcome { succeeded, .. }) => Some(*succeeded),
             _ => None,
         };
-        noted.changes |= changes(command);
-        noted.command(command, succeeded);
+        noted.has_proposed_change |= is_mutating(command);
+        noted.add_command_targets(command, succeeded);
         drop(notes);
-        if let Some(later) = later.filter(|later| later.changes) {
-            self.write(&later, if reply.is_some() { Ending::Done } else { Ending::Unknown }, "");
+        if let Some(later) = later.filter(|later| later.has_proposed_change) {
+            self.write_line(&later, if reply.is_some() { Ending::Done } else { Ending::Unknown }, "");
         }
     }
 
     /// Marks the request as a dry run.
-    pub(in super::super) fn tried(&self) {
-        self.notes.lock().is_trial = true;
+    pub(in super::super) fn mark_dry_run(&self) {
+        self.notes.lock().is_dry_run = true;
     }
 
-    pub(super) fn expired(&self, lease: LeaseId, owner: Option<&str>, keys: Vec<Bytes>, revision: Revision) {
+    pub(super) fn record_lease_expiry(
+        &self,
+        lease: LeaseId,
+        owner: Option<&str>,
+        keys: Vec<Bytes>,
+        revision: Revision,
+    ) {
         let mut notes = self.notes.lock();
-        (notes.by, notes.changes, notes.revision) = (Came::Lease, true, Some(revision));
+        (notes.auth_method, notes.has_proposed_change, notes.revision) = (AuthMethod::Lease, true, Some(revision));
         notes.user = owner.map(str::to_owned);
-        notes.add(On::Lease(lease));
-        keys.into_iter().for_each(|key| notes.add(On::Key(key)));
+        notes.add_target(AuditTarget::Lease(lease));
+        keys.into_iter().for_each(|key| notes.add_target(AuditTarget::Key(key)));
     }
 
     /// Ends the trail when the response begins, and writes its line if the request is audited.
-    pub fn ended(&self, ending: Ending, status: &str) {
+    pub fn finish(&self, ending: Ending, status: &str) {
         let mut notes = self.notes.lock();
         if !std::mem::replace(&mut notes.has_ended, true) {
-            self.write(&notes, ending, status);
-            self.show(&notes, ending, status);
+            self.write_line(&notes, ending, status);
+            self.report_to_observations(&notes, ending, status);
         }
     }
 
     /// Adds the request to the active observations.
-    fn show(&self, notes: &Notes, ending: Ending, status: &str) {
-        if self.rounds.is_empty() {
+    fn report_to_observations(&self, notes: &Notes, ending: Ending, status: &str) {
+        if self.recorders.is_empty() {
             return;
         }
-        let request = looks::Request {
+        let request = observations::FinishedRequest {
             api: self.api,
             operation: self.operation,
-            took: host_time().saturating_sub(self.came),
+            took: host_time().saturating_sub(self.arrived_at),
             ending,
             status,
             user: notes.user.as_deref(),
             address: self.address,
             namespace: notes.namespace.as_deref(),
-            writes: notes.changes,
-            on: &notes.on,
-            reads: &notes.looked_at,
+            writes: notes.has_proposed_change,
+            targets: &notes.targets,
+            reads: &notes.observed_reads,
         };
-        self.rounds.iter().for_each(|round| round.note(&request));
+        self.recorders.iter().for_each(|round| round.record_request(&request));
     }
 
-    fn write(&self, notes: &Notes, ending: Ending, status: &str) {
+    fn write_line(&self, notes: &Notes, ending: Ending, status: &str) {
         let Some(log) = &self.log else { return };
         let ending = if notes.refusal.is_some() { Ending::Refused } else { ending };
-        let is_read = self.is_told_read(&log.options.reads, notes);
-        let is_told = notes.changes || self.administers || ending == Ending::Refused || is_read;
+        let is_read = self.should_audit_read(&log.options.reads, notes);
+        let is_told = notes.has_proposed_change || self.administers || ending == Ending::Refused || is_read;
         if !is_told {
             return;
         }
-        let mut line = log.begin();
+        let mut line = log.start_line();
         if let Some(user) = &notes.user {
-            line.text("user", user);
+            line.add_string_field("user", user);
         }
-        line.text("by", notes.by.name());
+        line.add_string_field("by", notes.auth_method.name());
         if let Some(address) = &self.address {
-            line.member("address", address);
+            line.add_json_field("address", address);
         }
-        line.text("api", self.api);
-        line.text("operation", self.operation);
+        line.add_string_field("api", self.api);
+        line.add_string_field("operation", self.operation);
         if let Some(namespace) = &notes.namespace {
-            line.text("namespace", namespace);
+            line.add_string_field("namespace", namespace);
         }
-        if !notes.on.is_empty() {
-            line.member("on", &notes.on);
+        if !notes.targets.is_empty() {
+            line.add_json_field("on", &notes.targets);
         }
-        if notes.more > 0 {
-            line.member("more", &notes.more);
+        if notes.omitted_targets > 0 {
+            line.add_json_field("more", &notes.omitted_targets);
         }
         if let Some(revision) = &notes.revision {
-            line.member("revision", revision);
+            line.add_json_field("revision", revision);
         }
-        if notes.is_trial {
-            line.member("dry_run", &true);
+        if notes.is_dry_run {
+            line.add_json_field("dry_run", &true);
         }
-        line.text("result", ending.name());
+        line.add_string_field("result", ending.name());
         for (name, text) in [("status", status), ("request_id", &self.request_id)] {
             if !text.is_empty() {
-                line.text(name, text);
+                line.add_string_field(name, text);
             }
         }
-        self.write_access(&mut line, notes);
-        log.push(&line);
+        self.write_access_fields(&mut line, notes);
+        log.buffer_line(&line);
     }
 
     /// Adds who exactly the caller was, why it was refused, and how it changed accounts.
-    fn write_access(&self, line: &mut Line, notes: &Notes) {
+    fn write_access_fields(&self, line: &mut Line, notes: &Notes) {
         let token_id = notes.token_id.map(|id| format!("{id:016x}"));
         for (name, text) in
             [("user_namespace", &notes.user_namespace), ("token_id", &token_id), ("token_name", &notes.token_name)]
         {
-            text.iter().for_each(|text| line.text(name, text));
+            text.iter().for_each(|text| line.add_string_field(name, text));
         }
         if let Some(failure) = &notes.refusal {
             let missing = if let Failure::Rejected(Rejection::PermissionDenied(need)) = failure {
-                On::from_need(need)
+                AuditTarget::from_need(need)
             } else {
                 None
             };
-            let (action, target) = (notes.action.unwrap_or(self.operation), missing.as_ref().or(notes.on.first()));
-            line.member(
+            let (action, target) = (notes.action.unwrap_or(self.operation), missing.as_ref().or(notes.targets.first()));
+            line.add_json_field(
                 "refusal",
                 &serde_json::json!({"action": action, "target": target, "reason": failure.to_string()}),
             );
         }
         if !notes.account_changes.is_empty() {
             let changes: Vec<_> = notes.account_changes.iter().take(ACCOUNT_CHANGES_MAX).map(describe_change).collect();
-            line.member("changes", &changes);
+            line.add_json_field("changes", &changes);
             if notes.has_raced || changes.len() < notes.account_changes.len() {
-                line.member("changes_inexact", &true);
+                line.add_json_field("changes_inexact", &true);
             }
         }
     }
 
-    fn is_told_read(&self, reads: &AuditedReads, notes: &Notes) -> bool {
+    fn should_audit_read(&self, reads: &AuditedReads, notes: &Notes) -> bool {
         match reads {
             AuditedReads::None => false,
             AuditedReads::All => !self.is_public,
             AuditedReads::Below(prefixes) => {
-                notes.more > 0 || notes.on.iter().any(|on| prefixes.iter().any(|prefix| on.meets(prefix)))
+                notes.omitted_targets > 0
+                    || notes.targets.iter().any(|on| prefixes.iter().any(|prefix| on.overlaps(prefix)))
             }
         }
     }
 }
 
 /// Reads the clock only if an observation is active, since nothing else needs the time.
-fn now(rounds: &[Arc<Round>]) -> Duration {
+fn now_if_observed(rounds: &[Arc<Recorder>]) -> Duration {
     if rounds.is_empty() { Duration::ZERO } else { host_time() }
 }
 
 /// Ends the trail with an unknown outcome if the client left before the response. Any work in flight has ended by then.
 impl Drop for Trail {
     fn drop(&mut self) {
-        self.ended(Ending::Unknown, "");
+        self.finish(Ending::Unknown, "");
     }
 }
 
 impl Notes {
     /// Returns fresh notes about the same caller.
     fn copy_caller(&self) -> Self {
-        let Self { by, user, user_namespace, token_id, token_name, action, namespace, .. } = self.clone();
-        Self { by, user, user_namespace, token_id, token_name, action, namespace, ..Self::default() }
+        let Self { auth_method: by, user, user_namespace, token_id, token_name, action, namespace, .. } = self.clone();
+        Self { auth_method: by, user, user_namespace, token_id, token_name, action, namespace, ..Self::default() }
     }
 
-    fn add(&mut self, on: On) {
+    fn add_target(&mut self, on: AuditTarget) {
         // A write that returns the previous value reads and writes the same key. List it once.
-        if self.on.last() == Some(&on) {
+        if self.targets.last() == Some(&on) {
             return;
         }
-        self.bytes += on.bytes() + size_of::<On>();
-        if self.bytes > NAMED_BYTES_MAX { self.more += 1 } else { self.on.push(on) }
+        self.target_bytes += on.size_bytes() + size_of::<AuditTarget>();
+        if self.target_bytes > TARGET_BYTES_MAX { self.omitted_targets += 1 } else { self.targets.push(on) }
     }
 
     /// Records the objects that a command touches.
-    fn command(&mut self, command: &Command, succeeded: Option<bool>) {
+    fn add_command_targets(&mut self, command: &Command, succeeded: Option<bool>) {
         match command {
-            Command::Txn(txn) => self.txn(txn, succeeded),
-            Command::Fenced { command, .. } | Command::In { command, .. } => self.command(command, succeeded),
+            Command::Txn(txn) => self.add_txn_targets(txn, succeeded),
+            Command::Fenced { command, .. } | Command::In { command, .. } => {
+                self.add_command_targets(command, succeeded)
+            }
             Command::LeaseGrant { id, .. }
             | Command::LeaseGrantLabelled { id, .. }
-            | Command::LeaseRevoke { id, .. } => self.add(On::Lease(*id)),
-            Command::TtlSet { key, .. } | Command::TtlClear { key } => self.add(On::Key(key.clone())),
-            Command::Auth(command) => self.auth(command),
-            Command::Revert(revert) => revert.changes.iter().for_each(|change| self.add(On::Key(change.key.clone()))),
+            | Command::LeaseRevoke { id, .. } => self.add_target(AuditTarget::Lease(*id)),
+            Command::TtlSet { key, .. } | Command::TtlClear { key } => self.add_target(AuditTarget::Key(key.clone())),
+            Command::Auth(command) => self.add_auth_targets(command),
+            Command::Revert(revert) => {
+                revert.changes.iter().for_each(|change| self.add_target(AuditTarget::Key(change.key.clone())))
+            }
             Command::LeaseRenew { .. }
             | Command::Compact { .. }
             | Command::Restore { .. }
@@ -426,41 +453,47 @@ impl Notes {
     }
 
     /// Records the objects of the branch that was taken, or of both if that is not known.
-    fn txn(&mut self, txn: &Txn, succeeded: Option<bool>) {
+    fn add_txn_targets(&mut self, txn: &Txn, succeeded: Option<bool>) {
         let branches = [(&txn.success, succeeded != Some(false)), (&txn.failure, succeeded != Some(true))];
         for op in branches.iter().filter(|(_, is_taken)| *is_taken).flat_map(|(ops, _)| *ops) {
             match op {
-                Op::Range(read) => self.add(On::keys(&read.range)),
-                Op::Txn(inner) => self.txn(inner, None),
-                Op::Put(put) => self.add(On::Key(put.key.clone())),
+                Op::Range(read) => self.add_target(AuditTarget::from_range(&read.range)),
+                Op::Txn(inner) => self.add_txn_targets(inner, None),
+                Op::Put(put) => self.add_target(AuditTarget::Key(put.key.clone())),
                 Op::Add { key, .. } | Op::MergePatch { key, .. } | Op::RateTake { key, .. } => {
-                    self.add(On::Key(key.clone()));
+                    self.add_target(AuditTarget::Key(key.clone()));
                 }
-                Op::Delete { range, .. } => self.add(On::keys(range)),
-                Op::Session { id, .. } => self.add(On::Lease(*id)),
+                Op::Delete { range, .. } => self.add_target(AuditTarget::from_range(range)),
+                Op::Session { id, .. } => self.add_target(AuditTarget::Lease(*id)),
             }
         }
     }
 
-    fn auth(&mut self, command: &AuthCommand) {
+    fn add_auth_targets(&mut self, command: &AuthCommand) {
         match command {
             guard if guard.is_revision_guard() => {}
             AuthCommand::UserAdd { name, .. }
             | AuthCommand::UserDelete { name }
-            | AuthCommand::UserPassword { name, .. } => self.add(On::User(name.clone())),
+            | AuthCommand::UserPassword { name, .. } => self.add_target(AuditTarget::User(name.clone())),
             AuthCommand::UserGrant { user, role } | AuthCommand::UserRevoke { user, role } => {
-                self.add(On::User(user.clone()));
+                self.add_target(AuditTarget::User(user.clone()));
                 let is_revoked = matches!(command, AuthCommand::UserRevoke { .. });
-                self.add(if is_revoked { On::RevokedRole(role.clone()) } else { On::Role(role.clone()) });
+                self.add_target(if is_revoked {
+                    AuditTarget::RevokedRole(role.clone())
+                } else {
+                    AuditTarget::Role(role.clone())
+                });
             }
-            AuthCommand::RoleAdd { name } | AuthCommand::RoleDelete { name } => self.add(On::Role(name.clone())),
+            AuthCommand::RoleAdd { name } | AuthCommand::RoleDelete { name } => {
+                self.add_target(AuditTarget::Role(name.clone()))
+            }
             AuthCommand::RoleGrant { role, .. } | AuthCommand::RoleRevoke { role, .. } => {
-                self.add(On::Role(role.clone()));
+                self.add_target(AuditTarget::Role(role.clone()));
             }
             AuthCommand::KeyCreate { user, .. } | AuthCommand::TokenIssue { user, .. } => {
-                self.add(On::User(user.clone()));
+                self.add_target(AuditTarget::User(user.clone()));
             }
-            AuthCommand::All { changes } => changes.iter().for_each(|change| self.auth(change)),
+            AuthCommand::All { changes } => changes.iter().for_each(|change| self.add_auth_targets(change)),
             AuthCommand::Enable
             | AuthCommand::Disable
             | AuthCommand::TokensRenew { .. }
@@ -472,19 +505,19 @@ impl Notes {
 }
 
 /// Whether the command could change something. A write whose condition fails changes nothing, but is still audited.
-pub(in super::super) fn changes(command: &Command) -> bool {
+pub(in super::super) fn is_mutating(command: &Command) -> bool {
     match command {
-        Command::Txn(txn) => writes(txn),
-        Command::Fenced { command, .. } | Command::In { command, .. } => changes(command),
+        Command::Txn(txn) => has_writes(txn),
+        Command::Fenced { command, .. } | Command::In { command, .. } => is_mutating(command),
         Command::LeaseRenew { .. } => false,
         _ => true,
     }
 }
 
-fn writes(txn: &Txn) -> bool {
+fn has_writes(txn: &Txn) -> bool {
     txn.success.iter().chain(&txn.failure).any(|op| match op {
         Op::Range(_) => false,
-        Op::Txn(inner) => writes(inner),
+        Op::Txn(inner) => has_writes(inner),
         _ => true,
     })
 }
@@ -495,11 +528,14 @@ mod tests {
 
     #[test]
     fn a_renewal_and_a_read_change_nothing() {
-        let read = Txn { success: vec![Op::Range(crate::model::RangeOp::newest(KeyRange::all()))], ..Txn::default() };
+        let read = Txn {
+            success: vec![Op::Range(crate::model::RangeOp::at_latest_revision(KeyRange::all()))],
+            ..Txn::default()
+        };
         let delete = Op::Delete { range: KeyRange::all(), prev_kv: false };
         let write =
             Txn { failure: vec![Op::Txn(Box::new(Txn { success: vec![delete], ..Txn::default() }))], ..read.clone() };
-        assert!(!changes(&Command::LeaseRenew { id: 1 }) && !changes(&Command::Txn(read)));
-        assert!(changes(&Command::Fenced { fences: Vec::new(), command: Box::new(Command::Txn(write)) }));
+        assert!(!is_mutating(&Command::LeaseRenew { id: 1 }) && !is_mutating(&Command::Txn(read)));
+        assert!(is_mutating(&Command::Fenced { fences: Vec::new(), command: Box::new(Command::Txn(write)) }));
     }
 }

@@ -4,22 +4,24 @@
 //! failure after a change never claims that nothing was changed.
 
 use super::password::Attempt;
-use super::{Password, names, refused};
-use crate::machine::{AUTH_FEATURE_LEVEL, Credentials, FEATURE_LEVEL_0_3, Holdings, OWNERS_FEATURE_LEVEL, UserInfo};
+use super::{Password, names, reject_auth};
+use crate::machine::{
+    AUTH_FEATURE_LEVEL, Credentials, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, UserInfo, UserResources,
+};
 use crate::model::{AuthCommand, AuthRefusal, Caller, Command, Failure, Need, PasswordHash, ROOT, Rejection, Reply};
-use crate::service::replicated::is_since;
-use crate::service::{Accounts, Answer, Context, ReadOptions, unknown_since};
+use crate::service::replicated::is_version_at_least;
+use crate::service::{Accounts, Answer, Context, ReadOptions, mark_outcome_unknown};
 use futures_util::future::join_all;
 use std::net::IpAddr;
 use std::time::Duration;
 
 /// How many times an update is attempted when it races with another change.
-const ATTEMPTS: usize = 4;
+const UPDATE_ATTEMPTS: usize = 4;
 const REVOCATIONS_AT_ONCE: usize = 64;
 /// How long a member may take to report its release.
-const ABOUT: Duration = Duration::from_millis(500);
+const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The first release that supports users.
-const SINCE_RELEASE: [u64; 3] = [0, 1, 0];
+const FIRST_RELEASE_WITH_USERS: [u64; 3] = [0, 1, 0];
 
 impl Accounts<'_> {
     pub async fn enable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
@@ -31,7 +33,7 @@ impl Accounts<'_> {
     /// # Errors
     /// `RootUserMissing`, or `Invalid` if root has no password and did not present a certificate.
     pub async fn enable_auth_safely(self, context: &Context, root_has_certificate: bool) -> Result<(), Failure> {
-        self.core.barrier(context).await?;
+        self.core.read_barrier(context).await?;
         let root = self.core.view().credentials(ROOT);
         if !root_has_certificate && root.is_some_and(|root| root.password.is_none()) {
             let problem =
@@ -45,7 +47,7 @@ impl Accounts<'_> {
     /// `Invalid` in a namespace while the cluster has authentication on.
     pub async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
         if self.service.auth().is_enforced_by_cluster() {
-            self.core.view().allows(&context.caller, &Need::Administer)?;
+            self.core.view().check_access(&context.caller, &Need::Administer)?;
             let problem = "the cluster has authentication, and so have all its namespaces".to_owned();
             return Err(Rejection::Invalid { field: "enabled".to_owned(), problem }.into());
         }
@@ -69,7 +71,7 @@ impl Accounts<'_> {
 
     /// Lists a user's roles. Only that user and root may ask.
     pub async fn list_user_roles(self, context: &Context, name: &str) -> Result<Answer<Vec<String>>, Failure> {
-        self.core.read(context, ReadOptions::default(), |view| view.user(&context.caller, name)).await
+        self.core.read(context, ReadOptions::default(), |view| view.user_roles(&context.caller, name)).await
     }
 
     /// Whether any namespace has a user.
@@ -85,14 +87,14 @@ impl Accounts<'_> {
         self.core.view().last_login_ms(user)
     }
 
-    pub(crate) async fn list_holdings(self, context: &Context, user: &str) -> Result<Holdings, Failure> {
+    pub(crate) async fn list_user_holdings(self, context: &Context, user: &str) -> Result<UserResources, Failure> {
         let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        view.allows(&context.caller, &Need::User(user.to_owned()))?;
-        Ok(view.list_holdings(user))
+        view.check_access(&context.caller, &Need::User(user.to_owned()))?;
+        Ok(view.list_user_resources(user))
     }
 
     /// Whether the caller is this user of this namespace.
-    pub(crate) fn is_own(self, caller: &Caller, user: &str) -> bool {
+    pub(crate) fn is_same_user(self, caller: &Caller, user: &str) -> bool {
         caller.account().is_some_and(|account| account.name == user && account.namespace == self.core.namespace.id)
     }
 
@@ -126,7 +128,7 @@ impl Accounts<'_> {
         let mut changes = vec![AuthCommand::UserAdd { name: name.clone(), password }];
         changes.extend(roles.iter().map(|role| AuthCommand::UserGrant { user: name.clone(), role: role.clone() }));
         let header = self.propose_changes(context, changes).await?.header;
-        Ok(Answer::new(header, UserInfo { name, roles: in_order(roles), has_password }))
+        Ok(Answer::new(header, UserInfo { name, roles: sort_and_dedup(roles), has_password }))
     }
 
     /// Changes a user's password and roles in one proposal. `None` keeps the current value.
@@ -141,7 +143,7 @@ impl Accounts<'_> {
             Some(password) => Some(self.hash_password(context, name, password).await?),
             None => None,
         };
-        for _ in 0..ATTEMPTS {
+        for _ in 0..UPDATE_ATTEMPTS {
             let user = self.describe(context, name).await?.body;
             let mut changes = Vec::new();
             let mut had = user.roles.clone();
@@ -167,12 +169,12 @@ impl Accounts<'_> {
             match self.propose_changes(context, changes).await {
                 Err(Failure::Rejected(Rejection::Auth(AuthRefusal::RoleNotGranted))) => {}
                 changed => {
-                    let info = UserInfo { name: user(), roles: in_order(wanted.clone()), has_password };
+                    let info = UserInfo { name: user(), roles: sort_and_dedup(wanted.clone()), has_password };
                     return changed.map(|answer| Answer::new(answer.header, info));
                 }
             }
         }
-        refused(AuthRefusal::OldRevision)
+        reject_auth(AuthRefusal::OldRevision)
     }
 
     pub async fn set_password(
@@ -194,19 +196,19 @@ impl Accounts<'_> {
         new: Password,
     ) -> Result<Answer<UserInfo>, Failure> {
         let name = context.caller.name().ok_or(AuthRefusal::NobodyGiven)?;
-        context.note_user(name);
+        context.audit_target_user(name);
         self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
         let user = self.describe(context, name).await?.body;
         let attempt = Attempt { namespace: self.core.namespace.id, user: name, password: current, from };
         match self
             .service
             .passwords()
-            .pace_attempt(name, from, Box::pin(self.service.passwords().identify(attempt)))
+            .throttle_attempt(name, from, Box::pin(self.service.passwords().identify(attempt)))
             .await
         {
             // A 401 would make clients think that their login has expired.
             Err(failure) if failure.is_access_denied() => {
-                context.trail.iter().for_each(|trail| trail.failed(&failure));
+                context.trail.iter().for_each(|trail| trail.record_access_denial(&failure));
                 let problem = "this is not your current password: try again, or ask root for a new one".to_owned();
                 return Err(Rejection::Invalid { field: "current_password".to_owned(), problem }.into());
             }
@@ -214,7 +216,7 @@ impl Accounts<'_> {
         }
         let change = AuthCommand::UserPassword {
             name: name.to_owned(),
-            password: self.service.passwords().hash_new(new).await?,
+            password: self.service.passwords().validate_and_hash(new).await?,
         };
         Ok(Answer::new(self.propose_change(context, change).await?.header, user))
     }
@@ -224,7 +226,7 @@ impl Accounts<'_> {
     /// # Errors
     /// `Invalid` if root has no password and logs in by certificate.
     pub async fn reset_root(self, context: &Context, password: Password) -> Result<(), Failure> {
-        self.core.barrier(context).await?;
+        self.core.read_barrier(context).await?;
         match self.core.view().credentials(ROOT) {
             None => self.add(context, ROOT.to_owned(), Some(password)).await.map(drop)?,
             Some(Credentials { password: None, .. }) => {
@@ -255,8 +257,8 @@ impl Accounts<'_> {
         context: &Context,
         name: &str,
         ends_leases: bool,
-    ) -> Result<Answer<Holdings>, Failure> {
-        let before = self.list_holdings(context, name).await?;
+    ) -> Result<Answer<UserResources>, Failure> {
+        let before = self.list_user_holdings(context, name).await?;
         match self.delete(context, name.to_owned()).await {
             Err(Failure::Rejected(Rejection::Auth(AuthRefusal::UserNotFound(_))))
                 if ends_leases && !before.leases.is_empty() => {}
@@ -265,26 +267,26 @@ impl Accounts<'_> {
         }
         // The user may have been granted more leases meanwhile, and may be the caller.
         let context = Context { caller: Caller::System, fences: Vec::new(), ..context.clone() };
-        let after = self.list_holdings(&context, name).await.map_err(unknown_since)?;
+        let after = self.list_user_holdings(&context, name).await.map_err(mark_outcome_unknown)?;
         for leases in after.leases.chunks(REVOCATIONS_AT_ONCE) {
             for revoked in join_all(leases.iter().map(|id| self.service.lease().revoke(&context, *id, None))).await {
                 if !matches!(revoked, Err(Failure::Rejected(Rejection::LeaseNotFound(_)))) {
-                    revoked.map_err(unknown_since)?;
+                    revoked.map_err(mark_outcome_unknown)?;
                 }
             }
         }
-        Ok(Answer::new(self.core.header(), Holdings { tokens: before.tokens, ..after }))
+        Ok(Answer::new(self.core.header(), UserResources { tokens: before.tokens, ..after }))
     }
 
     /// Hashes a password. Checks the caller's permission first, because hashing is expensive.
     async fn hash_password(self, context: &Context, user: &str, password: Password) -> Result<PasswordHash, Failure> {
-        context.note_user(user);
-        self.core.view().allows(&context.caller, &Need::Administer)?;
+        context.audit_target_user(user);
+        self.core.view().check_access(&context.caller, &Need::Administer)?;
         // No password matches an empty hash. Unlike a user without a hash, this one can get a password via etcd's API.
         if password.text().is_empty() && user != ROOT {
             return Ok(PasswordHash::new(String::new()));
         }
-        self.service.passwords().hash_new(password).await
+        self.service.passwords().validate_and_hash(password).await
     }
 
     pub(super) async fn propose_changes(
@@ -292,9 +294,9 @@ impl Accounts<'_> {
         context: &Context,
         changes: Vec<AuthCommand>,
     ) -> Result<Answer<i64>, Failure> {
-        self.core.view().allows(&context.caller, &Need::Administer)?;
+        self.core.view().check_access(&context.caller, &Need::Administer)?;
         if changes.is_empty() {
-            return Ok(Answer::new(self.core.header(), self.core.view().auth().1));
+            return Ok(Answer::new(self.core.header(), self.core.view().auth_status().1));
         }
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         self.propose_change(context, AuthCommand::All { changes }).await
@@ -304,7 +306,7 @@ impl Accounts<'_> {
     pub(super) async fn propose_change(self, context: &Context, change: AuthCommand) -> Result<Answer<i64>, Failure> {
         let command = Command::Auth(change.clone());
         crate::machine::validate(&command)?;
-        self.ensure_all_know_users(context).await?;
+        self.ensure_members_support_users(context).await?;
         let grants_take = |change: &AuthCommand| match change {
             AuthCommand::RoleGrant { permission, .. } => permission.to_take_range().is_some(),
             _ => false,
@@ -312,37 +314,39 @@ impl Accounts<'_> {
         if change.list_changes().iter().any(grants_take) {
             self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
         }
-        self.core.barrier(context).await?;
+        self.core.read_barrier(context).await?;
         let view = self.core.view();
         // Only administrators may learn which names exist. Other callers are refused at apply time.
-        if view.allows(&context.caller, &Need::Administer).is_ok() {
+        if view.check_access(&context.caller, &Need::Administer).is_ok() {
             names::check_new_names(&view, &change)?;
         }
-        let preview = self.core.parts().audit.is_on().then(|| view.preview_auth(&change)).flatten();
+        let preview = self.core.parts().audit.is_on().then(|| view.preview_auth_change(&change)).flatten();
         drop(view);
         let answer = self.core.propose(context, command, None).await?;
         let Reply::Auth { auth_revision, .. } = answer.body else {
             return Err(Failure::Fault(format!("a change of users was answered with {:?}", answer.body)));
         };
         if let (Some(trail), Some((changes, expected_revision))) = (&context.trail, preview) {
-            trail.note_account_changes(changes, expected_revision == auth_revision);
+            trail.record_account_changes(changes, expected_revision == auth_revision);
         }
         Ok(Answer::new(answer.header, auth_revision))
     }
 
     /// Raises the feature level for users, after checking that every member supports them. An older member could not
     /// apply the log once there are any.
-    async fn ensure_all_know_users(self, context: &Context) -> Result<(), Failure> {
+    async fn ensure_members_support_users(self, context: &Context) -> Result<(), Failure> {
         if self.core.view().feature_level() >= AUTH_FEATURE_LEVEL {
             return Ok(());
         }
-        self.core.view().allows(&context.caller, &Need::Administer)?;
+        self.core.view().check_access(&context.caller, &Need::Administer)?;
         let consensus = &self.core.parts().consensus;
-        let about = consensus.roster().describe_all(ABOUT).await;
+        let about = consensus.roster().describe_all(DESCRIBE_TIMEOUT).await;
         for (id, member) in consensus.roster().list() {
             let problem = match about.get(&id) {
                 None => "does not answer",
-                Some(about) if !is_since(&about.version, SINCE_RELEASE) => "is of a release without users",
+                Some(about) if !is_version_at_least(&about.version, FIRST_RELEASE_WITH_USERS) => {
+                    "is of a release without users"
+                }
                 Some(_) => continue,
             };
             let problem = format!("member {} {problem}: all members must know users before there are any", member.name);
@@ -354,7 +358,7 @@ impl Accounts<'_> {
 }
 
 /// Sorts and deduplicates roles, as the tables store them.
-fn in_order(mut roles: Vec<String>) -> Vec<String> {
+fn sort_and_dedup(mut roles: Vec<String>) -> Vec<String> {
     roles.sort();
     roles.dedup();
     roles
@@ -365,8 +369,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn releases_are_told_apart_by_their_numbers() {
-        let knows_users = |version| is_since(version, SINCE_RELEASE);
+    fn versions_are_compared_numerically() {
+        let knows_users = |version| is_version_at_least(version, FIRST_RELEASE_WITH_USERS);
         assert!(knows_users("0.1.0") && knows_users("0.10.0") && knows_users("1.0.0") && knows_users("0.1.0-rc.1"));
         assert!(!knows_users("0.0.9") && !knows_users("") && !knows_users("x"));
     }

@@ -4,14 +4,14 @@
 //! namespace's own users are tried first, and the cluster's only if none matches. The cluster's root may enter every
 //! namespace.
 
-use super::jwt::{Bearer, OfNamespace};
+use super::jwt::{Bearer, TokenNamespace};
 use super::password::{Attempt, Password};
-use super::tokens::{MARK, Token, hash_of, issued_ms};
-use super::{AUTHENTICATE, Shown, Signed, jwt, refused};
+use super::tokens::{TOKEN_PREFIX, Token, hash_token, issued_ttl_ms};
+use super::{AUTHENTICATE_TIMEOUT, JwtConfig, PresentedCredentials, jwt, reject_auth};
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::{AuthCommand, AuthRefusal, Caller, Command, Failure, Need, Rejection, Why};
-use crate::service::audit::{Came, Trail};
-use crate::service::{Answer, Context, Login, Service, millis};
+use crate::service::audit::{AuthMethod, Trail};
+use crate::service::{Answer, Context, Login, Service, to_millis};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -19,25 +19,25 @@ use std::time::Duration;
 const ISSUE_ATTEMPTS: usize = 4;
 
 /// Returns the namespace that a token claims to belong to. The secret part never contains a dot.
-fn namespace_of(token: &str) -> Option<OfNamespace<'_>> {
+fn parse_token_namespace(token: &str) -> Option<TokenNamespace<'_>> {
     if jwt::is_signed(token) {
-        return jwt::namespace_of(token).map(OfNamespace::Numbered);
+        return jwt::read_namespace_claim(token).map(TokenNamespace::Numbered);
     }
-    token.strip_prefix(MARK)?.split_once('.').map(|(name, _)| OfNamespace::Named(name))
+    token.strip_prefix(TOKEN_PREFIX)?.split_once('.').map(|(name, _)| TokenNamespace::Named(name))
 }
 
 /// The reason why a request was refused.
 #[derive(Debug)]
 pub(crate) enum EntryRefusal {
     /// This namespace has reached its limit of requests per second.
-    OverRate(Service),
+    RateLimited(Service),
     Failed(Failure),
 }
 
 impl EntryRefusal {
     pub(crate) fn to_failure(&self) -> Failure {
         match self {
-            Self::OverRate(_) => Failure::not_proposed(Why::Overloaded),
+            Self::RateLimited(_) => Failure::not_proposed(Why::Overloaded),
             Self::Failed(failure) => failure.clone(),
         }
     }
@@ -58,42 +58,42 @@ impl Login<'_> {
     pub async fn enter(
         self,
         named: Option<&str>,
-        shown: Shown<'_>,
+        shown: PresentedCredentials<'_>,
         from: Option<IpAddr>,
     ) -> Result<(Bearer, Service), Failure> {
-        self.try_enter(named, None, shown, from).await.map_err(|refusal| refusal.to_failure())
+        self.identify_and_route(named, None, shown, from).await.map_err(|refusal| refusal.to_failure())
     }
 
     /// Like `enter`, but distinguishes a namespace's rate limit from other overload. If no namespace is named and the
     /// cluster does not know the user, `home` is tried.
-    pub(crate) async fn try_enter(
+    pub(crate) async fn identify_and_route(
         self,
         named: Option<&str>,
         home: Option<&str>,
-        shown: Shown<'_>,
+        shown: PresentedCredentials<'_>,
         from: Option<IpAddr>,
     ) -> Result<(Bearer, Service), EntryRefusal> {
         let table = self.service.namespace_table();
         let own = match shown {
-            Shown::Token(token) => match namespace_of(token) {
+            PresentedCredentials::Token(token) => match parse_token_namespace(token) {
                 Some(of) => Some(self.find_token_namespace(of).await?),
                 None => None,
             },
             _ => None,
         };
         let Some(name) = named else {
-            let service = own.unwrap_or_else(|| self.service.in_default());
-            service.login().count_request()?;
-            let home = home.and_then(|name| table.find_by_id(self.core.cluster_view().namespace(name)?).ok());
+            let service = own.unwrap_or_else(|| self.service.default_namespace_handle());
+            service.login().check_request_rate()?;
+            let home = home.and_then(|name| table.find_by_id(self.core.cluster_view().find_namespace_id(name)?).ok());
             let bearer = service.login().identify(shown, from, home.as_ref()).await?;
             let home_id = bearer.caller.account().map(|account| account.namespace);
             let service = home.filter(|home| home_id == Some(home.core.namespace.id)).unwrap_or(service);
             return Ok((bearer, service));
         };
-        let Some(service) = table.find(name, &Context::system(AUTHENTICATE)).await? else {
-            let service = own.unwrap_or_else(|| self.service.in_default());
+        let Some(service) = table.find(name, &Context::system(AUTHENTICATE_TIMEOUT)).await? else {
+            let service = own.unwrap_or_else(|| self.service.default_namespace_handle());
             let bearer = service.login().identify(shown, from, None).await?;
-            return Err(table.not_found(name, &bearer.caller).into());
+            return Err(table.not_found_error(name, &bearer.caller).into());
         };
         match own {
             Some(own) if own.core.namespace.id != service.core.namespace.id => {
@@ -101,7 +101,7 @@ impl Login<'_> {
                 Err(Failure::from(Rejection::PermissionDenied(Need::Namespace(service.core.namespace.id))).into())
             }
             _ => {
-                service.login().count_request()?;
+                service.login().check_request_rate()?;
                 Ok((service.login().identify(shown, from, None).await?, service))
             }
         }
@@ -112,23 +112,23 @@ impl Login<'_> {
     /// # Errors
     /// `NamespaceNotFound`.
     pub async fn enter_public(self, name: &str) -> Result<Service, Failure> {
-        let found = self.service.namespace_table().find(name, &Context::system(AUTHENTICATE)).await?;
+        let found = self.service.namespace_table().find(name, &Context::system(AUTHENTICATE_TIMEOUT)).await?;
         found.ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()).into())
     }
 
     /// Counts a request against the namespace's limit per second.
-    fn count_request(self) -> Result<(), EntryRefusal> {
+    fn check_request_rate(self) -> Result<(), EntryRefusal> {
         let Some(a_second) = self.core.view().limits().requests else { return Ok(()) };
         let now = self.core.parts().clock.monotonic();
-        let may = self.core.namespace.share.take_request(a_second, now);
-        if may { Ok(()) } else { Err(EntryRefusal::OverRate(self.service.clone())) }
+        let may = self.core.namespace.share.try_admit_request(a_second, now);
+        if may { Ok(()) } else { Err(EntryRefusal::RateLimited(self.service.clone())) }
     }
 
-    async fn find_token_namespace(self, of: OfNamespace<'_>) -> Result<Service, Failure> {
-        let system = Context::system(AUTHENTICATE);
+    async fn find_token_namespace(self, of: TokenNamespace<'_>) -> Result<Service, Failure> {
+        let system = Context::system(AUTHENTICATE_TIMEOUT);
         let found = match of {
-            OfNamespace::Named(name) => self.service.namespace_table().find(name, &system).await?,
-            OfNamespace::Numbered(id) => self.service.namespace_table().find_by_id(id).ok(),
+            TokenNamespace::Named(name) => self.service.namespace_table().find(name, &system).await?,
+            TokenNamespace::Numbered(id) => self.service.namespace_table().find_by_id(id).ok(),
         };
         found.ok_or_else(|| AuthRefusal::InvalidToken.into())
     }
@@ -137,25 +137,37 @@ impl Login<'_> {
     ///
     /// # Errors
     /// `InvalidToken` or `Failed` if the credentials are wrong.
-    async fn identify(self, shown: Shown<'_>, from: Option<IpAddr>, home: Option<&Service>) -> Result<Bearer, Failure> {
+    async fn identify(
+        self,
+        shown: PresentedCredentials<'_>,
+        from: Option<IpAddr>,
+        home: Option<&Service>,
+    ) -> Result<Bearer, Failure> {
         let unlimited = |caller| Bearer { caller, ends_ms: None };
         let bearer = match shown {
-            Shown::Nothing => unlimited(Caller::Anonymous),
+            PresentedCredentials::Nothing => unlimited(Caller::Anonymous),
             // Clients present a certificate even if there are no users, so it is no reason to ask the leader.
-            Shown::Certificate(_) if !self.service.auth().is_enabled() => unlimited(Caller::Anonymous),
-            Shown::Certificate(name) => {
+            PresentedCredentials::Certificate(_) if !self.service.auth().is_enabled() => unlimited(Caller::Anonymous),
+            PresentedCredentials::Certificate(name) => {
                 let home = home.filter(|_| self.core.view().credentials(name).is_none());
                 unlimited(home.unwrap_or(self.service).login().identify_by_certificate(name).await?)
             }
-            Shown::Token(_) | Shown::Password { .. } if !self.confirm_auth_enabled().await => {
+            PresentedCredentials::Token(_) | PresentedCredentials::Password { .. }
+                if !self.confirm_auth_enabled().await =>
+            {
                 unlimited(Caller::Anonymous)
             }
-            Shown::Token(token) if jwt::is_signed(token) => self.identify_by_jwt(token).await?,
-            Shown::Token(token) if namespace_of(token).is_some() => self.service.tokens().identify(token).await?,
-            Shown::Token(token) => self.service.in_default().tokens().identify(token).await?,
-            Shown::Password { user, password } => {
+            PresentedCredentials::Token(token) if jwt::is_signed(token) => self.identify_by_jwt(token).await?,
+            PresentedCredentials::Token(token) if parse_token_namespace(token).is_some() => {
+                self.service.tokens().identify(token).await?
+            }
+            PresentedCredentials::Token(token) => {
+                self.service.default_namespace_handle().tokens().identify(token).await?
+            }
+            PresentedCredentials::Password { user, password } => {
                 let attempt = Attempt { namespace: self.core.namespace.id, user, password, from };
-                let root = self.service.auth().is_enforced_by_cluster().then(|| self.service.in_default());
+                let root =
+                    self.service.auth().is_enforced_by_cluster().then(|| self.service.default_namespace_handle());
                 let checked = async {
                     match (self.service.passwords().identify(attempt).await, root.as_ref().or(home)) {
                         (Err(Failure::Rejected(Rejection::Auth(AuthRefusal::Failed))), Some(other)) => {
@@ -164,42 +176,46 @@ impl Login<'_> {
                         (found, _) => found,
                     }
                 };
-                unlimited(self.service.passwords().pace_attempt(user, from, Box::pin(checked)).await?)
+                unlimited(self.service.passwords().throttle_attempt(user, from, Box::pin(checked)).await?)
             }
         };
-        self.service.tokens().note_login(&bearer.caller);
+        self.service.tokens().queue_login_record(&bearer.caller);
         Ok(bearer)
     }
 
     /// Records the caller and its token in the audit trail.
-    pub(crate) fn audit_caller(self, trail: &Trail, caller: &Caller, shown: Shown<'_>) {
-        trail.identified(caller);
+    pub(crate) fn audit_caller(self, trail: &Trail, caller: &Caller, shown: PresentedCredentials<'_>) {
+        trail.record_caller(caller);
         if caller.name().is_none() {
             return;
         }
-        let home = self.service.namespace_table().find_home(caller);
-        trail.note_user_namespace(&home.core.namespace.name);
-        if let Shown::Token(token) = shown {
-            let hash = hash_of(token);
-            trail.note_token(hash.id(), home.core.view().find_named_token(&hash).map(|token| token.name));
+        let home = self.service.namespace_table().find_caller_namespace(caller);
+        trail.record_user_namespace(&home.core.namespace.name);
+        if let PresentedCredentials::Token(token) = shown {
+            let hash = hash_token(token);
+            trail.record_token(hash.id(), home.core.view().find_named_token(&hash).map(|token| token.name));
         }
     }
 
     async fn identify_by_jwt(self, token: &str) -> Result<Bearer, Failure> {
-        let (Signed { own, provider }, now_ms) = (&self.service.auth().state.signed, self.core.parts().clock.wall_ms());
-        if let Some(bearer) = own.as_ref().and_then(|own| own.bearer(token, now_ms)) {
+        let (JwtConfig { own, provider }, now_ms) =
+            (&self.service.auth().state.jwt_config, self.core.parts().clock.wall_ms());
+        if let Some(bearer) = own.as_ref().and_then(|own| own.verify(token, now_ms)) {
             let bearer = bearer?;
             if let Some(account) = bearer.caller.account()
                 && self.core.view().credentials(account.name).is_none()
             {
-                self.core.barrier(&Context::system(AUTHENTICATE)).await?;
+                self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await?;
             }
             return Ok(bearer);
         }
-        let Some(provider) = provider else { return refused(AuthRefusal::InvalidToken) };
-        let bearer = provider.bearer(token, now_ms).await?;
+        let Some(provider) = provider else { return reject_auth(AuthRefusal::InvalidToken) };
+        let bearer = provider.verify_token(token, now_ms).await?;
         if self.core.view().feature_level() < OWNERS_FEATURE_LEVEL {
-            self.service.settings().ensure_feature_level(&Context::system(AUTHENTICATE), OWNERS_FEATURE_LEVEL).await?;
+            self.service
+                .settings()
+                .ensure_feature_level(&Context::system(AUTHENTICATE_TIMEOUT), OWNERS_FEATURE_LEVEL)
+                .await?;
         }
         Ok(bearer)
     }
@@ -208,7 +224,7 @@ impl Login<'_> {
     /// suggests that it is on, and this member may not have applied that yet.
     async fn confirm_auth_enabled(self) -> bool {
         if !self.service.auth().is_enabled() && self.core.parts().consensus.state().leader.is_some() {
-            self.core.barrier(&Context::system(AUTHENTICATE)).await.ok();
+            self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await.ok();
         }
         self.service.auth().is_enabled()
     }
@@ -226,15 +242,15 @@ impl Login<'_> {
     async fn identify_by_certificate(self, certified: &str) -> Result<Caller, Failure> {
         let (of, name) = match self.parse_certified_name(certified) {
             Some(name) => (self.service.clone(), name),
-            None => (self.service.in_default(), certified),
+            None => (self.service.default_namespace_handle(), certified),
         };
         let here = || of.core.view().credentials(name).map(|credentials| credentials.since);
         let mut since = here();
         if since.is_none() {
-            self.core.barrier(&Context::system(AUTHENTICATE)).await?;
+            self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await?;
             since = here();
         }
-        let Some(auth_revision) = since else { return refused(AuthRefusal::NobodyCertified(certified.to_owned())) };
+        let Some(auth_revision) = since else { return reject_auth(AuthRefusal::NobodyCertified(certified.to_owned())) };
         Ok(of.core.view().caller(name.to_owned(), auth_revision))
     }
 
@@ -252,15 +268,15 @@ impl Login<'_> {
         ttl: Option<Duration>,
     ) -> Result<Answer<Token>, Failure> {
         if let Some(trail) = &context.trail {
-            trail.came(Came::Password, Some(&name));
-            self.service.namespace().into_iter().for_each(|namespace| trail.within(namespace));
+            trail.record_auth_method(AuthMethod::Password, Some(&name));
+            self.service.namespace().into_iter().for_each(|namespace| trail.record_namespace(namespace));
         }
         let attempt = Attempt { namespace: self.core.namespace.id, user: &name, password: password.text(), from };
         let issue = Box::pin(self.issue_token(context, attempt, ttl));
-        let (caller, answer) = self.service.passwords().pace_attempt(&name, from, issue).await?;
-        self.service.tokens().note_login(&caller);
+        let (caller, answer) = self.service.passwords().throttle_attempt(&name, from, issue).await?;
+        self.service.tokens().queue_login_record(&caller);
         if let Some(trail) = &context.trail {
-            self.audit_caller(trail, &caller, Shown::Token(&answer.body.0));
+            self.audit_caller(trail, &caller, PresentedCredentials::Token(&answer.body.0));
         }
         Ok(answer)
     }
@@ -273,29 +289,29 @@ impl Login<'_> {
     ) -> Result<(Caller, Answer<Token>), Failure> {
         let name = attempt.user;
         for _ in 0..ISSUE_ATTEMPTS {
-            self.core.barrier(context).await?;
+            self.core.read_barrier(context).await?;
             let view = self.core.view();
-            if !view.auth().0 {
-                return refused(AuthRefusal::NotEnabled);
+            if !view.auth_status().0 {
+                return reject_auth(AuthRefusal::NotEnabled);
             }
-            let (credentials, (_, revision)) = (view.credentials(name), view.auth());
+            let (credentials, (_, revision)) = (view.credentials(name), view.auth_status());
             let caller = view.caller(name.to_owned(), revision);
             drop(view);
             let Some(since) = self.service.passwords().verify(credentials.as_ref(), attempt).await? else {
                 if self.service.auth().is_enforced_by_cluster() {
-                    let cluster = self.service.in_default();
+                    let cluster = self.service.default_namespace_handle();
                     let attempt = Attempt { namespace: cluster.core.namespace.id, ..attempt };
                     return Box::pin(cluster.login().issue_token(context, attempt, ttl)).await;
                 }
-                return refused(AuthRefusal::Failed);
+                return reject_auth(AuthRefusal::Failed);
             };
-            if let (None, Some(own)) = (ttl, &self.service.auth().state.signed.own) {
+            if let (None, Some(own)) = (ttl, &self.service.auth().state.jwt_config.own) {
                 let token = own.issue(&caller, self.core.parts().clock.wall_ms());
                 let token = token.map_err(|problem| Rejection::Invalid { field: "auth-token".to_owned(), problem })?;
                 return Ok((caller, Answer::new(self.core.header(), Token(token))));
             }
             let token = self.service.tokens().generate();
-            let ttl_ms = ttl.map_or_else(|| issued_ms(millis(self.service.tokens().state.promised)), millis);
+            let ttl_ms = ttl.map_or_else(|| issued_ttl_ms(to_millis(self.service.tokens().state.idle_ttl)), to_millis);
             let issue = AuthCommand::TokenIssue { hash: token.hash(), user: name.to_owned(), since, ttl_ms };
             let system = Context::system(context.timeout);
             match self.core.propose(&system, Command::Auth(issue), None).await {
@@ -311,17 +327,17 @@ impl Login<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tokens::token_of;
+    use super::super::tokens::format_token;
     use super::*;
 
     #[test]
-    fn a_token_tells_its_namespace_and_no_other_text_does() {
-        let of = |token: &str| match namespace_of(token) {
-            Some(OfNamespace::Named(name)) => Some(name.to_owned()),
-            Some(OfNamespace::Numbered(id)) => Some(id.to_string()),
+    fn namespace_is_parsed_only_from_namespaced_tokens() {
+        let of = |token: &str| match parse_token_namespace(token) {
+            Some(TokenNamespace::Named(name)) => Some(name.to_owned()),
+            Some(TokenNamespace::Numbered(id)) => Some(id.to_string()),
             None => None,
         };
-        assert_eq!(of(&token_of("team-a", "s3cr_et-")), Some("team-a".to_owned()));
+        assert_eq!(of(&format_token("team-a", "s3cr_et-")), Some("team-a".to_owned()));
         for other in ["tnr_s3cr_et-", "s3cret", "a.b", "eyJhbGciOiJIUzI1NiJ9.e30.x", "ey..", ""] {
             assert_eq!(of(other), None, "{other}");
         }

@@ -2,7 +2,7 @@
 
 use super::password::{Attempt, Password, Passwords};
 use super::policy::PasswordPolicy;
-use super::{AUTHENTICATE, refused};
+use super::{AUTHENTICATE_TIMEOUT, reject_auth};
 use crate::machine::Credentials;
 use crate::model::{AuthRefusal, Caller, Failure, PasswordHash, Rejection};
 use crate::service::{Context, Parts, PasswordChecker};
@@ -28,14 +28,14 @@ impl PasswordChecker<'_> {
         self.state.policy.get_or_init(|| policy);
     }
 
-    pub(super) async fn pace_attempt<T>(
+    pub(super) async fn throttle_attempt<T>(
         self,
         user: &str,
         from: Option<IpAddr>,
         attempt: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         match self.state.policy.get() {
-            Some(policy) => policy.pace_attempt(user, from, attempt).await,
+            Some(policy) => policy.throttle_attempt(user, from, attempt).await,
             None => attempt.await,
         }
     }
@@ -47,14 +47,14 @@ impl PasswordChecker<'_> {
         if let Some(since) = self.verify(here.as_ref(), attempt).await? {
             return Ok(caller(since));
         }
-        self.core.barrier(&Context::system(AUTHENTICATE)).await?;
+        self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await?;
         let now = self.core.view().credentials(attempt.user);
         if now != here
             && let Some(since) = self.verify(now.as_ref(), attempt).await?
         {
             return Ok(caller(since));
         }
-        refused(AuthRefusal::Failed)
+        reject_auth(AuthRefusal::Failed)
     }
 
     /// Returns the auth revision at which the password was set, or `None` if it is wrong. The check takes just as long
@@ -65,11 +65,11 @@ impl PasswordChecker<'_> {
         attempt: Attempt<'_>,
     ) -> Result<Option<i64>, Failure> {
         let password = stored.and_then(|credentials| credentials.password.as_ref());
-        let right = self.state.passwords.is_right(attempt, password).await?;
+        let right = self.state.passwords.verify_attempt(attempt, password).await?;
         Ok(stored.filter(|_| right).map(|credentials| credentials.since))
     }
 
-    pub(super) async fn hash_new(self, password: Password) -> Result<PasswordHash, Failure> {
+    pub(super) async fn validate_and_hash(self, password: Password) -> Result<PasswordHash, Failure> {
         if password.text().is_empty() {
             let problem = "it is empty: check that the variable or file that should hold it is set".to_owned();
             return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());

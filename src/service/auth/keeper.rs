@@ -9,24 +9,29 @@ use crate::service::{Context, Service};
 use std::time::Duration;
 
 /// How often the leader checks for expired tokens.
-const LOOK: Duration = Duration::from_secs(1);
-const PROPOSE: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Batches that are applied within this time are checked together.
-const GATHER: Duration = Duration::from_millis(10);
+const BATCH_DELAY: Duration = Duration::from_millis(10);
 
 /// Runs until stopped.
 pub async fn run(service: Service) {
-    tokio::join!(tell(&service), renew(&service), expire(&service), record_logins(&service));
+    tokio::join!(
+        notify_rights_changes(&service),
+        renew_used_tokens(&service),
+        expire_tokens(&service),
+        record_logins(&service)
+    );
 }
 
 /// Notifies streams when rights change. It compares as batches are applied, so that streams need to recheck only after
 /// a change.
-async fn tell(service: &Service) {
+async fn notify_rights_changes(service: &Service) {
     let mut applied = service.core.parts().consensus.reads().watch_applied();
     loop {
         applied.mark_unchanged();
         let readers = service.core.parts().consensus.readers();
-        let now = (service.auth().local_status(), readers.changed_accounts());
+        let now = (service.auth().local_status(), readers.account_change_count());
         let now_ms = service.core.view().now_ms();
         let clock = &service.core.parts().clock;
         {
@@ -42,20 +47,20 @@ async fn tell(service: &Service) {
             }
         });
         if changed {
-            service.core.parts().hubs.nudge();
+            service.core.parts().hubs.nudge_watchers();
         }
         if applied.changed().await.is_err() {
             return;
         }
-        tokio::time::sleep(GATHER).await;
+        tokio::time::sleep(BATCH_DELAY).await;
     }
 }
 
-async fn renew(service: &Service) {
+async fn renew_used_tokens(service: &Service) {
     let tokens = service.tokens().state;
     loop {
-        tokens.wanted.notified().await;
-        let mut used = tokens.take_used();
+        tokens.renewal_requested.notified().await;
+        let mut used = tokens.take_pending_renewals();
         loop {
             let token_of = |(id, hash): &(NamespaceId, TokenHash)| {
                 service.namespace_table().find_by_id(*id).ok()?.core.view().token(hash)
@@ -64,32 +69,32 @@ async fn renew(service: &Service) {
             let Some((namespace, _)) = used.first().copied() else { break };
             let hashes = used.iter().filter(|(of, _)| *of == namespace).map(|(_, hash)| *hash).collect();
             if let Ok(of) = service.namespace_table().find_by_id(namespace)
-                && propose(&of, AuthCommand::TokensRenew { hashes }).await
+                && try_propose(&of, AuthCommand::TokensRenew { hashes }).await
             {
                 // This member may apply the renewal a moment later. Until then the tokens would still seem due.
                 used.retain(|(of, _)| *of != namespace);
                 continue;
             }
             // Retry, because that may have been the last use, and the token must still last its full time after it.
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }
 }
 
 /// Removes expired tokens while this member leads. Log time stands still while nothing is written, so the leader
 /// estimates it, and the proposal then advances it.
-async fn expire(service: &Service) {
-    let mut looks = tokio::time::interval(LOOK);
+async fn expire_tokens(service: &Service) {
+    let mut looks = tokio::time::interval(CHECK_INTERVAL);
     loop {
         looks.tick().await;
         if !service.core.is_leader() {
             continue;
         }
         let (readers, now_ms) = (service.core.parts().consensus.readers(), service.tokens().estimate_log_time_ms());
-        let has_ended = |id: &NamespaceId| readers.of(*id)?.view().next_token_end_ms().filter(|end| *end <= now_ms);
+        let has_ended = |id: &NamespaceId| readers.get(*id)?.view().next_token_expiry_ms().filter(|end| *end <= now_ms);
         for due in readers.ids().into_iter().filter(|id| has_ended(id).is_some()) {
             if let Ok(of) = service.namespace_table().find_by_id(due) {
-                propose(&of, AuthCommand::TokensExpire).await;
+                try_propose(&of, AuthCommand::TokensExpire).await;
             }
         }
     }
@@ -98,21 +103,21 @@ async fn expire(service: &Service) {
 /// Proposes pending login records. If a proposal fails, the user's next request queues it again.
 async fn record_logins(service: &Service) {
     loop {
-        tokio::time::sleep(LOOK).await;
-        let logins = std::mem::take(&mut *service.tokens().state.logins.lock());
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let logins = std::mem::take(&mut *service.tokens().state.pending_logins.lock());
         let record = async |(namespace, user): (NamespaceId, String)| {
             if let Ok(home) = service.namespace_table().find_by_id(namespace)
-                && home.tokens().is_login_due(&user)
+                && home.tokens().should_record_login(&user)
             {
-                propose(&home, AuthCommand::record_login(user)).await;
+                try_propose(&home, AuthCommand::record_login(user)).await;
             }
         };
         futures_util::future::join_all(logins.into_iter().map(record)).await;
     }
 }
 
-async fn propose(service: &Service, command: AuthCommand) -> bool {
-    let proposed = service.core.propose(&Context::system(PROPOSE), Command::Auth(command), None).await;
+async fn try_propose(service: &Service, command: AuthCommand) -> bool {
+    let proposed = service.core.propose(&Context::system(PROPOSE_TIMEOUT), Command::Auth(command), None).await;
     if let Err(failure) = &proposed {
         tracing::debug!(%failure, "failed to renew or expire tokens or to record a login, will retry");
     }

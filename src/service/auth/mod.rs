@@ -17,6 +17,8 @@ mod review;
 mod roles;
 mod tokens;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::service_auth::*;
 pub(crate) use callers::EntryRefusal;
 pub(super) use checker::PasswordState;
 pub use keeper::run;
@@ -31,7 +33,7 @@ pub(super) use tokens::TokenState;
 pub use tokens::{KeyHolder, Token};
 
 use super::{Answer, Auth, Context, ReadOptions};
-use crate::machine::{Demand, Request};
+use crate::machine::{Request, RequiredRights};
 use crate::model::{AuthRefusal, Caller, Failure, Need};
 use jwt::{OwnTokens, Provider};
 use std::sync::Arc;
@@ -39,11 +41,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// The timeout for calls to the cluster that are made to authenticate a request.
-const AUTHENTICATE: Duration = Duration::from_secs(5);
+const AUTHENTICATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The credentials that a request presents.
 #[derive(Clone, Copy)]
-pub enum Shown<'a> {
+pub enum PresentedCredentials<'a> {
     Nothing,
     Token(&'a str),
     Password {
@@ -54,7 +56,7 @@ pub enum Shown<'a> {
     Certificate(&'a str),
 }
 
-impl std::fmt::Debug for Shown<'_> {
+impl std::fmt::Debug for PresentedCredentials<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Nothing => "Nothing",
@@ -86,7 +88,7 @@ pub enum Admits {
 
 /// A value that changes whenever any rights may have changed: the cluster's status, and the count of changes in all
 /// namespaces.
-pub(super) type Rights = (AuthStatus, u64);
+pub(super) type RightsVersion = (AuthStatus, u64);
 
 /// Whether authentication is on, and the revision of users and roles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +99,7 @@ pub struct AuthStatus {
 
 /// The kinds of JWT that this member accepts in addition to the store's own tokens.
 #[derive(Debug, Clone, Default)]
-pub struct Signed {
+pub struct JwtConfig {
     /// JWTs like etcd's.
     pub own: Option<Arc<OwnTokens>>,
     pub provider: Option<Arc<Provider>>,
@@ -105,18 +107,18 @@ pub struct Signed {
 
 #[derive(Debug)]
 pub(super) struct AuthState {
-    signed: Signed,
+    jwt_config: JwtConfig,
     /// Follows the state applied here. Streams check their rights again when it changes.
-    changes: watch::Sender<Rights>,
+    changes: watch::Sender<RightsVersion>,
 }
 
 impl AuthState {
-    pub(super) fn new(signed: Signed) -> Self {
-        Self { signed, changes: watch::Sender::new((AuthStatus { enabled: false, auth_revision: 0 }, 0)) }
+    pub(super) fn new(signed: JwtConfig) -> Self {
+        Self { jwt_config: signed, changes: watch::Sender::new((AuthStatus { enabled: false, auth_revision: 0 }, 0)) }
     }
 }
 
-fn refused<T>(refusal: AuthRefusal) -> Result<T, Failure> {
+fn reject_auth<T>(refusal: AuthRefusal) -> Result<T, Failure> {
     Err(refusal.into())
 }
 
@@ -124,17 +126,17 @@ impl<'a> Auth<'a> {
     /// The identity provider whose tokens this member accepts.
     #[must_use]
     pub fn identity_provider(self) -> Option<&'a Arc<Provider>> {
-        self.state.signed.provider.as_ref()
+        self.state.jwt_config.provider.as_ref()
     }
 
     pub async fn read_status(self, context: &Context) -> Result<Answer<AuthStatus>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        let (enabled, auth_revision) = view.auth();
+        let (enabled, auth_revision) = view.auth_status();
         Ok(Answer::new(header, AuthStatus { enabled, auth_revision }))
     }
 
     fn local_status(self) -> AuthStatus {
-        let (enabled, auth_revision) = self.core.view().auth();
+        let (enabled, auth_revision) = self.core.view().auth_status();
         AuthStatus { enabled, auth_revision }
     }
 
@@ -147,21 +149,21 @@ impl<'a> Auth<'a> {
     /// Whether the cluster has authentication on and this namespace is not `default`. The namespace cannot turn it off
     /// then, and the cluster's root may log in to it.
     pub(super) fn is_enforced_by_cluster(self) -> bool {
-        !self.core.is_default() && self.core.cluster_view().auth().0
+        !self.core.is_default() && self.core.cluster_view().auth_status().0
     }
 
     /// The receiver changes whenever this member applies a change of users, roles or authentication in any namespace.
-    pub(super) fn subscribe(self) -> watch::Receiver<Rights> {
+    pub(super) fn subscribe_to_rights(self) -> watch::Receiver<RightsVersion> {
         self.state.changes.subscribe()
     }
 
     /// Checks that the caller may ask for this kind of operation at all.
     pub async fn admit(self, caller: &Caller, admits: Admits, timeout: Duration) -> Result<(), Failure> {
-        self.admit_for_duty(caller, admits, false, timeout).await
+        self.admit_with_on_call(caller, admits, false, timeout).await
     }
 
     /// Like `admit`. With `is_on_call_duty`, the role `on-call` is admitted wherever operators are.
-    pub(crate) async fn admit_for_duty(
+    pub(crate) async fn admit_with_on_call(
         self,
         caller: &Caller,
         admits: Admits,
@@ -174,7 +176,7 @@ impl<'a> Auth<'a> {
             Admits::Root | Admits::Operators | Admits::Backups => {
                 // With no leader and no authentication, skip the barrier and let the operation report the problem.
                 if self.is_enabled() || self.core.parts().consensus.state().leader.is_some() {
-                    let confirmed = self.core.barrier(&Context::system(timeout)).await;
+                    let confirmed = self.core.read_barrier(&Context::system(timeout)).await;
                     if self.is_enabled() {
                         confirmed?;
                     }
@@ -189,7 +191,7 @@ impl<'a> Auth<'a> {
             Admits::OperatorsHere => Need::Operate,
         };
         if is_on_call_duty && need == Need::Operate {
-            self.authorize(caller, &Demand::on_call())
+            self.authorize(caller, &RequiredRights::for_on_call_role())
         } else {
             self.authorize(caller, &need)
         }
@@ -197,7 +199,7 @@ impl<'a> Auth<'a> {
 
     /// Checks a request against the rights that this member knows.
     pub(crate) fn authorize(self, caller: &Caller, request: &dyn Request) -> Result<(), Failure> {
-        Ok(self.core.view().allows(caller, request)?)
+        Ok(self.core.view().check_access(caller, request)?)
     }
 
     /// Fails unless the caller has the right, as far as this member knows.
@@ -211,11 +213,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_not_shown() {
+    fn debug_output_hides_secrets() {
         let shown = format!(
             "{:?} {:?} {:?}",
-            Shown::Token("canary"),
-            Shown::Password { user: "u", password: "canary" },
+            PresentedCredentials::Token("canary"),
+            PresentedCredentials::Password { user: "u", password: "canary" },
             Password::new("canary".into()),
         );
         assert!(!shown.contains("canary"), "{shown}");

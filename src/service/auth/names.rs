@@ -13,13 +13,13 @@ pub(super) fn check_new_names(view: &View, command: &AuthCommand) -> Result<(), 
     let changes = command.list_changes();
     for change in changes {
         match change {
-            AuthCommand::UserAdd { name, .. } => check_name("user", name, view.list_user_names())?,
+            AuthCommand::UserAdd { name, .. } => check_not_confusable("user", name, view.list_user_names())?,
             AuthCommand::RoleAdd { name } => {
                 // A role may be renamed to a corrected spelling.
                 let renamed = changes.iter().find_map(|change| {
                     if let AuthCommand::RoleDelete { name } = change { Some(&**name) } else { None }
                 });
-                check_name("role", name, view.list_role_names().filter(|role| Some(*role) != renamed))?;
+                check_not_confusable("role", name, view.list_role_names().filter(|role| Some(*role) != renamed))?;
             }
             _ => {}
         }
@@ -27,8 +27,8 @@ pub(super) fn check_new_names(view: &View, command: &AuthCommand) -> Result<(), 
     Ok(())
 }
 
-fn check_name<'a>(kind: &str, name: &str, existing: impl Iterator<Item = &'a str>) -> Result<(), Rejection> {
-    let similar: Vec<&str> = existing.filter(|other| are_alike(name, other)).collect();
+fn check_not_confusable<'a>(kind: &str, name: &str, existing: impl Iterator<Item = &'a str>) -> Result<(), Rejection> {
+    let similar: Vec<&str> = existing.filter(|other| are_confusable(name, other)).collect();
     let problem = match similar.first() {
         // An exact duplicate is handled at apply time.
         _ if similar.contains(&name) => return Ok(()),
@@ -43,16 +43,16 @@ fn check_name<'a>(kind: &str, name: &str, existing: impl Iterator<Item = &'a str
     Err(Rejection::Invalid { field: "name".to_owned(), problem })
 }
 
-fn are_alike(a: &str, b: &str) -> bool {
+fn are_confusable(a: &str, b: &str) -> bool {
     if a.bytes().chain(b.bytes()).all(|byte| byte.is_ascii_graphic()) {
         return a == b;
     }
-    let (a, b) = (keep_visible(a), keep_visible(b));
+    let (a, b) = (normalize_visible_text(a), normalize_visible_text(b));
     // Unicode also counts `1` and `l`, or `rn` and `m`, as confusable. Plain names with those stay allowed.
     a == b || !(a.is_ascii() && b.is_ascii()) && unicode_security::skeleton(&a).eq(unicode_security::skeleton(&b))
 }
 
-fn keep_visible(name: &str) -> String {
+fn normalize_visible_text(name: &str) -> String {
     let is_invisible = |c: char| {
         (c.is_control() && !c.is_whitespace())
             || matches!(c, '\u{200c}' | '\u{200d}')
@@ -64,7 +64,7 @@ fn keep_visible(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::are_alike;
+    use super::are_confusable;
 
     #[test]
     fn names_are_alike_if_they_look_the_same() {
@@ -79,11 +79,11 @@ mod tests {
             "\u{430}nn",
             "\u{ff41}nn",
         ] {
-            assert!(are_alike("ann", other), "{other:?}");
+            assert!(are_confusable("ann", other), "{other:?}");
         }
-        assert!(are_alike("Zo\u{eb}", "Zoe\u{308}"));
+        assert!(are_confusable("Zo\u{eb}", "Zoe\u{308}"));
         for (a, b) in [("bob", "Bob"), ("Zoe", "Zoë"), ("user1", "userl"), ("a b", "ab"), ("Zoë", "zoë")] {
-            assert!(!are_alike(a, b), "{a} {b}");
+            assert!(!are_confusable(a, b), "{a} {b}");
         }
     }
 }

@@ -4,7 +4,7 @@
 //! result, right or wrong, is cached only under a keyed hash of the password together with the stored hash, so a
 //! password change invalidates it; nothing here prints or keeps a password.
 
-use super::places::{Mark, Places};
+use super::places::{KeyedHash, QueueSlots};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::model::{Failure, NamespaceId, PasswordHash, Rejection, Why, limits};
 use argon2::password_hash::SaltString;
@@ -49,18 +49,18 @@ pub(super) struct Attempt<'a> {
 }
 
 /// A cache of recent password checks: the result, and when it expires.
-type Found = BTreeMap<Mark, (bool, Duration)>;
+type ResultCache = BTreeMap<KeyedHash, (bool, Duration)>;
 
 pub(super) struct Passwords {
     tasks: TaskSet,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
-    running: Arc<Semaphore>,
-    waiting: Arc<Semaphore>,
-    places: Places,
+    running_permits: Arc<Semaphore>,
+    queue_permits: Arc<Semaphore>,
+    slots: QueueSlots,
     /// A random key for keyed hashes, private to this process.
     key: [u8; 32],
-    found: Arc<Mutex<Found>>,
+    cache: Arc<Mutex<ResultCache>>,
 }
 
 impl fmt::Debug for Passwords {
@@ -69,7 +69,7 @@ impl fmt::Debug for Passwords {
     }
 }
 
-pub(super) fn random<const N: usize>(entropy: &dyn Entropy) -> [u8; N] {
+pub(super) fn random_bytes<const N: usize>(entropy: &dyn Entropy) -> [u8; N] {
     let mut bytes = [0; N];
     for part in bytes.chunks_mut(8) {
         part.copy_from_slice(&entropy.next_u64().to_le_bytes()[..part.len()]);
@@ -80,24 +80,24 @@ pub(super) fn random<const N: usize>(entropy: &dyn Entropy) -> [u8; N] {
 impl Passwords {
     pub(super) fn new(tasks: TaskSet, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
         Self {
-            key: random(&*entropy),
+            key: random_bytes(&*entropy),
             tasks,
             clock,
             entropy,
-            running: Arc::new(Semaphore::new(limits::AUTH_HASHES_AT_ONCE)),
-            waiting: Arc::new(Semaphore::new(limits::AUTH_HASHES_WAITING_MAX + limits::AUTH_HASHES_AT_ONCE)),
-            places: Places::default(),
-            found: Arc::default(),
+            running_permits: Arc::new(Semaphore::new(limits::AUTH_HASHES_AT_ONCE)),
+            queue_permits: Arc::new(Semaphore::new(limits::AUTH_HASHES_WAITING_MAX + limits::AUTH_HASHES_AT_ONCE)),
+            slots: QueueSlots::default(),
+            cache: Arc::default(),
         }
     }
 
     /// Queues `work` for the blocking pool. It keeps its slot until it has finished, even if the caller stops waiting.
-    async fn in_turn<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
-        let place = self.waiting.clone().try_acquire_owned();
+    async fn run_queued<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+        let place = self.queue_permits.clone().try_acquire_owned();
         let place = place.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
-        let turn = self.running.clone().acquire_owned().await;
+        let turn = self.running_permits.clone().acquire_owned().await;
         let turn = turn.map_err(|_| Failure::not_proposed(Why::ShuttingDown))?;
-        let done = self.tasks.blocking(move || {
+        let done = self.tasks.run_blocking(move || {
             let done = work();
             drop((turn, place));
             done
@@ -110,8 +110,8 @@ impl Passwords {
             let problem = format!("a password has at most {} bytes", limits::AUTH_PASSWORD_BYTES_MAX);
             return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());
         }
-        let salt: [u8; 16] = random(&*self.entropy);
-        let hashed = self.in_turn(move || hash(&password, &salt)).await?;
+        let salt: [u8; 16] = random_bytes(&*self.entropy);
+        let hashed = self.run_queued(move || hash(&password, &salt)).await?;
         hashed.map(PasswordHash::new).ok_or_else(|| Failure::Fault("a password could not be hashed".to_owned()))
     }
 
@@ -119,25 +119,29 @@ impl Passwords {
     ///
     /// # Errors
     /// `Overloaded`: too many checks are pending for this user or this address.
-    pub(super) async fn is_right(&self, attempt: Attempt<'_>, stored: Option<&PasswordHash>) -> Result<bool, Failure> {
+    pub(super) async fn verify_attempt(
+        &self,
+        attempt: Attempt<'_>,
+        stored: Option<&PasswordHash>,
+    ) -> Result<bool, Failure> {
         let Attempt { namespace, user, password, from } = attempt;
         if password.len() > limits::AUTH_PASSWORD_BYTES_MAX {
             return Ok(false);
         }
-        let mark = self.mark(&[user, stored.map_or("", PasswordHash::as_str), password]);
-        if let Some(right) = recall(&self.found.lock(), &mark, self.clock.monotonic()) {
+        let mark = self.keyed_hash(&[user, stored.map_or("", PasswordHash::as_str), password]);
+        if let Some(right) = find_cached_result(&self.cache.lock(), &mark, self.clock.monotonic()) {
             return Ok(right);
         }
         let place = self
-            .places
-            .take(self.mark(&[&namespace.to_string(), user]), from)
+            .slots
+            .try_acquire(self.keyed_hash(&[&namespace.to_string(), user]), from)
             .ok_or(Failure::not_proposed(Why::Overloaded))?;
         let (password, stored) = (password.to_owned(), stored.cloned());
-        let salt: [u8; 16] = random(&*self.entropy);
-        let (found, clock) = (Arc::clone(&self.found), Arc::clone(&self.clock));
+        let salt: [u8; 16] = random_bytes(&*self.entropy);
+        let (found, clock) = (Arc::clone(&self.cache), Arc::clone(&self.clock));
         let compare = move || {
             // If many requests present the same password at once, only the first is hashed.
-            let known = recall(&found.lock(), &mark, clock.monotonic());
+            let known = find_cached_result(&found.lock(), &mark, clock.monotonic());
             let right = known.unwrap_or_else(|| {
                 let right = match stored {
                     Some(stored) => verify(&password, stored.as_str()),
@@ -147,16 +151,16 @@ impl Passwords {
                         false
                     }
                 };
-                remember(&mut found.lock(), mark, right, clock.monotonic());
+                cache_result(&mut found.lock(), mark, right, clock.monotonic());
                 right
             });
             drop(place);
             right
         };
-        self.in_turn(compare).await
+        self.run_queued(compare).await
     }
 
-    fn mark(&self, parts: &[&str]) -> Mark {
+    fn keyed_hash(&self, parts: &[&str]) -> KeyedHash {
         let mut digest = Sha256::new().chain_update(self.key);
         for part in parts {
             digest.update(part.len().to_le_bytes());
@@ -166,18 +170,18 @@ impl Passwords {
     }
 }
 
-fn recall(found: &Found, mark: &Mark, now: Duration) -> Option<bool> {
+fn find_cached_result(found: &ResultCache, mark: &KeyedHash, now: Duration) -> Option<bool> {
     found.get(mark).filter(|(_, until)| *until > now).map(|(right, _)| *right)
 }
 
-fn remember(found: &mut Found, mark: Mark, right: bool, now: Duration) {
-    if found.len() >= limits::AUTH_REMEMBERED_MAX {
+fn cache_result(found: &mut ResultCache, mark: KeyedHash, right: bool, now: Duration) {
+    if found.len() >= limits::AUTH_PASSWORD_CACHE_MAX {
         // Evict only the oldest entry, so that a client guessing passwords cannot force a hash for every request of
         // other users.
         let oldest = found.iter().min_by_key(|(_, (_, until))| *until).map(|(mark, _)| *mark);
         oldest.and_then(|oldest| found.remove(&oldest));
     }
-    found.insert(mark, (right, now + Duration::from_secs(limits::AUTH_REMEMBERED_S)));
+    found.insert(mark, (right, now + Duration::from_secs(limits::AUTH_PASSWORD_CACHE_TTL_S)));
 }
 
 fn hash(password: &str, salt: &[u8; 16]) -> Option<String> {
@@ -198,11 +202,11 @@ mod tests {
     use futures_util::poll;
     use std::pin::pin;
 
-    fn passwords(clock: &Arc<ManualClock>) -> Passwords {
+    fn build_passwords(clock: &Arc<ManualClock>) -> Passwords {
         Passwords::new(TaskSet::new(), clock.clone(), Arc::new(SeededEntropy::new(1)))
     }
 
-    fn from<'a>(host: u8, user: &'a str, password: &'a str) -> Attempt<'a> {
+    fn attempt_from_host<'a>(host: u8, user: &'a str, password: &'a str) -> Attempt<'a> {
         Attempt { namespace: 0, user, password, from: Some([10, 0, 0, host].into()) }
     }
 
@@ -211,8 +215,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_password_fits_its_own_hash_only_and_no_hash_fits_nothing() {
-        let passwords = passwords(&Arc::new(ManualClock::new(0)));
+    async fn password_matches_only_its_own_hash() {
+        let passwords = build_passwords(&Arc::new(ManualClock::new(0)));
         let one = Password::new("one".into());
         let hashed = passwords.hash(one.clone()).await.unwrap();
         assert!(!hashed.as_str().contains("one"));
@@ -226,41 +230,50 @@ mod tests {
             (&long, Some(&hashed), false),
         ];
         for (password, stored, right) in cases {
-            assert_eq!(passwords.is_right(from(1, "ann", password), stored).await.unwrap(), right, "{stored:?}");
+            assert_eq!(
+                passwords.verify_attempt(attempt_from_host(1, "ann", password), stored).await.unwrap(),
+                right,
+                "{stored:?}"
+            );
         }
         assert!(passwords.hash(Password::new(long)).await.is_err());
     }
 
     #[tokio::test]
-    async fn who_tries_passwords_keeps_nobody_out_who_is_elsewhere() {
-        let passwords = passwords(&Arc::new(ManualClock::new(0)));
+    async fn password_guessing_does_not_lock_out_other_addresses() {
+        let passwords = build_passwords(&Arc::new(ManualClock::new(0)));
         let hashed = passwords.hash(Password::new("one".into())).await.unwrap();
         let tried: Vec<String> = (0..100).map(|n| format!("former {n}")).collect();
-        let turn = passwords.running.clone().acquire_owned().await;
-        let tries = join_all(tried.iter().map(|former| passwords.is_right(from(1, "ann", former), Some(&hashed))));
+        let turn = passwords.running_permits.clone().acquire_owned().await;
+        let tries = join_all(
+            tried.iter().map(|former| passwords.verify_attempt(attempt_from_host(1, "ann", former), Some(&hashed))),
+        );
         let mut tries = pin!(tries);
         assert!(poll!(&mut tries).is_pending());
-        assert!(is_overloaded(&passwords.is_right(from(1, "ann", "one"), Some(&hashed)).await));
-        let mut right = pin!(passwords.is_right(from(2, "ann", "one"), Some(&hashed)));
+        assert!(is_overloaded(&passwords.verify_attempt(attempt_from_host(1, "ann", "one"), Some(&hashed)).await));
+        let mut right = pin!(passwords.verify_attempt(attempt_from_host(2, "ann", "one"), Some(&hashed)));
         assert!(poll!(&mut right).is_pending());
         drop(turn);
         let waited = tries.await.into_iter().filter(|tried| !is_overloaded(tried)).count();
-        assert_eq!(waited, limits::AUTH_HASHES_OF_ONE_MAX / 2);
+        assert_eq!(waited, limits::AUTH_HASHES_PER_SOURCE_MAX / 2);
         assert!(right.await.unwrap());
-        assert!(passwords.is_right(from(1, "ann", "one"), Some(&hashed)).await.unwrap(), "no place is kept");
+        assert!(
+            passwords.verify_attempt(attempt_from_host(1, "ann", "one"), Some(&hashed)).await.unwrap(),
+            "no place is kept"
+        );
     }
 
     #[tokio::test]
-    async fn right_or_wrong_it_is_found_once_until_the_password_changes_or_time_passes() {
+    async fn result_is_cached_until_it_expires_or_the_password_changes() {
         let clock = Arc::new(ManualClock::new(0));
-        let passwords = passwords(&clock);
+        let passwords = build_passwords(&clock);
         let hashed = passwords.hash(Password::new("one".into())).await.unwrap();
         let changed = passwords.hash(Password::new("two".into())).await.unwrap();
         // With the queue full, only cached results are returned.
         let recalled = async |password, stored| {
-            let all = u32::try_from(passwords.waiting.available_permits()).unwrap();
-            let places = passwords.waiting.clone().try_acquire_many_owned(all).unwrap();
-            let answer = passwords.is_right(from(1, "ann", password), stored).await;
+            let all = u32::try_from(passwords.queue_permits.available_permits()).unwrap();
+            let places = passwords.queue_permits.clone().try_acquire_many_owned(all).unwrap();
+            let answer = passwords.verify_attempt(attempt_from_host(1, "ann", password), stored).await;
             drop(places);
             assert!(answer.is_ok() || is_overloaded(&answer), "{answer:?}");
             answer.ok()
@@ -268,24 +281,27 @@ mod tests {
         let cases = [("one", Some(&hashed), true), ("two", Some(&hashed), false), ("one", None, false)];
         for (password, stored, right) in cases {
             assert_eq!(recalled(password, stored).await, None);
-            assert_eq!(passwords.is_right(from(1, "ann", password), stored).await.unwrap(), right);
+            assert_eq!(passwords.verify_attempt(attempt_from_host(1, "ann", password), stored).await.unwrap(), right);
             assert_eq!(recalled(password, stored).await, Some(right));
             assert_eq!(recalled(password, Some(&changed)).await, None, "another hash is another question");
-            clock.advance(Duration::from_secs(limits::AUTH_REMEMBERED_S));
+            clock.advance(Duration::from_secs(limits::AUTH_PASSWORD_CACHE_TTL_S));
             assert_eq!(recalled(password, stored).await, None);
         }
     }
 
     #[test]
-    fn the_oldest_goes_first_when_there_is_no_room() {
-        let (mut found, second) = (Found::new(), Duration::from_secs(1));
-        remember(&mut found, [7; 32], true, Duration::ZERO);
-        for n in 0..u16::try_from(limits::AUTH_REMEMBERED_MAX).unwrap() {
-            assert_eq!(recall(&found, &[7; 32], second), Some(true));
+    fn full_cache_evicts_its_oldest_entry() {
+        let (mut found, second) = (ResultCache::new(), Duration::from_secs(1));
+        cache_result(&mut found, [7; 32], true, Duration::ZERO);
+        for n in 0..u16::try_from(limits::AUTH_PASSWORD_CACHE_MAX).unwrap() {
+            assert_eq!(find_cached_result(&found, &[7; 32], second), Some(true));
             let mut mark = [0; 32];
             mark[..2].copy_from_slice(&n.to_be_bytes());
-            remember(&mut found, mark, false, second);
+            cache_result(&mut found, mark, false, second);
         }
-        assert_eq!((found.len(), recall(&found, &[7; 32], second)), (limits::AUTH_REMEMBERED_MAX, None));
+        assert_eq!(
+            (found.len(), find_cached_result(&found, &[7; 32], second)),
+            (limits::AUTH_PASSWORD_CACHE_MAX, None)
+        );
     }
 }

@@ -4,7 +4,7 @@
 //! passwords wait equally long, so the wait reveals nothing. It must not know any password except a new one.
 
 use super::Password;
-use super::places::network;
+use super::places::truncate_ipv6_to_subnet;
 use crate::model::{Failure, Rejection};
 use quick_cache::sync::Cache;
 use sha2::{Digest, Sha256};
@@ -42,7 +42,7 @@ impl PasswordPolicy {
     }
 
     /// Runs an attempt to authenticate once the delay after this source's last failure is over.
-    pub(super) async fn pace_attempt<T>(
+    pub(super) async fn throttle_attempt<T>(
         &self,
         user: &str,
         from: Option<IpAddr>,
@@ -51,7 +51,7 @@ impl PasswordPolicy {
         if self.delay.is_zero() {
             return attempt.await;
         }
-        let source = (Sha256::digest(user).into(), from.map(network));
+        let source = (Sha256::digest(user).into(), from.map(truncate_ipv6_to_subnet));
         let Ok(turn) = self.next_attempts.get_or_insert_with(&source, || Ok::<_, Infallible>(Arc::default()));
         let mut next_attempt = turn.lock().await;
         if let Some(at) = *next_attempt {
@@ -74,7 +74,7 @@ mod tests {
     async fn a_failure_delays_only_that_user_from_that_address() {
         let policy = PasswordPolicy::new(0, Duration::from_secs(5));
         let is_prompt = async |user, host: u8, result: Result<(), Failure>| {
-            let attempt = policy.pace_attempt(user, Some([10, 0, 0, host].into()), async { result });
+            let attempt = policy.throttle_attempt(user, Some([10, 0, 0, host].into()), async { result });
             tokio::time::timeout(Duration::from_secs(3), attempt).await.is_ok()
         };
         assert!(is_prompt("ann", 1, Err(AuthRefusal::Failed.into())).await);

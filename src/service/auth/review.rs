@@ -3,7 +3,7 @@
 //! Invariant: users learn only about themselves, and a namespace's root learns no names of the cluster's users. It must
 //! not decide any right itself.
 
-use crate::machine::{Coverage, Demand, RoleCoverage};
+use crate::machine::{Coverage, RequiredRights, RoleCoverage};
 use crate::model::reserved::qualify_name;
 use crate::model::{Failure, Need, ROOT, Rejection};
 use crate::service::{Answer, Auth, Context, ReadOptions};
@@ -38,30 +38,30 @@ impl Auth<'_> {
         user: Option<&str>,
         needs: &[Need],
     ) -> Result<Answer<Verdict>, Failure> {
-        self.check_demand(context, user, &Demand::new(needs.to_vec())).await
+        self.check_access(context, user, &RequiredRights::new(needs.to_vec())).await
     }
 
-    pub(crate) async fn check_demand(
+    pub(crate) async fn check_access(
         self,
         context: &Context,
         user: Option<&str>,
-        demand: &Demand,
+        demand: &RequiredRights,
     ) -> Result<Answer<Verdict>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
         let caller = match user {
             None => context.caller.clone(),
             Some(name) => {
-                view.user(&context.caller, name)?;
+                view.user_roles(&context.caller, name)?;
                 view.caller(name.to_owned(), i64::MAX)
             }
         };
-        let decided = view.allows(&caller, demand);
+        let decided = view.check_access(&caller, demand);
         let allowed = decided.is_ok();
         let because = match decided {
             Err(Rejection::PermissionDenied(need)) => format!("it takes {need}"),
             Err(rejection) => return Err(rejection.into()),
             Ok(()) if demand.needs.is_empty() => "nothing is asked for".to_owned(),
-            Ok(()) if caller.name().is_none() || !view.auth().0 => "authentication is off".to_owned(),
+            Ok(()) if caller.name().is_none() || !view.auth_status().0 => "authentication is off".to_owned(),
             Ok(()) => match view.find_allowing_role(&caller, demand) {
                 Some(role) => format!("by the role {role}"),
                 None => "by its roles together".to_owned(),
@@ -72,18 +72,25 @@ impl Auth<'_> {
 
     /// Lists the roles and users that have all or part of a right. This is for root, except that `doctor` must be able
     /// to list the operators.
-    pub(crate) async fn list_grants(self, context: &Context, demand: &Demand) -> Result<Answer<Vec<Grant>>, Failure> {
+    pub(crate) async fn list_grants(
+        self,
+        context: &Context,
+        demand: &RequiredRights,
+    ) -> Result<Answer<Vec<Grant>>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        let required =
-            if demand.needs == [Need::Operate] { Demand::on_call() } else { Demand::new(vec![Need::Administer]) };
-        view.allows(&context.caller, &required)?;
+        let required = if demand.needs == [Need::Operate] {
+            RequiredRights::for_on_call_role()
+        } else {
+            RequiredRights::new(vec![Need::Administer])
+        };
+        view.check_access(&context.caller, &required)?;
         let mut grants: Vec<Grant> =
             view.list_covering_roles(demand).into_iter().map(|role| self.describe_grant(role)).collect();
         if !self.core.is_default() {
-            let cluster = self.service.in_default();
+            let cluster = self.service.default_namespace_handle();
             let only_reads = demand.needs.iter().all(|need| matches!(need, Need::Read(_) | Need::Backup));
             let is_visible = cluster.auth().authorize(&context.caller, &Need::Administer).is_ok();
-            let reach = Demand::new(vec![if only_reads { Need::Backup } else { Need::Administer }]);
+            let reach = RequiredRights::new(vec![if only_reads { Need::Backup } else { Need::Administer }]);
             for role in cluster.core.view().list_covering_roles(&reach) {
                 let coverage = if role.role == ROOT { Coverage::All } else { Coverage::Indirect };
                 let grant = Grant { coverage, ..cluster.auth().describe_grant(role) };

@@ -3,12 +3,12 @@
 //! Invariant: a change is one proposal, planned against one revision of users and roles. From feature level 4 on it
 //! applies only to that revision, so concurrent changes cannot undo each other. It must not know JSON.
 
-use super::refused;
+use super::reject_auth;
 use crate::machine::{FEATURE_LEVEL_0_3, View};
 use crate::model::auth::ON_CALL;
 use crate::model::rule::{Rule, list_rules};
 use crate::model::{
-    Access, AuthCommand, AuthRefusal, Caller, Failure, KeyRange, Need, Permission, ROOT, ReadyRole, Rejection, Why,
+    Access, AuthCommand, AuthRefusal, BuiltinRole, Caller, Failure, KeyRange, Need, Permission, ROOT, Rejection, Why,
 };
 use crate::service::{Answer, Context, ReadOptions, Roles};
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ pub struct RoleInfo {
     /// The role's permissions. `None` means that it may do everything.
     pub permissions: Option<Vec<Permission>>,
     /// Set for a built-in role, which always exists and cannot be changed.
-    pub ready: Option<ReadyRole>,
+    pub ready: Option<BuiltinRole>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,15 +47,18 @@ impl Roles<'_> {
 
     pub async fn list(self, context: &Context) -> Result<Answer<Vec<RoleInfo>>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        view.allows(&context.caller, &Need::Administer)?;
+        view.check_access(&context.caller, &Need::Administer)?;
         let mut names: Vec<String> = view.list_role_names().map(str::to_owned).collect();
         names.sort();
-        let infos = names.into_iter().map(|name| role_info(&view, &context.caller, name)).collect::<Result<_, _>>()?;
+        let infos =
+            names.into_iter().map(|name| read_role_info(&view, &context.caller, name)).collect::<Result<_, _>>()?;
         Ok(Answer::new(header, infos))
     }
 
     pub async fn describe(self, context: &Context, name: &str) -> Result<Answer<RoleInfo>, Failure> {
-        self.core.read(context, ReadOptions::default(), |view| role_info(view, &context.caller, name.to_owned())).await
+        self.core
+            .read(context, ReadOptions::default(), |view| read_role_info(view, &context.caller, name.to_owned()))
+            .await
     }
 
     /// Lists a role's permissions for its holders and for root. `None` for the role root, which has all.
@@ -64,7 +67,7 @@ impl Roles<'_> {
         context: &Context,
         name: &str,
     ) -> Result<Answer<Option<Vec<Permission>>>, Failure> {
-        self.core.read(context, ReadOptions::default(), |view| view.role(&context.caller, name)).await
+        self.core.read(context, ReadOptions::default(), |view| view.role_permissions(&context.caller, name)).await
     }
 
     /// Lists what these roles allow, as far as this member knows.
@@ -106,18 +109,21 @@ impl Roles<'_> {
         replaces: bool,
     ) -> Result<Answer<StoredRole>, Failure> {
         let plan = |view: &View| {
-            let old = match view.role(&context.caller, name) {
+            let old = match view.role_permissions(&context.caller, name) {
                 // The state machine allows a custom `on-call` role while no user has the built-in one.
                 _ if view.is_builtin_role(name) && name == ON_CALL => None,
-                _ if view.is_builtin_role(name) => return refused(AuthRefusal::ReadyRole(name.to_owned())),
-                Ok(_) if !replaces => return refused(AuthRefusal::RoleExists(name.to_owned())),
+                _ if view.is_builtin_role(name) => return reject_auth(AuthRefusal::ReadyRole(name.to_owned())),
+                Ok(_) if !replaces => return reject_auth(AuthRefusal::RoleExists(name.to_owned())),
                 Err(Rejection::Auth(AuthRefusal::RoleNotFound(_))) => None,
                 found => found?,
             };
             let info = RoleInfo { name: name.to_owned(), permissions: Some(permissions.clone()), ready: None };
-            Ok((plan_permissions(name, old.as_deref(), &permissions), StoredRole { info, is_new: old.is_none() }))
+            Ok((
+                plan_permission_changes(name, old.as_deref(), &permissions),
+                StoredRole { info, is_new: old.is_none() },
+            ))
         };
-        self.carry_out_plan(context, plan).await
+        self.propose_with_replanning(context, plan).await
     }
 
     /// Grants and revokes single rights, and renames the role for all its users.
@@ -130,29 +136,29 @@ impl Roles<'_> {
         let new_name = edit.new_name.as_deref().unwrap_or(name);
         let plan = |view: &View| {
             if let Some(builtin) = [name, new_name].into_iter().find(|name| view.is_builtin_role(name)) {
-                return refused(AuthRefusal::ReadyRole(builtin.to_owned()));
+                return reject_auth(AuthRefusal::ReadyRole(builtin.to_owned()));
             }
             if new_name != name && view.find_role_rules(new_name).is_some() {
-                return refused(AuthRefusal::RoleExists(new_name.to_owned()));
+                return reject_auth(AuthRefusal::RoleExists(new_name.to_owned()));
             }
-            let old = view.role(&context.caller, name)?.unwrap_or_default();
+            let old = view.role_permissions(&context.caller, name)?.unwrap_or_default();
             let new = edit.apply_to(&old)?;
             let changes = if new_name == name {
-                plan_permissions(name, Some(&old), &new)
+                plan_permission_changes(name, Some(&old), &new)
             } else {
                 let grant = |user| AuthCommand::UserGrant { user, role: new_name.to_owned() };
                 let mut changes = vec![AuthCommand::RoleDelete { name: name.to_owned() }];
-                changes.extend(plan_permissions(new_name, None, &new));
+                changes.extend(plan_permission_changes(new_name, None, &new));
                 changes.extend(view.list_role_holders(name).into_iter().map(grant));
                 changes
             };
             Ok((changes, RoleInfo { name: new_name.to_owned(), permissions: Some(new), ready: None }))
         };
-        self.carry_out_plan(context, plan).await
+        self.propose_with_replanning(context, plan).await
     }
 
     /// Proposes the changes that `plan` returns, and plans again if a concurrent change got there first.
-    async fn carry_out_plan<T>(
+    async fn propose_with_replanning<T>(
         self,
         context: &Context,
         plan: impl Fn(&View) -> Result<(Vec<AuthCommand>, T), Failure>,
@@ -163,11 +169,11 @@ impl Roles<'_> {
         let _turn = tokio::time::timeout(context.timeout, self.state.0.lock()).await;
         while clock.monotonic() < deadline {
             let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
-            view.allows(&context.caller, &Need::Administer)?;
-            let ((mut changes, planned), (_, revision)) = (plan(&view)?, view.auth());
+            view.check_access(&context.caller, &Need::Administer)?;
+            let ((mut changes, planned), (_, revision)) = (plan(&view)?, view.auth_status());
             drop(view);
             if !changes.is_empty() && self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_3 {
-                changes.insert(0, AuthCommand::expect_revision(revision));
+                changes.insert(0, AuthCommand::new_revision_guard(revision));
             }
             match self.service.accounts().propose_changes(context, changes).await {
                 Err(Failure::Rejected(Rejection::Auth(
@@ -190,7 +196,7 @@ impl RoleEdit {
             match (rights.remove(&revoked.range), revoked.access) {
                 (Some(had), access) if had == access => {}
                 (Some(Access::ReadWrite), access) => {
-                    rights.insert(&revoked.range, if access.reads() { Access::Write } else { Access::Read });
+                    rights.insert(&revoked.range, if access.allows_read() { Access::Write } else { Access::Read });
                 }
                 _ => {
                     let rule: String =
@@ -211,7 +217,7 @@ impl RoleEdit {
 }
 
 /// Returns the commands that give a role the `new` permissions. They create the role if `old` is `None`.
-fn plan_permissions(role: &str, old: Option<&[Permission]>, new: &[Permission]) -> Vec<AuthCommand> {
+fn plan_permission_changes(role: &str, old: Option<&[Permission]>, new: &[Permission]) -> Vec<AuthCommand> {
     let add = old.is_none().then(|| AuthCommand::RoleAdd { name: role.to_owned() });
     let old = old.unwrap_or_default();
     let gone = old.iter().filter(|old| !new.iter().any(|new| new.range == old.range));
@@ -221,10 +227,10 @@ fn plan_permissions(role: &str, old: Option<&[Permission]>, new: &[Permission]) 
     add.into_iter().chain(revokes).chain(grants).collect()
 }
 
-fn role_info(view: &View, caller: &Caller, name: String) -> Result<RoleInfo, Rejection> {
+fn read_role_info(view: &View, caller: &Caller, name: String) -> Result<RoleInfo, Rejection> {
     if name == ROOT {
-        view.allows(caller, &Need::Role(name.clone()))?;
+        view.check_access(caller, &Need::Role(name.clone()))?;
         return Ok(RoleInfo { name, permissions: None, ready: None });
     }
-    Ok(RoleInfo { permissions: view.role(caller, &name)?, ready: view.ready_role(&name), name })
+    Ok(RoleInfo { permissions: view.role_permissions(caller, &name)?, ready: view.builtin_role(&name), name })
 }

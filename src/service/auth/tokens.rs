@@ -4,13 +4,13 @@
 //! therefore issued for longer than promised, and renewed while more than the promised time is left.
 
 use super::jwt::Bearer;
-use super::password::random;
-use super::{AUTHENTICATE, refused};
-use crate::machine::{FEATURE_LEVEL_0_3, KeyInfo, OWNERS_FEATURE_LEVEL, TokenInfo, TokenLife};
+use super::password::random_bytes;
+use super::{AUTHENTICATE_TIMEOUT, reject_auth};
+use crate::machine::{FEATURE_LEVEL_0_3, NamedTokenInfo, OWNERS_FEATURE_LEVEL, TokenInfo, TokenLife};
 use crate::model::{
-    Account, AuthCommand, AuthRefusal, Caller, Command, Failure, KeyId, NamespaceId, TokenHash, limits,
+    Account, AuthCommand, AuthRefusal, Caller, Command, Failure, NamedTokenId, NamespaceId, TokenHash, limits,
 };
-use crate::service::{Answer, Context, ReadOptions, Tokens, millis};
+use crate::service::{Answer, Context, ReadOptions, Tokens, to_millis};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use parking_lot::Mutex;
@@ -21,9 +21,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 
 /// How often the use of a named token or an account is recorded, so that unused ones can be found.
-const NOTE_USE_MS: u64 = 3_600_000;
+const RECORD_USE_INTERVAL_MS: u64 = 3_600_000;
 /// The prefix of named tokens, and of all tokens outside `default`.
-pub(super) const MARK: &str = "tnr_";
+pub(super) const TOKEN_PREFIX: &str = "tnr_";
 
 /// A token's secret text, as the client receives it.
 #[derive(Clone, PartialEq, Eq)]
@@ -36,7 +36,7 @@ impl Token {
     }
 
     pub(super) fn hash(&self) -> TokenHash {
-        hash_of(&self.0)
+        hash_token(&self.0)
     }
 }
 
@@ -49,14 +49,14 @@ impl std::fmt::Debug for Token {
 #[derive(Debug)]
 pub(in crate::service) struct TokenState {
     /// How long a token stays valid after its last use.
-    pub(super) promised: Duration,
+    pub(super) idle_ttl: Duration,
     /// The last applied log time, and the monotonic time at which it was seen.
     pub(super) log_time: Mutex<(u64, Duration)>,
     /// Tokens waiting to be renewed, with their namespaces.
-    used: Mutex<BTreeSet<(NamespaceId, TokenHash)>>,
-    pub(super) wanted: Notify,
+    pending_renewals: Mutex<BTreeSet<(NamespaceId, TokenHash)>>,
+    pub(super) renewal_requested: Notify,
     /// Users whose login is waiting to be recorded.
-    pub(super) logins: Mutex<BTreeSet<(NamespaceId, String)>>,
+    pub(super) pending_logins: Mutex<BTreeSet<(NamespaceId, String)>>,
     /// Whether `log_time` is known to include the time that this member was down.
     is_time_current: AtomicBool,
 }
@@ -64,40 +64,40 @@ pub(in crate::service) struct TokenState {
 impl TokenState {
     pub(in crate::service) fn new(promised: Duration, now: Duration) -> Self {
         Self {
-            promised,
+            idle_ttl: promised,
             log_time: Mutex::new((0, now)),
-            used: Mutex::default(),
-            wanted: Notify::new(),
-            logins: Mutex::default(),
+            pending_renewals: Mutex::default(),
+            renewal_requested: Notify::new(),
+            pending_logins: Mutex::default(),
             is_time_current: AtomicBool::new(false),
         }
     }
 
-    fn note_use(&self, namespace: NamespaceId, hash: TokenHash) {
-        let mut used = self.used.lock();
+    fn queue_renewal(&self, namespace: NamespaceId, hash: TokenHash) {
+        let mut used = self.pending_renewals.lock();
         // If the set is full, the token's next use tries again.
         if used.len() < limits::AUTH_RENEWALS_MAX && used.insert((namespace, hash)) {
-            self.wanted.notify_one();
+            self.renewal_requested.notify_one();
         }
     }
 
-    pub(super) fn take_used(&self) -> BTreeSet<(NamespaceId, TokenHash)> {
-        std::mem::take(&mut self.used.lock())
+    pub(super) fn take_pending_renewals(&self) -> BTreeSet<(NamespaceId, TokenHash)> {
+        std::mem::take(&mut self.pending_renewals.lock())
     }
 }
 
 /// Returns the TTL to issue a token with: 1.5 times the promised time, capped at the maximum TTL.
-pub(super) fn issued_ms(promised_ms: u64) -> u64 {
+pub(super) fn issued_ttl_ms(promised_ms: u64) -> u64 {
     promised_ms.saturating_add(promised_ms / 2).min(limits::AUTH_TOKEN_TTL_MAX_S * 1_000)
 }
 
 /// Returns the remaining time below which a use renews the token. It is somewhat more than the promised time, because
 /// log time may run 10% fast. For a token issued for no longer than that, it is nearly the whole TTL.
-fn renewed_below_ms(promised_ms: u64, issued_ms: u64) -> u64 {
+fn renewal_threshold_ms(promised_ms: u64, issued_ms: u64) -> u64 {
     promised_ms.saturating_add(promised_ms / 8).min(issued_ms - issued_ms / 32)
 }
 
-pub(super) fn hash_of(token: &str) -> TokenHash {
+pub(super) fn hash_token(token: &str) -> TokenHash {
     TokenHash::new(Sha256::digest(token.as_bytes()).into())
 }
 
@@ -110,13 +110,13 @@ pub enum KeyHolder {
 }
 
 /// Formats a token so that its text names its namespace.
-pub(super) fn token_of(namespace: &str, secret: &str) -> String {
-    format!("{MARK}{namespace}.{secret}")
+pub(super) fn format_token(namespace: &str, secret: &str) -> String {
+    format!("{TOKEN_PREFIX}{namespace}.{secret}")
 }
 
 impl Tokens<'_> {
-    pub async fn list_named(self, context: &Context) -> Result<Answer<Vec<KeyInfo>>, Failure> {
-        self.core.read(context, ReadOptions::default(), |view| view.keys(&context.caller)).await
+    pub async fn list_named(self, context: &Context) -> Result<Answer<Vec<NamedTokenInfo>>, Failure> {
+        self.core.read(context, ReadOptions::default(), |view| view.list_named_tokens(&context.caller)).await
     }
 
     /// Creates a named token for a program. Its text is returned only this once.
@@ -126,9 +126,9 @@ impl Tokens<'_> {
         name: String,
         holder: KeyHolder,
         ttl: Option<Duration>,
-    ) -> Result<Answer<(KeyInfo, Token)>, Failure> {
+    ) -> Result<Answer<(NamedTokenInfo, Token)>, Failure> {
         let token = self.generate_named();
-        let (hash, ttl_ms) = (token.hash(), ttl.map(millis));
+        let (hash, ttl_ms) = (token.hash(), ttl.map(to_millis));
         let create = |user: &str| AuthCommand::KeyCreate { hash, name: name.clone(), user: user.to_owned(), ttl_ms };
         let (user, header) = match holder {
             KeyHolder::User(user) => {
@@ -145,11 +145,11 @@ impl Tokens<'_> {
         // This member can only estimate the creation time.
         let created_ms = self.estimate_log_time_ms();
         let ends_ms = ttl_ms.map(|ttl_ms| created_ms.saturating_add(ttl_ms));
-        let info = KeyInfo { id: hash.id(), name, user, created_ms, ends_ms, used_ms: None };
+        let info = NamedTokenInfo { id: hash.id(), name, user, created_ms, ends_ms, used_ms: None };
         Ok(Answer::new(header, (info, token)))
     }
 
-    pub async fn delete_named(self, context: &Context, id: KeyId) -> Result<Answer<i64>, Failure> {
+    pub async fn delete_named(self, context: &Context, id: NamedTokenId) -> Result<Answer<i64>, Failure> {
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         self.service.accounts().propose_change(context, AuthCommand::KeyDelete { id }).await
     }
@@ -157,64 +157,65 @@ impl Tokens<'_> {
     /// Revokes a token, whichever user holds it.
     pub async fn revoke(self, context: &Context, token: &str) -> Result<Answer<i64>, Failure> {
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
-        let end = AuthCommand::TokenEnd { hash: hash_of(token) };
+        let end = AuthCommand::TokenEnd { hash: hash_token(token) };
         self.service.accounts().propose_change(&Context::system(context.timeout), end).await
     }
 
     pub(super) async fn identify(self, token: &str) -> Result<Bearer, Failure> {
-        let hash = hash_of(token);
+        let hash = hash_token(token);
         let found = match self.core.view().token(&hash) {
             Some(found) => Some(found),
             None => {
-                self.core.barrier(&Context::system(AUTHENTICATE)).await?;
+                self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await?;
                 self.core.view().token(&hash)
             }
         };
-        let Some(token) = found else { return refused(AuthRefusal::InvalidToken) };
+        let Some(token) = found else { return reject_auth(AuthRefusal::InvalidToken) };
         let named_end = self.core.view().find_named_token(&hash).and_then(|named| named.ends_ms);
         let ends_ms = match named_end {
-            Some(ends_ms) => Some(self.check_end(ends_ms).await?),
+            Some(ends_ms) => Some(self.check_expiry(ends_ms).await?),
             None => None,
         };
         if self.is_renewal_due(&token) {
-            self.state.note_use(self.core.namespace.id, hash);
+            self.state.queue_renewal(self.core.namespace.id, hash);
         }
         Ok(Bearer { caller: token.caller, ends_ms })
     }
 
     /// Converts a named token's expiry from log time to wall time, and refuses the token if it has expired.
-    async fn check_end(self, ends_ms: u64) -> Result<u64, Failure> {
+    async fn check_expiry(self, ends_ms: u64) -> Result<u64, Failure> {
         let (wall_ms, is_current) = (self.core.parts().clock.wall_ms(), &self.state.is_time_current);
         // After a restart, log time lacks the downtime until something is written.
         if wall_ms >= ends_ms && !is_current.load(Ordering::Relaxed) {
-            let (cluster, system) = (self.service.in_default(), Context::system(AUTHENTICATE));
+            let (cluster, system) = (self.service.default_namespace_handle(), Context::system(AUTHENTICATE_TIMEOUT));
             Box::pin(cluster.core.propose(&system, Command::Auth(AuthCommand::TokensExpire), None)).await?;
-            cluster.core.barrier(&system).await?;
+            cluster.core.read_barrier(&system).await?;
             is_current.store(true, Ordering::Relaxed);
         }
         match ends_ms.saturating_sub(self.estimate_log_time_ms().max(self.core.view().now_ms())) {
-            0 => refused(AuthRefusal::InvalidToken),
+            0 => reject_auth(AuthRefusal::InvalidToken),
             left_ms => Ok(wall_ms.saturating_add(left_ms)),
         }
     }
 
     /// Has the keeper record that a user authenticated, unless that was recorded within the last hour.
-    pub(super) fn note_login(self, caller: &Caller) {
+    pub(super) fn queue_login_record(self, caller: &Caller) {
         let Some(Account { name, auth_revision, .. }) = caller.account() else { return };
-        let home = self.service.namespace_table().find_home(caller);
-        if home.tokens().is_login_due(name)
+        let home = self.service.namespace_table().find_caller_namespace(caller);
+        if home.tokens().should_record_login(name)
             && home.core.view().credentials(name).is_some_and(|user| user.since <= auth_revision)
         {
-            let mut logins = self.state.logins.lock();
+            let mut logins = self.state.pending_logins.lock();
             if logins.len() < limits::AUTH_RENEWALS_MAX {
                 logins.insert((home.core.namespace.id, name.to_owned()));
             }
         }
     }
 
-    pub(super) fn is_login_due(self, user: &str) -> bool {
+    pub(super) fn should_record_login(self, user: &str) -> bool {
         let view = self.core.view();
-        view.last_login_ms(user).is_none_or(|at_ms| self.estimate_log_time_ms().saturating_sub(at_ms) >= NOTE_USE_MS)
+        view.last_login_ms(user)
+            .is_none_or(|at_ms| self.estimate_log_time_ms().saturating_sub(at_ms) >= RECORD_USE_INTERVAL_MS)
             && !view.is_stopped()
             && self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_3
     }
@@ -222,7 +223,7 @@ impl Tokens<'_> {
     /// Estimates the current log time, which stands still while nothing is written.
     pub(super) fn estimate_log_time_ms(self) -> u64 {
         let (ms, at) = *self.state.log_time.lock();
-        ms.saturating_add(millis(self.core.parts().clock.monotonic().saturating_sub(at)))
+        ms.saturating_add(to_millis(self.core.parts().clock.monotonic().saturating_sub(at)))
     }
 
     /// Whether a use of the token has to be recorded in the log.
@@ -230,23 +231,25 @@ impl Tokens<'_> {
         let now_ms = self.estimate_log_time_ms();
         match token.life {
             TokenLife::Renewed { ttl_ms, ends_ms } => {
-                let below_ms = renewed_below_ms(millis(self.state.promised), ttl_ms);
+                let below_ms = renewal_threshold_ms(to_millis(self.state.idle_ttl), ttl_ms);
                 ends_ms.saturating_sub(now_ms) < below_ms
             }
-            TokenLife::Named { used_ms } => used_ms.is_none_or(|used_ms| now_ms.saturating_sub(used_ms) >= NOTE_USE_MS),
+            TokenLife::Named { used_ms } => {
+                used_ms.is_none_or(|used_ms| now_ms.saturating_sub(used_ms) >= RECORD_USE_INTERVAL_MS)
+            }
         }
     }
 
     /// Named tokens always carry the prefix, so that a leaked one can be recognised.
     fn generate_named(self) -> Token {
         let token = self.generate();
-        if self.core.is_default() { Token(format!("{MARK}{}", token.0)) } else { token }
+        if self.core.is_default() { Token(format!("{TOKEN_PREFIX}{}", token.0)) } else { token }
     }
 
     pub(super) fn generate(self) -> Token {
-        let secret: [u8; 32] = random(&*self.core.parts().entropy);
+        let secret: [u8; 32] = random_bytes(&*self.core.parts().entropy);
         let secret = URL_SAFE_NO_PAD.encode(secret);
-        Token(self.service.namespace().map_or_else(|| secret.clone(), |namespace| token_of(namespace, &secret)))
+        Token(self.service.namespace().map_or_else(|| secret.clone(), |namespace| format_token(namespace, &secret)))
     }
 }
 
@@ -258,25 +261,25 @@ mod tests {
     const DAY: u64 = 24 * 60 * MINUTE;
 
     #[test]
-    fn a_token_is_not_shown() {
+    fn debug_output_hides_the_token() {
         assert!(!format!("{:?}", Token("canary".into())).contains("canary"));
     }
 
     #[test]
-    fn the_whole_time_is_left_after_each_use() {
+    fn token_stays_valid_for_its_full_ttl_after_each_use() {
         for promised in [1_000, 5 * MINUTE, DAY, 20 * DAY, 29 * DAY] {
-            let issued = issued_ms(promised);
-            let below = renewed_below_ms(promised, issued);
+            let issued = issued_ttl_ms(promised);
+            let below = renewal_threshold_ms(promised, issued);
             assert!(below >= promised, "{promised}: a use with {below} left is not noted");
             assert!(issued - below >= issued / 32, "{promised}: each use is a proposal");
             assert!(issued <= promised * 3 / 2);
         }
-        assert_eq!((issued_ms(5 * MINUTE), renewed_below_ms(5 * MINUTE, 450_000)), (450_000, 337_500));
+        assert_eq!((issued_ttl_ms(5 * MINUTE), renewal_threshold_ms(5 * MINUTE, 450_000)), (450_000, 337_500));
         // The longest TTL that the store accepts.
         let most = 30 * DAY;
-        assert_eq!(issued_ms(most), most);
-        assert!(renewed_below_ms(most, most) > 29 * DAY);
+        assert_eq!(issued_ttl_ms(most), most);
+        assert!(renewal_threshold_ms(most, most) > 29 * DAY);
         // A token that was issued for only the promised time.
-        assert!(renewed_below_ms(5 * MINUTE, 5 * MINUTE) > 4 * MINUTE + 45_000);
+        assert!(renewal_threshold_ms(5 * MINUTE, 5 * MINUTE) > 4 * MINUTE + 45_000);
     }
 }

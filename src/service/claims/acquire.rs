@@ -3,12 +3,12 @@
 //! Invariant: a claim is withdrawn if its client disconnects during the proposal. The proposal runs in its own task,
 //! and a result that is never received leaves the queue when dropped.
 
-use super::place::{Hold, Place};
-use super::queue::{QueueHead, read_limit};
+use super::place::{Hold, QueuedClaim};
+use super::queue::{QueueHead, read_semaphore_limit};
 use super::{Claim, ClaimRequest, Session, txns};
 use crate::machine::View;
 use crate::model::{ClaimKind, Failure, Idempotency, LeaseId, Outcome, Rejection, Reply, Txn, TxnReply};
-use crate::service::{Answer, Claims, Context, Header, millis, unknown_since};
+use crate::service::{Answer, Claims, Context, Header, mark_outcome_unknown, to_millis};
 use crate::telemetry::Metrics;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -22,8 +22,8 @@ pub enum Acquired {
 }
 
 /// The result of a request's transaction.
-struct Done {
-    place: Place,
+struct Submitted {
+    place: QueuedClaim,
     /// The claim as the transaction left it. `None` if a try found the name taken.
     claim: Option<Claim>,
     header: Header,
@@ -31,16 +31,16 @@ struct Done {
 }
 
 /// A guard that counts a waiter in the metrics.
-struct Counted(Metrics);
+struct WaiterGuard(Metrics);
 
-impl Counted {
+impl WaiterGuard {
     fn new(metrics: &Metrics) -> Self {
         metrics.claim_waiters.inc();
         Self(metrics.clone())
     }
 }
 
-impl Drop for Counted {
+impl Drop for WaiterGuard {
     fn drop(&mut self) {
         self.0.claim_waiters.dec();
     }
@@ -59,40 +59,40 @@ impl Claims<'_> {
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Acquired>, Failure> {
         let tries = wait.is_zero() && request.of.kind != ClaimKind::Semaphore;
-        let mut done = self.submit(context, request, tries, idempotency).await?;
+        let mut done = self.submit_detached(context, request, tries, idempotency).await?;
         let place = &mut done.place;
         if let Some(claim) = done.claim.take_if(|claim| claim.held) {
-            place.keep();
+            place.keep_after_drop();
             return Ok(Answer { header: done.header, body: Acquired::Held(claim), replayed: done.replayed });
         }
         if tries {
-            let QueueHead { holder, waiting } = place.others()?;
-            place.keep();
+            let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
+            place.keep_after_drop();
             let refused = Acquired::Refused { holder, waiting, waited_ms: 0 };
             return Ok(Answer { header: done.header, body: refused, replayed: done.replayed });
         }
-        self.wait_for_turn(done, wait).await.map_err(unknown_since)
+        self.wait_for_turn(done, wait).await.map_err(mark_outcome_unknown)
     }
 
-    async fn wait_for_turn(self, done: Done, wait: Duration) -> Result<Answer<Acquired>, Failure> {
-        let Done { mut place, replayed, .. } = done;
+    async fn wait_for_turn(self, done: Submitted, wait: Duration) -> Result<Answer<Acquired>, Failure> {
+        let Submitted { mut place, replayed, .. } = done;
         let parts = self.core.parts();
-        let (began, _counted) = (parts.clock.monotonic(), Counted::new(&parts.metrics));
-        let turn = tokio::time::timeout(wait, place.alive(place.confirmed_turn())).await;
+        let (began, _counted) = (parts.clock.monotonic(), WaiterGuard::new(&parts.metrics));
+        let turn = tokio::time::timeout(wait, place.run_with_keep_alive(place.wait_until_confirmed_held())).await;
         let waited = parts.clock.monotonic().saturating_sub(began);
         match turn {
             Ok(confirmed) => {
                 let (header, claim) = confirmed?;
-                place.keep();
+                place.keep_after_drop();
                 parts.metrics.claim_handovers.inc();
                 parts.metrics.claim_wait.observe(waited.as_secs_f64());
                 Ok(Answer { header, body: Acquired::Held(claim), replayed })
             }
             Err(_) => {
-                place.leave().await?;
-                let QueueHead { holder, waiting } = place.others()?;
-                place.keep();
-                let refused = Acquired::Refused { holder, waiting, waited_ms: millis(waited) };
+                place.leave_queue().await?;
+                let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
+                place.keep_after_drop();
+                let refused = Acquired::Refused { holder, waiting, waited_ms: to_millis(waited) };
                 Ok(Answer { header: self.core.header(), body: refused, replayed })
             }
         }
@@ -105,9 +105,10 @@ impl Claims<'_> {
         request: ClaimRequest,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Acquired>, Failure> {
-        let Done { mut place, claim, header, replayed } = self.submit(context, request, false, idempotency).await?;
-        let claim = claim.ok_or_else(not_queued)?;
-        place.keep();
+        let Submitted { mut place, claim, header, replayed } =
+            self.submit_detached(context, request, false, idempotency).await?;
+        let claim = claim.ok_or_else(missing_claim_error)?;
+        place.keep_after_drop();
         let acquired = if claim.held { Acquired::Held(claim) } else { Acquired::Waiting(claim) };
         Ok(Answer { header, body: acquired, replayed })
     }
@@ -119,12 +120,12 @@ impl Claims<'_> {
         request: ClaimRequest,
         wait: Option<Duration>,
     ) -> Result<Answer<Result<Hold, Acquired>>, Failure> {
-        let Done { mut place, claim, header, .. } = self.submit(context, request, false, None).await?;
-        let claim = claim.ok_or_else(not_queued)?;
+        let Submitted { mut place, claim, header, .. } = self.submit_detached(context, request, false, None).await?;
+        let claim = claim.ok_or_else(missing_claim_error)?;
         if !claim.held && wait.is_some_and(|wait| wait.is_zero()) {
-            place.leave().await.map_err(unknown_since)?;
-            let QueueHead { holder, waiting } = place.others()?;
-            place.keep();
+            place.leave_queue().await.map_err(mark_outcome_unknown)?;
+            let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
+            place.keep_after_drop();
             let refused = Acquired::Refused { holder, waiting, waited_ms: 0 };
             return Ok(Answer::new(header, Err(refused)));
         }
@@ -133,86 +134,89 @@ impl Claims<'_> {
     }
 
     /// Proposes the request's transaction in its own task. With `tries`, it claims the name only if it is free.
-    async fn submit(
+    async fn submit_detached(
         self,
         context: &Context,
         request: ClaimRequest,
         tries: bool,
         idempotency: Option<Idempotency>,
-    ) -> Result<Done, Failure> {
+    ) -> Result<Submitted, Failure> {
         if let Some(limit) = request.limit.filter(|limit| request.permits > *limit) {
-            return Err(too_many_permits(limit));
+            return Err(too_many_permits_error(limit));
         }
         let (service, context) = (self.service.clone(), context.clone());
-        self.run_detached(async move { service.claim().submit_now(&context, &request, tries, idempotency).await }).await
+        self.run_detached(async move { service.claim().propose_claim(&context, &request, tries, idempotency).await })
+            .await
     }
 
-    async fn submit_now(
+    async fn propose_claim(
         self,
         context: &Context,
         request: &ClaimRequest,
         tries: bool,
         idempotency: Option<Idempotency>,
-    ) -> Result<Done, Failure> {
+    ) -> Result<Submitted, Failure> {
         let (lease, own_ttl_ms) = match &request.session {
             Session::New { ttl_ms, .. } => (self.service.lease().new_id(), Some(*ttl_ms)),
             Session::Lease(lease) => (*lease, None),
         };
         let txn = if tries { txns::claim_if_free(request, lease) } else { txns::enqueue(request, lease) };
-        let (Answer { header, body, replayed }, view) = match self.propose_and_view(context, txn, idempotency).await {
-            Ok(answered) => answered,
-            Err(failure) => {
-                if own_ttl_ms.is_some() && matches!(failure, Failure::Unavailable { outcome: Outcome::Unknown, .. }) {
-                    self.revoke_lease_later(context, lease);
+        let (Answer { header, body, replayed }, view) =
+            match self.propose_and_take_view(context, txn, idempotency).await {
+                Ok(answered) => answered,
+                Err(failure) => {
+                    if own_ttl_ms.is_some() && matches!(failure, Failure::Unavailable { outcome: Outcome::Unknown, .. })
+                    {
+                        self.revoke_lease_later(context, lease);
+                    }
+                    return Err(failure);
                 }
-                return Err(failure);
-            }
-        };
+            };
         let Reply::Txn(reply) = &body else {
             return Err(Failure::Fault("the answer to a claim was not kept for its repetition".to_owned()));
         };
         if request.of.kind == ClaimKind::Semaphore
-            && let Some(stored) = txns::other_limit(reply)
+            && let Some(stored) = txns::find_conflicting_limit(reply)
         {
-            return Err(other_limit(request, stored));
+            return Err(limit_mismatch_error(request, stored));
         }
-        let lease = txns::lease_put(reply).unwrap_or(lease);
-        let (of, key) = (&request.of, request.of.claim(lease));
-        let leaves = txns::made(reply, &key);
-        // Create the `Place` first, so that dropping it withdraws the claim if the caller has lost its permission
+        let lease = txns::find_claim_lease(reply).unwrap_or(lease);
+        let (of, key) = (&request.of, request.of.claim_key(lease));
+        let leaves = txns::has_created_claim(reply, &key);
+        // Create the `QueuedClaim` first, so that dropping it withdraws the claim if the caller has lost its permission
         // meanwhile.
-        let mut place = Place {
+        let mut place = QueuedClaim {
             service: self.service.clone(),
             context: context.clone(),
-            of: of.clone(),
+            name: of.clone(),
             key,
             token: reply.revision,
             lease,
             own_ttl_ms,
-            leaves,
+            withdraw_on_drop: leaves,
             is_waiting: leaves,
         };
-        let claim = place.find_claim(&view, header.revision, tries && !reply.succeeded)?;
-        let limit = read_limit(&view, &context.caller, of, header.revision)?;
+        let claim = place.load_claim_and_token(&view, header.revision, tries && !reply.succeeded)?;
+        let limit = read_semaphore_limit(&view, &context.caller, of, header.revision)?;
         drop(view);
         if let Some(limit) = limit.filter(|limit| request.permits > *limit) {
-            place.leave().await.map_err(unknown_since)?;
-            return Err(too_many_permits(limit));
+            place.leave_queue().await.map_err(mark_outcome_unknown)?;
+            return Err(too_many_permits_error(limit));
         }
-        Ok(Done { place, claim, header, replayed })
+        Ok(Submitted { place, claim, header, replayed })
     }
 
     /// Returns the transaction's answer and a view that can be read at the answer's revision. That is normally the
     /// transaction's own revision, because deletions that this member applied since are unconfirmed, and may be as
     /// stale as the answer.
-    async fn propose_and_view(
+    async fn propose_and_take_view(
         self,
         context: &Context,
         txn: Txn,
         idempotency: Option<Idempotency>,
     ) -> Result<(Answer<Reply>, View), Failure> {
         let answer = self.service.kv().txn(context, txn, idempotency).await?;
-        self.core.wait_for_revision(answer.header.revision, context.timeout).await.map_err(unknown_since)?;
+        self.core.wait_for_revision(answer.header.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
         if !answer.replayed {
             let view = self.core.view();
             if view.compacted_revision() <= answer.header.revision {
@@ -220,7 +224,7 @@ impl Claims<'_> {
             }
         }
         // The claim in a replayed or compacted answer may have ended long ago, so read the current state.
-        self.core.barrier(context).await.map_err(unknown_since)?;
+        self.core.read_barrier(context).await.map_err(mark_outcome_unknown)?;
         let view = self.core.view();
         Ok((Answer { header: self.core.header_at(view.revision()), ..answer }, view))
     }
@@ -262,21 +266,21 @@ impl Claims<'_> {
             }
             other => return Err(Failure::Fault(format!("a transaction was answered with {other:?}"))),
         };
-        self.core.wait_for_revision(revision, context.timeout).await.map_err(unknown_since)?;
+        self.core.wait_for_revision(revision, context.timeout).await.map_err(mark_outcome_unknown)?;
         Ok(Answer { header, body: succeeded, replayed })
     }
 }
 
-fn not_queued() -> Failure {
+fn missing_claim_error() -> Failure {
     Failure::Fault("a claim was queued and is not there".to_owned())
 }
 
-fn too_many_permits(limit: u64) -> Failure {
+fn too_many_permits_error(limit: u64) -> Failure {
     let problem = format!("more than the semaphore's limit of {limit} can never be had");
     Rejection::Invalid { field: "permits".to_owned(), problem }.into()
 }
 
-fn other_limit(request: &ClaimRequest, stored: Option<u64>) -> Failure {
+fn limit_mismatch_error(request: &ClaimRequest, stored: Option<u64>) -> Failure {
     match stored {
         Some(limit) => Rejection::LimitMismatch { of: request.of.clone(), limit }.into(),
         None => {

@@ -16,7 +16,7 @@ pub struct Leader {
 
 impl Leader {
     /// Whether the leader and its value are the same. Ignores the remaining time, which changes constantly.
-    fn says_the_same(&self, other: &Self) -> bool {
+    fn has_same_token_and_value(&self, other: &Self) -> bool {
         let word = |leader: &Self| leader.claim.as_ref().map(|claim| (claim.token, claim.value.clone()));
         word(self) == word(other)
     }
@@ -30,7 +30,7 @@ pub struct Observer {
     context: Context,
     of: ClaimName,
     watcher: Watcher,
-    told: Option<Leader>,
+    last_reported: Option<Leader>,
 }
 
 impl Claims<'_> {
@@ -46,7 +46,7 @@ impl Claims<'_> {
         value: Bytes,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Claim>, Failure> {
-        self.core.barrier(context).await?;
+        self.core.read_barrier(context).await?;
         let queue = self.read_queue(&self.core.view(), &context.caller, of)?;
         let claim = queue.find(lease);
         let refused = || match claim {
@@ -85,7 +85,7 @@ impl Claims<'_> {
             }
             drop(view);
             tokio::select! {
-                item = watcher.next() => check_open(&item)?,
+                item = watcher.next() => ensure_watch_open(&item)?,
                 () = &mut over => {}
             }
             view = self.core.view();
@@ -101,20 +101,20 @@ impl Claims<'_> {
     ) -> Result<Answer<Observer>, Failure> {
         let watcher = self.watch_election(of)?;
         let (header, view) = self.core.read_view(context, read).await?;
-        view.allows(&context.caller, &of.claims())?;
+        view.check_access(&context.caller, &of.claims_range())?;
         let (service, context, of) = (self.service.clone(), context.clone(), of.clone());
-        Ok(Answer::new(header, Observer { service, context, of, watcher, told: None }))
+        Ok(Answer::new(header, Observer { service, context, of, watcher, last_reported: None }))
     }
 
     fn watch_election(self, of: &ClaimName) -> Result<Watcher, Failure> {
         debug_assert!(of.kind == ClaimKind::Election, "only elections are followed");
-        let spec = WatchSpec { targets: vec![of.claims()], after: None, kinds: Kinds::ALL };
-        self.core.hub()?.watch(spec)
+        let spec = WatchSpec { targets: vec![of.claims_range()], after: None, kinds: Kinds::ALL };
+        self.core.watch_hub()?.watch(spec)
     }
 }
 
 /// Fails if the watcher has been closed.
-pub(in crate::service) fn check_open(item: &WatchItem) -> Result<(), Failure> {
+pub(in crate::service) fn ensure_watch_open(item: &WatchItem) -> Result<(), Failure> {
     match item {
         WatchItem::Closed(Closed::Fault(fault)) => Err(fault.clone().into()),
         WatchItem::Closed(Closed::Stopping | Closed::Compacted) => Err(Failure::not_proposed(Why::ShuttingDown)),
@@ -129,12 +129,12 @@ impl Observer {
             let view = self.service.core.view();
             let head = self.service.claim().read_head(&view, &self.context.caller, &self.of)?;
             let leader = Leader { claim: head.holder, revision: view.revision() };
-            if self.told.as_ref().is_none_or(|told| !told.says_the_same(&leader)) {
-                self.told = Some(leader.clone());
+            if self.last_reported.as_ref().is_none_or(|told| !told.has_same_token_and_value(&leader)) {
+                self.last_reported = Some(leader.clone());
                 return Ok(leader);
             }
             drop(view);
-            check_open(&self.watcher.next().await)?;
+            ensure_watch_open(&self.watcher.next().await)?;
         }
     }
 

@@ -16,7 +16,7 @@ mod tests;
 pub(super) mod txns;
 
 pub use acquire::Acquired;
-pub(super) use election::check_open;
+pub(super) use election::ensure_watch_open;
 pub use election::{Leader, Observer};
 pub use place::{Hold, HoldStep};
 pub use queue::{ClaimList, ClaimPage};

@@ -1,50 +1,50 @@
 //! A claim's place in its queue: waiting for its turn, and leaving when the caller stops waiting.
 //!
-//! Invariants: dropping a `Place` without calling `keep` leaves the queue; a wait reads the state only after
+//! Invariants: dropping a `QueuedClaim` without calling `keep_after_drop` leaves the queue; a wait reads the state only after
 //! registering for the change that it waits for, so no change is missed; a lease that was created for a waiting call is
 //! kept alive by the member that serves the call.
 
-use super::queue::{QueueHead, Standing, gone};
+use super::queue::{ClaimStatus, QueueHead, claim_gone_error};
 use super::{Claim, txns};
 use crate::machine::View;
 use crate::model::{Caller, ClaimName, Failure, KeyRange, LeaseId, Rejection, Revision, Why, limits};
-use crate::service::{Claims, Context, Header, Service, unknown_since};
+use crate::service::{Claims, Context, Header, Service, mark_outcome_unknown};
 use crate::storage::mutant::{self, Mutant};
 use crate::watch::{Hub, KeyWait, Kinds, WatchItem, WatchSpec, Watcher};
 use bytes::Bytes;
 use std::time::Duration;
 
 /// How many times to try withdrawing the claim of a disconnected client. After that, it expires with its lease.
-const WITHDRAWALS: u32 = 5;
+const WITHDRAWAL_ATTEMPTS: u32 = 5;
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before retrying a confirmation that found no leader.
-const CONFIRM_AGAIN: Duration = Duration::from_millis(50);
-const RENEW_AGAIN: Duration = Duration::from_millis(200);
+const CONFIRM_RETRY_DELAY: Duration = Duration::from_millis(50);
+const RENEW_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// How often a stream reports the status of its claim.
-const TOLD_EVERY: Duration = Duration::from_secs(5);
+const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A queued claim, managed on behalf of one call.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct QueuedClaim {
     pub(super) service: Service,
     pub(super) context: Context,
-    pub(super) of: ClaimName,
+    pub(super) name: ClaimName,
     pub(super) key: Bytes,
     pub(super) token: Revision,
     pub(super) lease: LeaseId,
     /// The lease's TTL, if the lease was created for this claim and has to be kept alive here.
     pub(super) own_ttl_ms: Option<u64>,
     /// This call created the claim, so the claim is withdrawn when the call ends.
-    pub(super) leaves: bool,
+    pub(super) withdraw_on_drop: bool,
     /// The claim is the caller's own, and has not been reported as held. It is withdrawn if the caller loses its
     /// permission.
     pub(super) is_waiting: bool,
 }
 
-impl Drop for Place {
+impl Drop for QueuedClaim {
     fn drop(&mut self) {
-        if self.leaves || self.check_right().is_err() {
-            let (service, context) = (self.service.clone(), self.context(WITHDRAWAL_TIMEOUT));
+        if self.withdraw_on_drop || self.check_waiter_permission().is_err() {
+            let (service, context) = (self.service.clone(), self.context_with_timeout(WITHDRAWAL_TIMEOUT));
             let (key, token, is_waiting) = (self.key.clone(), self.token, self.is_waiting);
             let tasks = self.service.core.parts().tasks.clone();
             tasks.spawn(
@@ -55,21 +55,21 @@ impl Drop for Place {
     }
 }
 
-impl Place {
+impl QueuedClaim {
     /// Lets the claim outlive this call.
-    pub(super) fn keep(&mut self) {
-        (self.leaves, self.is_waiting) = (false, false);
+    pub(super) fn keep_after_drop(&mut self) {
+        (self.withdraw_on_drop, self.is_waiting) = (false, false);
     }
 
     /// Reads the claim as of `revision` and adopts its token. If `was_refused`, a try found the name taken, so there
     /// may be no claim. In that case the token is 0.
-    pub(super) fn find_claim(
+    pub(super) fn load_claim_and_token(
         &mut self,
         view: &View,
         revision: Revision,
         was_refused: bool,
     ) -> Result<Option<Claim>, Failure> {
-        let claim = self.service.claim().read_claim(view, &self.context.caller, &self.of, &self.key, revision)?;
+        let claim = self.service.claim().read_claim(view, &self.context.caller, &self.name, &self.key, revision)?;
         self.token = claim.as_ref().map_or(0, |claim| claim.token);
         self.is_waiting |= claim.as_ref().is_some_and(|claim| !claim.held);
         // This member may already know that the claim has been deleted since.
@@ -77,32 +77,38 @@ impl Place {
         if is_there || (was_refused && claim.is_none()) {
             return Ok(claim);
         }
-        self.keep();
-        Err(gone(view, &self.of, self.lease))
+        self.keep_after_drop();
+        Err(claim_gone_error(view, &self.name, self.lease))
     }
 
     /// Fails if a waiter has lost the right to its claim.
-    fn check_right(&self) -> Result<(), Failure> {
-        if self.is_waiting { self.service.claim().check_right(&self.context, &self.key) } else { Ok(()) }
+    fn check_waiter_permission(&self) -> Result<(), Failure> {
+        if self.is_waiting { self.service.claim().check_key_permission(&self.context, &self.key) } else { Ok(()) }
     }
 
-    fn context(&self, timeout: Duration) -> Context {
-        self.context.later(timeout)
+    fn context_with_timeout(&self, timeout: Duration) -> Context {
+        self.context.for_follow_up(timeout)
     }
 
     /// Waits until the claim is held in this member's local state, which may be stale.
-    pub(super) async fn turn(&self) -> Result<(), Failure> {
-        let hub = &self.service.core.hub()?;
-        let mut own = hub.wait_key(self.key.clone())?;
-        let mut before: Option<Before> = None;
+    pub(super) async fn wait_until_held_locally(&self) -> Result<(), Failure> {
+        let hub = &self.service.core.watch_hub()?;
+        let mut own = hub.register_key_wait(self.key.clone())?;
+        let mut before: Option<Blockers> = None;
         loop {
             let view = self.service.core.view();
-            match self.service.claim().read_standing(&view, &self.context.caller, &self.of, &self.key, self.token)? {
-                Standing::Holds => return Ok(()),
-                Standing::Gone => return Err(gone(&view, &self.of, self.lease)),
-                Standing::Behind(keys) => {
+            match self.service.claim().read_claim_status(
+                &view,
+                &self.context.caller,
+                &self.name,
+                &self.key,
+                self.token,
+            )? {
+                ClaimStatus::Held => return Ok(()),
+                ClaimStatus::Gone => return Err(claim_gone_error(&view, &self.name, self.lease)),
+                ClaimStatus::BlockedBy(keys) => {
                     if before.as_ref().is_none_or(|before| before.keys != keys) {
-                        before = Some(Before::register(hub, &self.of, keys)?);
+                        before = Some(Blockers::register(hub, &self.name, keys)?);
                         continue;
                     }
                 }
@@ -110,7 +116,7 @@ impl Place {
             drop(view);
             let running = tokio::select! {
                 running = own.changed() => running,
-                running = changed(&mut before) => running,
+                running = wait_for_blocker_change(&mut before) => running,
             };
             if !running {
                 return Err(Failure::not_proposed(Why::ShuttingDown));
@@ -119,13 +125,13 @@ impl Place {
     }
 
     /// Renews the claim's own lease until a renewal is rejected. Never returns if the caller supplied the lease.
-    async fn renewals(&self) -> Failure {
+    async fn renew_until_rejected(&self) -> Failure {
         let Some(ttl_ms) = self.own_ttl_ms else { return std::future::pending().await };
         let (period, again) = (Duration::from_millis(ttl_ms / 3), Duration::from_millis(ttl_ms / 10));
         let mut pause = period;
         loop {
             tokio::time::sleep(pause).await;
-            pause = match self.service.lease().keep_alive(&self.context(period), self.lease).await {
+            pause = match self.service.lease().keep_alive(&self.context_with_timeout(period), self.lease).await {
                 Ok(_) => period,
                 Err(refused @ Failure::Rejected(_)) => return refused,
                 Err(_) => again,
@@ -134,33 +140,36 @@ impl Place {
     }
 
     /// Runs `wait` while the claim's own lease is kept alive.
-    pub(super) async fn alive<T>(&self, wait: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    pub(super) async fn run_with_keep_alive<T>(
+        &self,
+        wait: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
         tokio::select! {
             done = wait => done,
-            lost = self.renewals() => Err(lost),
+            lost = self.renew_until_rejected() => Err(lost),
             () = self.service.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
         }
     }
 
     /// Waits until a linearizable view confirms that the claim is held and its lease is alive. The answer is built from
     /// that view.
-    pub(super) async fn confirmed_turn(&self) -> Result<(Header, Claim), Failure> {
+    pub(super) async fn wait_until_confirmed_held(&self) -> Result<(Header, Claim), Failure> {
         loop {
-            self.turn().await?;
-            match self.confirm().await {
+            self.wait_until_held_locally().await?;
+            match self.confirm_held().await {
                 Ok(Some(confirmed)) => return Ok(confirmed),
                 Ok(None) => {}
                 // Having no leader loses nothing yet, so retry. The caller has set its own timeout.
                 Err(Failure::Unavailable { .. }) if !self.service.stopping().is_cancelled() => {
-                    tokio::time::sleep(CONFIRM_AGAIN).await;
+                    tokio::time::sleep(CONFIRM_RETRY_DELAY).await;
                 }
                 Err(failure) => return Err(failure),
             }
         }
     }
 
-    async fn confirm(&self) -> Result<Option<(Header, Claim)>, Failure> {
-        let context = self.context(WITHDRAWAL_TIMEOUT);
+    async fn confirm_held(&self) -> Result<Option<(Header, Claim)>, Failure> {
+        let context = self.context_with_timeout(WITHDRAWAL_TIMEOUT);
         match self.own_ttl_ms {
             _ if mutant::is_active(Mutant::ClaimNotConfirmed) => {}
             // A renewal also acts as a barrier once this member has caught up with it, and gives the holder its full
@@ -169,83 +178,84 @@ impl Place {
                 let kept = self.service.lease().keep_alive(&context, self.lease).await?;
                 self.service.core.wait_for_revision(kept.header.revision, WITHDRAWAL_TIMEOUT).await?;
             }
-            None => self.service.core.barrier(&context).await?,
+            None => self.service.core.read_barrier(&context).await?,
         }
         let view = self.service.core.view();
         if view.lease(self.lease).is_none() {
             return Err(Rejection::LeaseNotFound(self.lease).into());
         }
-        self.check_right()?;
-        let (header, claim) = self.look_at(&view)?;
+        self.check_waiter_permission()?;
+        let (header, claim) = self.require_in_view(&view)?;
         Ok(claim.held.then_some((header, claim)))
     }
 
     /// Reads the claim from this member's current state.
-    fn look(&self) -> Result<(Header, Claim), Failure> {
-        self.look_at(&self.service.core.view())
+    fn read_current(&self) -> Result<(Header, Claim), Failure> {
+        self.require_in_view(&self.service.core.view())
     }
 
     /// Reads the claim from local state and reports it as waiting, since holding it has not been confirmed.
-    pub(super) fn waits(&self) -> Result<(Header, Claim), Failure> {
-        self.look().map(|(header, claim)| (header, Claim { held: false, ..claim }))
+    pub(super) fn read_as_waiting(&self) -> Result<(Header, Claim), Failure> {
+        self.read_current().map(|(header, claim)| (header, Claim { held: false, ..claim }))
     }
 
-    fn claim_in(&self, view: &View) -> Result<Option<Claim>, Failure> {
+    fn find_in_view(&self, view: &View) -> Result<Option<Claim>, Failure> {
         let claim =
-            self.service.claim().read_claim(view, &self.context.caller, &self.of, &self.key, view.revision())?;
+            self.service.claim().read_claim(view, &self.context.caller, &self.name, &self.key, view.revision())?;
         Ok(claim.filter(|claim| claim.token == self.token))
     }
 
-    fn look_at(&self, view: &View) -> Result<(Header, Claim), Failure> {
-        let claim = self.claim_in(view)?.ok_or_else(|| gone(view, &self.of, self.lease))?;
+    fn require_in_view(&self, view: &View) -> Result<(Header, Claim), Failure> {
+        let claim = self.find_in_view(view)?.ok_or_else(|| claim_gone_error(view, &self.name, self.lease))?;
         Ok((self.service.core.header_at(view.revision()), claim))
     }
 
     /// Leaves the queue now, if this call created the claim.
-    pub(super) async fn leave(&self) -> Result<(), Failure> {
-        if self.leaves {
-            let txn = txns::remove(&[(self.key.clone(), self.token)]);
-            let answer = self.service.kv().txn(&self.context(WITHDRAWAL_TIMEOUT), txn, None).await?;
+    pub(super) async fn leave_queue(&self) -> Result<(), Failure> {
+        if self.withdraw_on_drop {
+            let txn = txns::delete_claims(&[(self.key.clone(), self.token)]);
+            let answer = self.service.kv().txn(&self.context_with_timeout(WITHDRAWAL_TIMEOUT), txn, None).await?;
             self.service
                 .core
                 .wait_for_revision(answer.header.revision, WITHDRAWAL_TIMEOUT)
                 .await
-                .map_err(unknown_since)?;
+                .map_err(mark_outcome_unknown)?;
         }
         Ok(())
     }
 
     /// Returns the holder and the number of other waiters.
-    pub(super) fn others(&self) -> Result<QueueHead, Failure> {
+    pub(super) fn read_holder_and_other_waiters(&self) -> Result<QueueHead, Failure> {
         let view = self.service.core.view();
-        let QueueHead { holder, waiting } = self.service.claim().read_head(&view, &self.context.caller, &self.of)?;
-        let is_waiting = self.claim_in(&view)?.is_some_and(|claim| !claim.held);
+        let QueueHead { holder, waiting } = self.service.claim().read_head(&view, &self.context.caller, &self.name)?;
+        let is_waiting = self.find_in_view(&view)?.is_some_and(|claim| !claim.held);
         Ok(QueueHead { holder, waiting: waiting - u64::from(is_waiting) })
     }
 }
 
 /// The claims that block a waiter, and the wait for one of them to be deleted.
-struct Before {
+struct Blockers {
     keys: Vec<Bytes>,
-    wait: Wait,
+    wait: BlockerWait,
 }
 
-enum Wait {
+enum BlockerWait {
     /// Waits on a single key, so that a waiter far back is not woken by every release.
-    One(KeyWait),
-    Some(Box<Watcher>),
+    SingleKey(KeyWait),
+    ManyKeys(Box<Watcher>),
 }
 
-impl Before {
+impl Blockers {
     fn register(hub: &Hub, of: &ClaimName, keys: Vec<Bytes>) -> Result<Self, Failure> {
         let wait = match &keys[..] {
-            [key] => Wait::One(hub.wait_key(key.clone())?),
+            [key] => BlockerWait::SingleKey(hub.register_key_wait(key.clone())?),
             keys => {
                 // If one watch cannot follow that many keys, watch every deletion in the queue.
                 let some = !keys.is_empty() && keys.len() <= limits::WATCH_TARGETS_MAX;
-                let targets = if some { keys.iter().cloned().map(KeyRange::key).collect() } else { vec![of.claims()] };
+                let targets =
+                    if some { keys.iter().cloned().map(KeyRange::key).collect() } else { vec![of.claims_range()] };
                 let kinds = Kinds { puts: false, deletes: true };
-                Wait::Some(Box::new(hub.watch(WatchSpec { targets, after: None, kinds })?))
+                BlockerWait::ManyKeys(Box::new(hub.watch(WatchSpec { targets, after: None, kinds })?))
             }
         };
         Ok(Self { keys, wait })
@@ -253,17 +263,17 @@ impl Before {
 }
 
 /// Waits for a blocking claim to change. Returns false if the member is shutting down.
-async fn changed(before: &mut Option<Before>) -> bool {
+async fn wait_for_blocker_change(before: &mut Option<Blockers>) -> bool {
     match before.as_mut().map(|before| &mut before.wait) {
         None => std::future::pending().await,
-        Some(Wait::One(wait)) => wait.changed().await,
-        Some(Wait::Some(watcher)) => !matches!(watcher.next().await, WatchItem::Closed(_)),
+        Some(BlockerWait::SingleKey(wait)) => wait.changed().await,
+        Some(BlockerWait::ManyKeys(watcher)) => !matches!(watcher.next().await, WatchItem::Closed(_)),
     }
 }
 
 impl Claims<'_> {
-    pub(in crate::service) fn check_right(self, context: &Context, key: &Bytes) -> Result<(), Failure> {
-        self.service.auth().authorize(&context.caller, &txns::remove(&[(key.clone(), 0)]))
+    pub(in crate::service) fn check_key_permission(self, context: &Context, key: &Bytes) -> Result<(), Failure> {
+        self.service.auth().authorize(&context.caller, &txns::delete_claims(&[(key.clone(), 0)]))
     }
 
     /// Deletes the claim of a disconnected client, if the key still has that token. If the client has lost its
@@ -277,8 +287,8 @@ impl Claims<'_> {
         is_waiting: bool,
     ) {
         let mut pause = Duration::from_millis(50);
-        for _ in 0..WITHDRAWALS {
-            match self.service.kv().txn(&context, txns::remove(&[(key.clone(), token)]), None).await {
+        for _ in 0..WITHDRAWAL_ATTEMPTS {
+            match self.service.kv().txn(&context, txns::delete_claims(&[(key.clone(), token)]), None).await {
                 Err(failure) if is_waiting && failure.is_access_denied() => context.caller = Caller::System,
                 Ok(_) | Err(Failure::Rejected(_)) => return,
                 Err(failure) => tracing::debug!(%failure, "failed to withdraw a claim"),
@@ -292,12 +302,12 @@ impl Claims<'_> {
 /// A claim that lasts as long as `next` keeps being called.
 #[derive(Debug)]
 pub struct Hold {
-    place: Place,
+    queued: QueuedClaim,
     /// The deadline for waiting, on the monotonic clock.
-    until: Option<Duration>,
+    wait_deadline: Option<Duration>,
     held: bool,
     /// The claim as it was created, which is reported first.
-    first: Option<Claim>,
+    initial_claim: Option<Claim>,
     /// The last renewal found no leader: the TTL bounds how long that can go on.
     renew_soon: bool,
 }
@@ -316,35 +326,36 @@ pub enum HoldStep {
 }
 
 impl Hold {
-    pub(super) fn new(mut place: Place, claim: Claim, until: Option<Duration>) -> Self {
+    pub(super) fn new(mut place: QueuedClaim, claim: Claim, until: Option<Duration>) -> Self {
         place.is_waiting &= !claim.held;
-        Self { place, until, held: claim.held, first: Some(claim), renew_soon: false }
+        Self { queued: place, wait_deadline: until, held: claim.held, initial_claim: Some(claim), renew_soon: false }
     }
 
     /// Returns the next status: the first one immediately, then on each change, and again every few seconds. Nothing
     /// follows `Refused` or `Lost`. The lease is kept alive only during these calls.
     pub async fn next(&mut self) -> HoldStep {
-        if let Some(claim) = self.first.take() {
+        if let Some(claim) = self.initial_claim.take() {
             return HoldStep::Stands(claim);
         }
-        let step = if self.held { self.holding().await } else { self.waiting().await };
+        let step = if self.held { self.next_step_as_holder().await } else { self.next_step_as_waiter().await };
         step.unwrap_or_else(HoldStep::Lost)
     }
 
     /// Returns the time until the next status update. The claim's own lease is renewed at the same time, so that the
     /// status is true when it is sent.
-    fn pause(&self) -> Duration {
+    fn next_update_delay(&self) -> Duration {
         if self.renew_soon {
-            return RENEW_AGAIN;
+            return RENEW_RETRY_DELAY;
         }
-        let ttl_ms = self.place.own_ttl_ms.unwrap_or(u64::MAX);
-        Duration::from_millis(ttl_ms / 3).min(TOLD_EVERY)
+        let ttl_ms = self.queued.own_ttl_ms.unwrap_or(u64::MAX);
+        Duration::from_millis(ttl_ms / 3).min(STATUS_INTERVAL)
     }
 
-    async fn renew(&mut self) -> Result<(), Failure> {
-        let Some(ttl_ms) = self.place.own_ttl_ms else { return Ok(()) };
-        let within = Duration::from_millis(ttl_ms).saturating_sub(self.pause());
-        let renewed = self.place.service.lease().keep_alive(&self.place.context(within), self.place.lease).await;
+    async fn renew_own_lease(&mut self) -> Result<(), Failure> {
+        let Some(ttl_ms) = self.queued.own_ttl_ms else { return Ok(()) };
+        let within = Duration::from_millis(ttl_ms).saturating_sub(self.next_update_delay());
+        let renewed =
+            self.queued.service.lease().keep_alive(&self.queued.context_with_timeout(within), self.queued.lease).await;
         self.renew_soon = matches!(renewed, Err(Failure::Unavailable { .. }));
         match renewed {
             Ok(_) | Err(Failure::Unavailable { .. }) => Ok(()),
@@ -352,41 +363,41 @@ impl Hold {
         }
     }
 
-    async fn holding(&mut self) -> Result<HoldStep, Failure> {
-        let place = &self.place;
-        let mut own = place.service.core.hub()?.wait_key(place.key.clone())?;
-        place.look()?;
+    async fn next_step_as_holder(&mut self) -> Result<HoldStep, Failure> {
+        let place = &self.queued;
+        let mut own = place.service.core.watch_hub()?.register_key_wait(place.key.clone())?;
+        place.read_current()?;
         tokio::select! {
             running = own.changed() => if !running {
                 return Err(Failure::not_proposed(Why::ShuttingDown));
             },
-            () = tokio::time::sleep(self.pause()) => {}
+            () = tokio::time::sleep(self.next_update_delay()) => {}
             () = place.service.stopping().cancelled() => return Err(Failure::not_proposed(Why::ShuttingDown)),
         }
-        self.renew().await?;
-        self.place.look().map(|(_, claim)| HoldStep::Stands(claim))
+        self.renew_own_lease().await?;
+        self.queued.read_current().map(|(_, claim)| HoldStep::Stands(claim))
     }
 
-    async fn waiting(&mut self) -> Result<HoldStep, Failure> {
-        let place = &self.place;
+    async fn next_step_as_waiter(&mut self) -> Result<HoldStep, Failure> {
+        let place = &self.queued;
         let now = place.service.core.parts().clock.monotonic();
-        let left = self.until.map_or(Duration::MAX, |until| until.saturating_sub(now));
-        let pause = self.pause();
+        let left = self.wait_deadline.map_or(Duration::MAX, |until| until.saturating_sub(now));
+        let pause = self.next_update_delay();
         tokio::select! {
-            confirmed = place.confirmed_turn() => {
+            confirmed = place.wait_until_confirmed_held() => {
                 let (_, claim) = confirmed?;
                 self.held = true;
                 place.service.core.parts().metrics.claim_handovers.inc();
-                self.place.is_waiting = false;
+                self.queued.is_waiting = false;
                 Ok(HoldStep::Stands(claim))
             }
             () = tokio::time::sleep(pause.min(left)) => {
                 if left > pause {
-                    self.renew().await?;
-                    return self.place.waits().map(|(_, claim)| HoldStep::Stands(claim));
+                    self.renew_own_lease().await?;
+                    return self.queued.read_as_waiting().map(|(_, claim)| HoldStep::Stands(claim));
                 }
-                place.leave().await?;
-                let QueueHead { holder, waiting } = place.others()?;
+                place.leave_queue().await?;
+                let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
                 Ok(HoldStep::Refused { holder, waiting })
             }
             () = place.service.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),

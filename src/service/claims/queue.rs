@@ -1,8 +1,8 @@
 //! Reading queues of claims.
 
 use super::{Claim, ClaimQueue};
-use crate::machine::{QueueOrder, Queued, View};
-use crate::model::claim::{holders, holders_by_permits, permits};
+use crate::machine::{QueueOrder, QueuedKey, View};
+use crate::model::claim::{count_holders, count_holders_by_permits, parse_permits};
 use crate::model::{
     Caller, ClaimKind, ClaimName, Delimiter, Failure, KeyRange, KeyValue, LeaseId, ListOp, RangeOp, RangeSort,
     Rejection, Revision,
@@ -33,11 +33,11 @@ pub(super) struct QueueHead {
 }
 
 /// Where a claim stands in its queue.
-pub(super) enum Standing {
-    Holds,
+pub(super) enum ClaimStatus {
+    Held,
     /// The claim is blocked until one of the claims at these keys is deleted. For a semaphore they are the nearest
     /// earlier claims that leave too few permits, so a release wakes only the waiters that it was blocking.
-    Behind(Vec<Bytes>),
+    BlockedBy(Vec<Bytes>),
     Gone,
 }
 
@@ -48,7 +48,7 @@ impl Claims<'_> {
         read: ReadOptions,
         of: &ClaimName,
     ) -> Result<Answer<ClaimQueue>, Failure> {
-        context.reads(&of.claims());
+        context.audit_read(&of.claims_range());
         self.core.read(context, read, |view| self.read_queue(view, &context.caller, of)).await
     }
 
@@ -61,29 +61,31 @@ impl Claims<'_> {
         list: ClaimList,
     ) -> Result<Answer<ClaimPage>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
-        let root = list.kind.root();
-        let range = KeyRange::prefix(ClaimName::new(list.kind, list.name_prefix).base());
+        let root = list.kind.key_prefix();
+        let range = KeyRange::prefix(ClaimName::new(list.kind, list.name_prefix).base_key());
         let listing = ListOp {
             resume: list.resume,
             keys_only: true,
             delimiter: Some(Delimiter { bytes: Bytes::from_static(b"/"), prefix_len: root.len() }),
-            ..ListOp::newest(range, list.limit)
+            ..ListOp::at_latest_revision(range, list.limit)
         };
         let page = view.list(&context.caller, &listing)?;
         let keys: Vec<Bytes> = match list.kind {
             ClaimKind::Semaphore => page.items.into_iter().map(|kv| kv.key).collect(),
             ClaimKind::Lock | ClaimKind::Election => page.prefixes,
         };
-        let names = keys.iter().filter_map(|key| ClaimName::of_key(list.kind, key));
+        let names = keys.iter().filter_map(|key| ClaimName::parse_key(list.kind, key));
         let items = names.map(|(of, _)| self.read_queue(&view, &context.caller, &of)).collect::<Result<_, _>>()?;
         Ok(Answer::new(header, ClaimPage { items, next: page.next }))
     }
 
     pub(super) fn read_queue(self, view: &View, caller: &Caller, of: &ClaimName) -> Result<ClaimQueue, Failure> {
         let revision = view.revision();
-        let sorted = view.range(caller, &RangeOp { sort: RangeSort::Create, ..RangeOp::newest(of.claims()) })?.kvs;
-        let limit = read_limit(view, caller, of, revision)?;
-        let holding = holders(of, limit.unwrap_or(0), &sorted);
+        let sorted = view
+            .range(caller, &RangeOp { sort: RangeSort::Create, ..RangeOp::at_latest_revision(of.claims_range()) })?
+            .kvs;
+        let limit = read_semaphore_limit(view, caller, of, revision)?;
+        let holding = count_holders(of, limit.unwrap_or(0), &sorted);
         let claims = sorted.iter().enumerate().map(|(position, kv)| self.make_claim(view, of, kv, position, holding));
         Ok(ClaimQueue { of: of.clone(), limit, claims: claims.collect(), revision })
     }
@@ -97,9 +99,9 @@ impl Claims<'_> {
         key: &Bytes,
         revision: Revision,
     ) -> Result<Option<Claim>, Failure> {
-        let limit = read_limit(view, caller, of, revision)?;
-        let place = self.with_queue_order(view, caller, &of.claims(), revision, |order| {
-            Some((order.position(key)?, count_holders(of, limit, order.entries())))
+        let limit = read_semaphore_limit(view, caller, of, revision)?;
+        let place = self.with_queue_order(view, caller, &of.claims_range(), revision, |order| {
+            Some((order.position(key)?, count_queued_holders(of, limit, order.entries())))
         })?;
         let found = view.get(caller, key, revision)?.zip(place);
         Ok(found.map(|(kv, (position, holding))| self.make_claim(view, of, &kv, position, holding)))
@@ -107,9 +109,9 @@ impl Claims<'_> {
 
     /// Returns the first holder and the number of waiting claims.
     pub(super) fn read_head(self, view: &View, caller: &Caller, of: &ClaimName) -> Result<QueueHead, Failure> {
-        let limit = read_limit(view, caller, of, 0)?;
-        self.with_queue_order(view, caller, &of.claims(), view.revision(), |order| {
-            let holding = count_holders(of, limit, order.entries());
+        let limit = read_semaphore_limit(view, caller, of, 0)?;
+        self.with_queue_order(view, caller, &of.claims_range(), view.revision(), |order| {
+            let holding = count_queued_holders(of, limit, order.entries());
             let first = order.entries().front().filter(|_| holding > 0);
             let first = first.map(|first| view.get(caller, &first.key, 0)).transpose()?.flatten();
             let holder = first.map(|kv| self.make_claim(view, of, &kv, 0, holding));
@@ -118,24 +120,24 @@ impl Claims<'_> {
     }
 
     /// Returns the standing of the claim with this key and token.
-    pub(super) fn read_standing(
+    pub(super) fn read_claim_status(
         self,
         view: &View,
         caller: &Caller,
         of: &ClaimName,
         key: &Bytes,
         token: Revision,
-    ) -> Result<Standing, Failure> {
-        let limit = read_limit(view, caller, of, 0)?;
-        self.with_queue_order(view, caller, &of.claims(), view.revision(), |order| {
+    ) -> Result<ClaimStatus, Failure> {
+        let limit = read_semaphore_limit(view, caller, of, 0)?;
+        self.with_queue_order(view, caller, &of.claims_range(), view.revision(), |order| {
             let entries = order.entries();
             match order.position(key).filter(|at| entries[*at].token == token) {
-                None => Standing::Gone,
-                Some(at) if at < count_holders(of, limit, entries) => Standing::Holds,
+                None => ClaimStatus::Gone,
+                Some(at) if at < count_queued_holders(of, limit, entries) => ClaimStatus::Held,
                 Some(at) if of.kind == ClaimKind::Semaphore => {
-                    Standing::Behind(in_the_way(limit.unwrap_or(0), entries, at))
+                    ClaimStatus::BlockedBy(find_blocking_claims(limit.unwrap_or(0), entries, at))
                 }
-                Some(at) => Standing::Behind(vec![entries[at - 1].key.clone()]),
+                Some(at) => ClaimStatus::BlockedBy(vec![entries[at - 1].key.clone()]),
             }
         })
     }
@@ -151,7 +153,7 @@ impl Claims<'_> {
             lease: kv.lease,
             label: lease.as_ref().and_then(|lease| lease.label.as_deref().cloned()).unwrap_or_default(),
             value: kv.value.clone(),
-            permits: if of.kind == ClaimKind::Semaphore { permits(&kv.value) } else { 1 },
+            permits: if of.kind == ClaimKind::Semaphore { parse_permits(&kv.value) } else { 1 },
             ttl_ms: lease.map_or(0, |lease| lease.ttl_ms),
             remaining_ms: self.service.lease().remaining_ms(kv.lease),
         }
@@ -167,31 +169,31 @@ impl Claims<'_> {
         read: impl FnOnce(&QueueOrder) -> T,
     ) -> Result<T, Failure> {
         let Namespace { reader, share, .. } = &self.core.namespace;
-        share.queue_orders.read(reader, view, caller, range, revision, read)
+        share.queue_orders.with_order(reader, view, caller, range, revision, read)
     }
 }
 
 /// Returns a semaphore's limit, if it is set.
-pub(super) fn read_limit(
+pub(super) fn read_semaphore_limit(
     view: &View,
     caller: &Caller,
     of: &ClaimName,
     revision: Revision,
 ) -> Result<Option<u64>, Failure> {
     let limit = match of.kind {
-        ClaimKind::Semaphore => view.get(caller, &of.base(), revision)?,
+        ClaimKind::Semaphore => view.get(caller, &of.base_key(), revision)?,
         ClaimKind::Lock | ClaimKind::Election => None,
     };
     Ok(limit.and_then(|kv| std::str::from_utf8(&kv.value).ok()?.parse().ok()))
 }
 
-fn count_holders(of: &ClaimName, limit: Option<u64>, sorted: &VecDeque<Queued>) -> usize {
-    holders_by_permits(of, limit.unwrap_or(0), sorted.iter().map(|entry| entry.permits))
+fn count_queued_holders(of: &ClaimName, limit: Option<u64>, sorted: &VecDeque<QueuedKey>) -> usize {
+    count_holders_by_permits(of, limit.unwrap_or(0), sorted.iter().map(|entry| entry.permits))
 }
 
 /// Returns the keys of the nearest earlier claims that together block the claim at `at`. Empty if it asks for more than
 /// the limit: we refuse that before queueing, but another client may not.
-fn in_the_way(limit: u64, sorted: &VecDeque<Queued>, at: usize) -> Vec<Bytes> {
+fn find_blocking_claims(limit: u64, sorted: &VecDeque<QueuedKey>, at: usize) -> Vec<Bytes> {
     let mut used = sorted.get(at).map_or(1, |own| own.permits);
     let mut keys = Vec::new();
     for before in sorted.range(..at).rev() {
@@ -205,7 +207,7 @@ fn in_the_way(limit: u64, sorted: &VecDeque<Queued>, at: usize) -> Vec<Bytes> {
 }
 
 /// Returns the error for a claim that no longer exists: either its lease or only the claim is gone.
-pub(super) fn gone(view: &View, of: &ClaimName, lease: LeaseId) -> Failure {
+pub(super) fn claim_gone_error(view: &View, of: &ClaimName, lease: LeaseId) -> Failure {
     match view.lease(lease) {
         None => Rejection::LeaseNotFound(lease).into(),
         Some(_) => Rejection::ClaimNotFound { of: of.clone(), lease }.into(),
@@ -217,15 +219,15 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn claim(at: usize, permits: u64) -> Queued {
-        Queued { token: 1, key: format!("{at}").into(), permits }
+    fn build_queued_claim(at: usize, permits: u64) -> QueuedKey {
+        QueuedKey { token: 1, key: format!("{at}").into(), permits }
     }
 
     #[test]
-    fn of_single_permits_a_release_concerns_one_waiter() {
-        let queue: VecDeque<Queued> = (0..10).map(|at| claim(at, 1)).collect();
+    fn release_wakes_only_the_waiters_it_was_blocking() {
+        let queue: VecDeque<QueuedKey> = (0..10).map(|at| build_queued_claim(at, 1)).collect();
         let woken = |released: &str| -> Vec<usize> {
-            (3..10).filter(|at| in_the_way(3, &queue, *at).iter().any(|key| key == released)).collect()
+            (3..10).filter(|at| find_blocking_claims(3, &queue, *at).iter().any(|key| key == released)).collect()
         };
         assert_eq!(woken("0"), [3]);
         assert_eq!(woken("2"), [3, 4, 5]);
@@ -235,18 +237,18 @@ mod tests {
         /// A waiter cannot become a holder while all its blocking claims exist, whatever else is released. Every waiter
         /// has at least one blocking claim.
         #[test]
-        fn no_release_that_lets_in_is_missed(
+        fn waiter_cannot_acquire_while_all_its_blockers_remain(
             wants in proptest::collection::vec(1..4_u64, 1..12), limit in 3..6_u64, gone in proptest::collection::vec(any::<bool>(), 12),
         ) {
             let of = ClaimName::new(ClaimKind::Semaphore, "s");
-            let queue: VecDeque<Queued> = wants.iter().enumerate().map(|(at, permits)| claim(at, *permits)).collect();
-            for at in count_holders(&of, Some(limit), &queue)..queue.len() {
-                let keys = in_the_way(limit, &queue, at);
+            let queue: VecDeque<QueuedKey> = wants.iter().enumerate().map(|(at, permits)| build_queued_claim(at, *permits)).collect();
+            for at in count_queued_holders(&of, Some(limit), &queue)..queue.len() {
+                let keys = find_blocking_claims(limit, &queue, at);
                 prop_assert!(!keys.is_empty());
-                let stays = |(other, kv): &(usize, &Queued)| *other >= at || keys.contains(&kv.key) || !gone[*other];
-                let left: VecDeque<Queued> = queue.iter().enumerate().filter(stays).map(|(_, kv)| kv.clone()).collect();
+                let stays = |(other, kv): &(usize, &QueuedKey)| *other >= at || keys.contains(&kv.key) || !gone[*other];
+                let left: VecDeque<QueuedKey> = queue.iter().enumerate().filter(stays).map(|(_, kv)| kv.clone()).collect();
                 let now = left.iter().position(|kv| kv.key == queue[at].key).unwrap();
-                prop_assert!(now >= count_holders(&of, Some(limit), &left), "{at} of {wants:?} holds");
+                prop_assert!(now >= count_queued_holders(&of, Some(limit), &left), "{at} of {wants:?} holds");
             }
         }
     }

@@ -1,13 +1,13 @@
 //! Reads, releases and force-releases claims.
 
-use super::place::Place;
+use super::place::QueuedClaim;
 use super::{Claim, txns};
 use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejection};
 use crate::service::{Answer, Claims, Context, ReadOptions};
 use std::time::Duration;
 
 /// How many times a forced release is attempted while the holders keep changing.
-const BREAKS: u32 = 5;
+const FORCE_RELEASE_ATTEMPTS: u32 = 5;
 
 impl Claims<'_> {
     /// Returns a lease's claim. A waiting claim is returned once it is held, or after `wait`.
@@ -20,34 +20,35 @@ impl Claims<'_> {
         wait: Duration,
     ) -> Result<Answer<Claim>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
-        let claim = match self.read_claim(&view, &context.caller, of, &of.claim(lease), view.revision())? {
+        let claim = match self.read_claim(&view, &context.caller, of, &of.claim_key(lease), view.revision())? {
             Some(claim) if claim.lease == lease => Some(claim),
             // Other clients may name their keys differently.
             _ => self.read_queue(&view, &context.caller, of)?.find(lease).cloned(),
         };
         // A view that is held while waiting would keep its whole state in memory.
         drop(view);
-        let claim = claim.ok_or_else(|| not_found(of, lease))?;
+        let claim = claim.ok_or_else(|| claim_not_found_error(of, lease))?;
         if claim.held || wait.is_zero() {
             return Ok(Answer::new(header, claim));
         }
         let is_waiting = self.core.view().is_lease_owner(&context.caller, lease);
-        let mut place = Place {
+        let mut place = QueuedClaim {
             service: self.service.clone(),
             context: context.clone(),
-            of: of.clone(),
+            name: of.clone(),
             key: claim.key,
             token: claim.token,
             lease,
             own_ttl_ms: None,
-            leaves: false,
+            withdraw_on_drop: false,
             is_waiting,
         };
-        let (header, claim) = match tokio::time::timeout(wait, place.alive(place.confirmed_turn())).await {
-            Ok(confirmed) => confirmed?,
-            Err(_) => place.waits()?,
-        };
-        place.keep();
+        let (header, claim) =
+            match tokio::time::timeout(wait, place.run_with_keep_alive(place.wait_until_confirmed_held())).await {
+                Ok(confirmed) => confirmed?,
+                Err(_) => place.read_as_waiting()?,
+            };
+        place.keep_after_drop();
         Ok(Answer::new(header, claim))
     }
 
@@ -63,35 +64,35 @@ impl Claims<'_> {
         // barrier. An idempotent request's outcome is stored, so it gets only one try.
         let mut confirmed = idempotency.is_some();
         if confirmed {
-            self.core.barrier(context).await?;
+            self.core.read_barrier(context).await?;
         }
         let (answer, ends) = loop {
             let (claim, ends) = {
                 let view = self.core.view();
                 let ends = view.lease(lease).is_some_and(|lease| lease.implicit);
-                (view.get(&context.caller, &of.claim(lease), 0)?, ends)
+                (view.get(&context.caller, &of.claim_key(lease), 0)?, ends)
             };
             let token = match (claim, &idempotency) {
                 (Some(kv), _) => kv.create_revision,
                 (None, _) if !confirmed => {
                     confirmed = true;
-                    self.core.barrier(context).await?;
+                    self.core.read_barrier(context).await?;
                     continue;
                 }
                 // A retry finds no claim, and gets the answer of the first request.
                 (None, Some(_)) => 0,
-                (None, None) => return Err(not_found(of, lease)),
+                (None, None) => return Err(claim_not_found_error(of, lease)),
             };
-            let txn = txns::remove(&[(of.claim(lease), token)]);
+            let txn = txns::delete_claims(&[(of.claim_key(lease), token)]);
             let answer = self.run_txn(context, txn, idempotency.clone()).await?;
             if answer.body && (token != 0 || answer.replayed) {
                 break (answer, ends);
             }
             if confirmed {
-                return Err(not_found(of, lease));
+                return Err(claim_not_found_error(of, lease));
             }
             confirmed = true;
-            self.core.barrier(context).await?;
+            self.core.read_barrier(context).await?;
         };
         // The lease ended with its last key, unless other keys were attached to it.
         if ends && self.core.view().lease(lease).is_some() {
@@ -105,22 +106,22 @@ impl Claims<'_> {
 
     /// Deletes the holders' claims and returns them. A semaphore without any claims left forgets its limit.
     pub async fn force_release(self, context: &Context, of: &ClaimName) -> Result<Answer<Vec<Claim>>, Failure> {
-        for _ in 0..BREAKS {
-            self.core.barrier(context).await?;
+        for _ in 0..FORCE_RELEASE_ATTEMPTS {
+            self.core.read_barrier(context).await?;
             let queue = self.read_queue(&self.core.view(), &context.caller, of)?;
             let holders: Vec<Claim> = queue.holders().cloned().collect();
             if holders.is_empty() && queue.limit.is_none() {
-                return Err(not_found(of, 0));
+                return Err(claim_not_found_error(of, 0));
             }
             if of.kind == ClaimKind::Semaphore {
-                self.service.auth().authorize(&context.caller, &txns::forget_limit(of))?;
+                self.service.auth().authorize(&context.caller, &txns::delete_unused_limit(of))?;
             }
             let keys: Vec<_> = holders.iter().map(|claim| (claim.key.clone(), claim.token)).collect();
-            if !self.run_txn(context, txns::remove(&keys), None).await?.body {
+            if !self.run_txn(context, txns::delete_claims(&keys), None).await?.body {
                 continue;
             }
             if of.kind == ClaimKind::Semaphore {
-                self.run_txn(context, txns::forget_limit(of), None).await?;
+                self.run_txn(context, txns::delete_unused_limit(of), None).await?;
             }
             return Ok(Answer::new(self.core.header(), holders));
         }
@@ -128,6 +129,6 @@ impl Claims<'_> {
     }
 }
 
-fn not_found(of: &ClaimName, lease: LeaseId) -> Failure {
+fn claim_not_found_error(of: &ClaimName, lease: LeaseId) -> Failure {
     Rejection::ClaimNotFound { of: of.clone(), lease }.into()
 }

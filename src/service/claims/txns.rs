@@ -7,17 +7,17 @@ use crate::model::{
 };
 use bytes::Bytes;
 
-fn compare(key: &Bytes, op: CompareOp, target: CompareTarget) -> Compare {
+fn build_compare(key: &Bytes, op: CompareOp, target: CompareTarget) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op, target }
 }
 
-pub(in crate::service) fn put(key: &Bytes, value: Bytes, lease: LeaseChoice) -> Op {
+pub(in crate::service) fn build_put(key: &Bytes, value: Bytes, lease: LeaseChoice) -> Op {
     Op::Put(PutOp { key: key.clone(), value, content_type: None, lease, prev_kv: false, ignore_value: false })
 }
 
 /// Returns the value of a claim's key: empty for a lock, as with etcd's mutex; the permits for a semaphore; the
 /// candidate's value for an election.
-fn value(request: &ClaimRequest) -> Bytes {
+fn encode_claim_value(request: &ClaimRequest) -> Bytes {
     match request.of.kind {
         ClaimKind::Lock => Bytes::new(),
         ClaimKind::Semaphore => request.permits.to_string().into(),
@@ -25,49 +25,49 @@ fn value(request: &ClaimRequest) -> Bytes {
     }
 }
 
-fn put_claim(request: &ClaimRequest, lease: LeaseId) -> Vec<Op> {
+fn build_claim_ops(request: &ClaimRequest, lease: LeaseId) -> Vec<Op> {
     let mut ops = Vec::with_capacity(2);
     if let Session::New { ttl_ms, label } = &request.session {
         ops.push(Op::Session { id: lease, ttl_ms: *ttl_ms, label: label.clone() });
     }
-    ops.push(put(&request.of.claim(lease), value(request), LeaseChoice::Attach(lease)));
+    ops.push(build_put(&request.of.claim_key(lease), encode_claim_value(request), LeaseChoice::Attach(lease)));
     ops
 }
 
 /// Queues a claim if the lease has none. An existing candidate updates its value, as with etcd's `Campaign`.
 pub(super) fn enqueue(request: &ClaimRequest, lease: LeaseId) -> Txn {
-    let key = request.of.claim(lease);
+    let key = request.of.claim_key(lease);
     let mut txn = Txn {
-        compares: vec![compare(&key, CompareOp::Equal, CompareTarget::CreateRevision(0))],
-        success: put_claim(request, lease),
+        compares: vec![build_compare(&key, CompareOp::Equal, CompareTarget::CreateRevision(0))],
+        success: build_claim_ops(request, lease),
         failure: Vec::new(),
     };
     if request.of.kind == ClaimKind::Election {
-        let value = value(request);
+        let value = encode_claim_value(request);
         txn.failure.push(Op::Txn(Box::new(Txn {
-            compares: vec![compare(&key, CompareOp::NotEqual, CompareTarget::Value(value.clone()))],
-            success: vec![put(&key, value, LeaseChoice::Attach(lease))],
+            compares: vec![build_compare(&key, CompareOp::NotEqual, CompareTarget::Value(value.clone()))],
+            success: vec![build_put(&key, value, LeaseChoice::Attach(lease))],
             failure: Vec::new(),
         })));
     }
-    if request.of.kind == ClaimKind::Semaphore { limited(request, txn) } else { txn }
+    if request.of.kind == ClaimKind::Semaphore { wrap_with_limit_check(request, txn) } else { txn }
 }
 
 /// Wraps `queue` so that it runs only if the semaphore's limit matches the request. The first caller sets the limit.
-fn limited(request: &ClaimRequest, queue: Txn) -> Txn {
-    let base = request.of.base();
+fn wrap_with_limit_check(request: &ClaimRequest, queue: Txn) -> Txn {
+    let base = request.of.base_key();
     let Some(limit) = request.limit else {
-        let exists = compare(&base, CompareOp::Greater, CompareTarget::Version(0));
+        let exists = build_compare(&base, CompareOp::Greater, CompareTarget::Version(0));
         return Txn { compares: vec![exists], success: vec![Op::Txn(Box::new(queue))], failure: Vec::new() };
     };
     let limit = Bytes::from(limit.to_string());
     let first = Txn {
-        compares: vec![compare(&base, CompareOp::Equal, CompareTarget::Version(0))],
-        success: vec![put(&base, limit.clone(), LeaseChoice::Detach), Op::Txn(Box::new(queue.clone()))],
-        failure: vec![Op::Range(RangeOp::newest(KeyRange::key(base.clone())))],
+        compares: vec![build_compare(&base, CompareOp::Equal, CompareTarget::Version(0))],
+        success: vec![build_put(&base, limit.clone(), LeaseChoice::Detach), Op::Txn(Box::new(queue.clone()))],
+        failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(base.clone())))],
     };
     Txn {
-        compares: vec![compare(&base, CompareOp::Equal, CompareTarget::Value(limit))],
+        compares: vec![build_compare(&base, CompareOp::Equal, CompareTarget::Value(limit))],
         success: vec![Op::Txn(Box::new(queue))],
         failure: vec![Op::Txn(Box::new(first))],
     }
@@ -75,54 +75,55 @@ fn limited(request: &ClaimRequest, queue: Txn) -> Txn {
 
 /// Creates the claim if the name has no claims, and otherwise changes nothing.
 pub(super) fn claim_if_free(request: &ClaimRequest, lease: LeaseId) -> Txn {
-    let nobody = Compare { range: request.of.claims(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
-    Txn { compares: vec![nobody], success: put_claim(request, lease), failure: Vec::new() }
+    let nobody =
+        Compare { range: request.of.claims_range(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
+    Txn { compares: vec![nobody], success: build_claim_ops(request, lease), failure: Vec::new() }
 }
 
 /// Deletes the claims if they all still have these tokens.
-pub(in crate::service) fn remove(keys: &[(Bytes, Revision)]) -> Txn {
+pub(in crate::service) fn delete_claims(keys: &[(Bytes, Revision)]) -> Txn {
     let compares =
-        keys.iter().map(|(key, token)| compare(key, CompareOp::Equal, CompareTarget::CreateRevision(*token)));
+        keys.iter().map(|(key, token)| build_compare(key, CompareOp::Equal, CompareTarget::CreateRevision(*token)));
     let deletes = keys.iter().map(|(key, _)| Op::Delete { range: KeyRange::key(key.clone()), prev_kv: false });
     Txn { compares: compares.collect(), success: deletes.collect(), failure: Vec::new() }
 }
 
 /// Deletes a semaphore's limit if it has no claims.
-pub(super) fn forget_limit(of: &ClaimName) -> Txn {
-    let nobody = Compare { range: of.claims(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
-    let delete = Op::Delete { range: KeyRange::key(of.base()), prev_kv: false };
+pub(super) fn delete_unused_limit(of: &ClaimName) -> Txn {
+    let nobody = Compare { range: of.claims_range(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
+    let delete = Op::Delete { range: KeyRange::key(of.base_key()), prev_kv: false };
     Txn { compares: vec![nobody], success: vec![delete], failure: Vec::new() }
 }
 
 /// Updates the leader's value, if it still leads.
 pub(super) fn proclaim(of: &ClaimName, lease: LeaseId, token: Revision, value: Bytes) -> Txn {
     let fence = Fence { of: of.clone(), token };
-    let put = put(&of.claim(lease), value, LeaseChoice::Keep);
-    Txn { compares: vec![Compare::holder(fence)], success: vec![put], failure: Vec::new() }
+    let put = build_put(&of.claim_key(lease), value, LeaseChoice::Keep);
+    Txn { compares: vec![Compare::from_fence(fence)], success: vec![put], failure: Vec::new() }
 }
 
 /// Whether this transaction created the claim. A lease that asks again must not lose its existing claim by giving up.
-pub(super) fn made(reply: &TxnReply, key: &Bytes) -> bool {
+pub(super) fn has_created_claim(reply: &TxnReply, key: &Bytes) -> bool {
     reply.results.iter().any(|result| match result {
         OpReply::Put { key: put, created, .. } => *created && put == key,
-        OpReply::Txn(inner) => made(inner, key),
+        OpReply::Txn(inner) => has_created_claim(inner, key),
         _ => false,
     })
 }
 
 /// Returns the lease of the claim that a transaction wrote. After a replay, that is the first request's lease.
-pub(super) fn lease_put(reply: &TxnReply) -> Option<LeaseId> {
+pub(super) fn find_claim_lease(reply: &TxnReply) -> Option<LeaseId> {
     reply.results.iter().find_map(|result| match result {
         OpReply::Session { lease } => Some(*lease),
         OpReply::Put { lease, .. } if *lease != 0 => Some(*lease),
-        OpReply::Txn(inner) => lease_put(inner),
+        OpReply::Txn(inner) => find_claim_lease(inner),
         _ => None,
     })
 }
 
 /// Returns the stored limit if a semaphore request was refused because of it. `Some(None)` means that no limit is
 /// stored and none was given.
-pub(super) fn other_limit(reply: &TxnReply) -> Option<Option<u64>> {
+pub(super) fn find_conflicting_limit(reply: &TxnReply) -> Option<Option<u64>> {
     if reply.succeeded {
         return None;
     }

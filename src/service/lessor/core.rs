@@ -15,13 +15,13 @@ use std::time::Duration;
 struct Entry(u64);
 
 /// The lease's expiry has been proposed, or is about to be.
-const ENDING: u64 = 1;
+const EXPIRING: u64 = 1;
 /// The log may hold a checkpoint of the lease, so a renewal must be logged.
 const CHECKPOINTED: u64 = 2;
 const FLAG_BITS: u32 = 2;
 
 impl Entry {
-    fn at(deadline_ms: u64) -> Self {
+    fn from_deadline(deadline_ms: u64) -> Self {
         Self(deadline_ms.min(u64::MAX >> FLAG_BITS) << FLAG_BITS)
     }
 
@@ -29,15 +29,15 @@ impl Entry {
         self.0 >> FLAG_BITS
     }
 
-    fn has(self, flag: u64) -> bool {
+    fn has_flag(self, flag: u64) -> bool {
         self.0 & flag != 0
     }
 
-    fn set(&mut self, flag: u64) {
+    fn set_flag(&mut self, flag: u64) {
         self.0 |= flag;
     }
 
-    fn clear(&mut self, flag: u64) {
+    fn clear_flag(&mut self, flag: u64) {
         self.0 &= !flag;
     }
 }
@@ -46,7 +46,7 @@ impl Entry {
 pub(crate) enum Renewal {
     Renewed,
     /// The lease is being expired. Retry when that is settled.
-    Ending,
+    Expiring,
     /// The renewal must go through the log, which restarts the lease.
     MustLog,
     Unknown,
@@ -54,19 +54,19 @@ pub(crate) enum Renewal {
 
 /// A lease whose deadline has passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Due {
+pub(crate) struct DueLease {
     pub(crate) id: LeaseId,
     pub(crate) deadline_ms: u64,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Core {
+pub(crate) struct Deadlines {
     entries: HashMap<LeaseId, Entry>,
     queue: BinaryHeap<Reverse<(u64, LeaseId)>>,
 }
 
 /// Whether a queue item still applies to its lease.
-enum Item {
+enum QueueItem {
     /// The lease's current deadline.
     Current(u64),
     Stale,
@@ -87,7 +87,7 @@ pub(crate) fn floor_ms(at: Duration) -> u64 {
     u64::try_from(at.as_millis()).unwrap_or(u64::MAX)
 }
 
-impl Core {
+impl Deadlines {
     pub(crate) fn with_capacity(leases: usize) -> Self {
         Self { entries: HashMap::with_capacity(leases), queue: BinaryHeap::with_capacity(leases) }
     }
@@ -96,34 +96,34 @@ impl Core {
         self.entries.len()
     }
 
-    /// Starts or restarts a lease with `left_ms` from `now`. `checkpointed` means that the log records less than its
+    /// Starts or restarts a lease with `remaining_ms` from `now`. `checkpointed` means that the log records less than its
     /// full TTL.
-    pub(crate) fn start(&mut self, id: LeaseId, left_ms: u64, checkpointed: bool, now: Duration) {
-        let mut entry = Entry::at(ceil_ms(now).saturating_add(left_ms));
+    pub(crate) fn start_lease(&mut self, id: LeaseId, left_ms: u64, checkpointed: bool, now: Duration) {
+        let mut entry = Entry::from_deadline(ceil_ms(now).saturating_add(left_ms));
         if checkpointed {
-            entry.set(CHECKPOINTED);
+            entry.set_flag(CHECKPOINTED);
         }
         let old = self.entries.insert(id, entry);
         // An item that comes up too early is simply requeued, but one that is too late would delay the expiry.
-        if old.is_none_or(|old| old.has(ENDING) || old.deadline_ms() > entry.deadline_ms()) {
-            self.push(entry.deadline_ms(), id);
+        if old.is_none_or(|old| old.has_flag(EXPIRING) || old.deadline_ms() > entry.deadline_ms()) {
+            self.enqueue(entry.deadline_ms(), id);
         }
     }
 
-    pub(crate) fn end(&mut self, id: LeaseId) {
+    pub(crate) fn remove_lease(&mut self, id: LeaseId) {
         self.entries.remove(&id);
-        self.tidy();
+        self.prune_stale_items();
     }
 
     pub(crate) fn renew(&mut self, id: LeaseId, ttl_ms: u64, now: Duration) -> Renewal {
         let Some(entry) = self.entries.get_mut(&id) else { return Renewal::Unknown };
-        if entry.has(ENDING) {
-            return Renewal::Ending;
+        if entry.has_flag(EXPIRING) {
+            return Renewal::Expiring;
         }
-        if entry.has(CHECKPOINTED) {
+        if entry.has_flag(CHECKPOINTED) {
             return Renewal::MustLog;
         }
-        let renewed = Entry::at(ceil_ms(now).saturating_add(ttl_ms));
+        let renewed = Entry::from_deadline(ceil_ms(now).saturating_add(ttl_ms));
         // A TTL that was shortened meanwhile must not cut short what an earlier renewal promised.
         if renewed.deadline_ms() > entry.deadline_ms() {
             *entry = renewed;
@@ -132,94 +132,96 @@ impl Core {
     }
 
     /// Returns a lease's remaining time, which is 0 while it is being expired.
-    pub(crate) fn left_ms(&self, id: LeaseId, now: Duration) -> Option<u64> {
+    pub(crate) fn remaining_ms(&self, id: LeaseId, now: Duration) -> Option<u64> {
         self.entries.get(&id).map(|entry| entry.deadline_ms().saturating_sub(floor_ms(now)))
     }
 
     /// Returns the remaining time to checkpoint, if the time in the log (`logged_ms`) exceeds it by more than
     /// `worth_ms`. From then on, the lease's renewals must be logged.
     pub(crate) fn checkpoint(&mut self, id: LeaseId, logged_ms: u64, worth_ms: u64, now: Duration) -> Option<u64> {
-        let entry = self.entries.get_mut(&id).filter(|entry| !entry.has(ENDING))?;
+        let entry = self.entries.get_mut(&id).filter(|entry| !entry.has_flag(EXPIRING))?;
         let left_ms = entry.deadline_ms().saturating_sub(floor_ms(now));
         if left_ms.saturating_add(worth_ms) >= logged_ms {
             return None;
         }
-        entry.set(CHECKPOINTED);
+        entry.set_flag(CHECKPOINTED);
         Some(left_ms)
     }
 
     /// Returns a lower bound for the next deadline. If that time has passed, a lease really is due.
-    pub(crate) fn next_ms(&mut self, now: Duration) -> Option<u64> {
+    pub(crate) fn next_deadline_ms(&mut self, now: Duration) -> Option<u64> {
         let now_ms = floor_ms(now);
         loop {
             let Reverse((at, id)) = *self.queue.peek()?;
             if at > now_ms {
                 return Some(at);
             }
-            match self.item(at, id) {
-                Item::Current(deadline_ms) if deadline_ms <= now_ms => return Some(deadline_ms),
-                Item::Current(deadline_ms) => {
+            match self.classify_queue_item(at, id) {
+                QueueItem::Current(deadline_ms) if deadline_ms <= now_ms => return Some(deadline_ms),
+                QueueItem::Current(deadline_ms) => {
                     self.queue.pop();
-                    self.push(deadline_ms, id);
+                    self.enqueue(deadline_ms, id);
                 }
-                Item::Stale => drop(self.queue.pop()),
+                QueueItem::Stale => drop(self.queue.pop()),
             }
         }
     }
 
-    /// Takes up to `limit` due leases, roughly the most overdue first. They count as being expired until `settle`.
-    pub(crate) fn take_due(&mut self, now: Duration, limit: usize) -> Vec<Due> {
+    /// Takes up to `limit` due leases, roughly the most overdue first. They count as being expired until `finish_expiry`.
+    pub(crate) fn take_due(&mut self, now: Duration, limit: usize) -> Vec<DueLease> {
         let now_ms = floor_ms(now);
         let mut due = Vec::new();
-        while due.len() < limit && self.next_ms(now).is_some_and(|next| next <= now_ms) {
+        while due.len() < limit && self.next_deadline_ms(now).is_some_and(|next| next <= now_ms) {
             let Some(Reverse((_, id))) = self.queue.pop() else { break };
             if let Some(entry) = self.entries.get_mut(&id) {
-                entry.set(ENDING);
-                due.push(Due { id, deadline_ms: entry.deadline_ms() });
+                entry.set_flag(EXPIRING);
+                due.push(DueLease { id, deadline_ms: entry.deadline_ms() });
             }
         }
         due
     }
 
-    fn item(&self, at: u64, id: LeaseId) -> Item {
+    fn classify_queue_item(&self, at: u64, id: LeaseId) -> QueueItem {
         match self.entries.get(&id) {
             // An earlier deadline has an item of its own.
-            Some(entry) if !entry.has(ENDING) && entry.deadline_ms() >= at => Item::Current(entry.deadline_ms()),
-            Some(_) | None => Item::Stale,
+            Some(entry) if !entry.has_flag(EXPIRING) && entry.deadline_ms() >= at => {
+                QueueItem::Current(entry.deadline_ms())
+            }
+            Some(_) | None => QueueItem::Stale,
         }
     }
 
     /// Finishes the expiry attempt for leases from `take_due`. Any that were not expired become due again.
-    pub(crate) fn settle(&mut self, due: &[Due]) {
-        for Due { id, .. } in due {
-            let Some(entry) = self.entries.get_mut(id).filter(|entry| entry.has(ENDING)) else { continue };
-            entry.clear(ENDING);
+    pub(crate) fn finish_expiry(&mut self, due: &[DueLease]) {
+        for DueLease { id, .. } in due {
+            let Some(entry) = self.entries.get_mut(id).filter(|entry| entry.has_flag(EXPIRING)) else { continue };
+            entry.clear_flag(EXPIRING);
             let deadline_ms = entry.deadline_ms();
-            self.push(deadline_ms, *id);
+            self.enqueue(deadline_ms, *id);
         }
     }
 
-    fn push(&mut self, at: u64, id: LeaseId) {
+    fn enqueue(&mut self, at: u64, id: LeaseId) {
         if self.queue.len() == self.queue.capacity() {
             self.queue.reserve_exact((self.queue.len() / GROWTH_DIVISOR).max(64));
         }
         self.queue.push(Reverse((at, id)));
-        self.tidy();
+        self.prune_stale_items();
     }
 
     /// Rebuilds the queue when most of it is stale. Leases may be granted and revoked long before their items come up.
-    fn tidy(&mut self) {
+    fn prune_stale_items(&mut self) {
         if self.queue.len() <= 2 * self.entries.len() + STALE_ITEMS_MIN {
             return;
         }
-        let live = self.entries.iter().filter(|(_, entry)| !entry.has(ENDING));
+        let live = self.entries.iter().filter(|(_, entry)| !entry.has_flag(EXPIRING));
         let items: Vec<_> = live.map(|(id, entry)| Reverse((entry.deadline_ms(), *id))).collect();
         self.queue = items.into();
         self.entries.shrink_to(2 * self.entries.len());
     }
 
     #[cfg(test)]
-    pub(super) fn bytes(&self) -> usize {
+    pub(super) fn memory_bytes(&self) -> usize {
         // The standard table keeps a power of two of buckets, at most 7/8 full, and a control byte each.
         let buckets = (self.entries.capacity() * 8 / 7).next_power_of_two();
         let bucket = size_of::<(LeaseId, Entry)>() + 1;

@@ -14,7 +14,7 @@ mod tests;
 pub use driver::run;
 
 pub(super) use self::core::Renewal;
-use self::core::{Core, Due, floor_ms};
+use self::core::{Deadlines, DueLease, floor_ms};
 use crate::env::Clock;
 use crate::machine::{LeaseChange, Readers, View};
 use crate::model::{LeaseId, NamespaceId, limits};
@@ -28,34 +28,34 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 /// The number of leases read from a view at once, so that nothing is blocked for long.
-const CHUNK: usize = 1024;
+const CHUNK_LEASES: usize = 1024;
 
 #[derive(Default)]
 enum State {
     #[default]
-    Asleep,
+    NotLeader,
     /// A term has begun. Leases are being loaded from a view, and changes applied meanwhile go into the journal.
-    Gathering {
+    Loading {
         journal: Vec<(NamespaceId, LeaseChange)>,
         overflowed: bool,
     },
     Leading {
         term: u64,
-        cores: Cores,
+        cores: DeadlinesByNamespace,
     },
 }
 
 /// The deadlines of every namespace that has leases.
-type Cores = BTreeMap<NamespaceId, Core>;
+type DeadlinesByNamespace = BTreeMap<NamespaceId, Deadlines>;
 
 /// The lessor's answer to a query about a lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Told<T> {
+pub(super) enum LessorReply<T> {
     Known(T),
-    /// A term has just begun. Retry when `settled` changes.
-    NotYet,
+    /// A term has just begun. Retry when `subscribe_to_changes` changes.
+    Loading,
     /// This member does not lead.
-    Asleep,
+    NotLeader,
 }
 
 pub struct Lessor {
@@ -73,8 +73,8 @@ pub struct Lessor {
 impl fmt::Debug for Lessor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let leases = match &*self.state.lock() {
-            State::Leading { cores, .. } => Some(count(cores)),
-            State::Gathering { .. } | State::Asleep => None,
+            State::Leading { cores, .. } => Some(count_leases(cores)),
+            State::Loading { .. } | State::NotLeader => None,
         };
         f.debug_struct("Lessor").field("leases", &leases).finish_non_exhaustive()
     }
@@ -93,12 +93,12 @@ impl Lessor {
     }
 
     /// Records lease changes. Apply calls this in log order, before the proposers are answered.
-    pub fn note(&self, namespace: NamespaceId, changes: &[LeaseChange]) {
+    pub fn apply_changes(&self, namespace: NamespaceId, changes: &[LeaseChange]) {
         let now = self.clock.monotonic();
         let mut state = self.state.lock();
         match &mut *state {
-            State::Asleep => {}
-            State::Gathering { journal, overflowed } => {
+            State::NotLeader => {}
+            State::Loading { journal, overflowed } => {
                 if journal.len() + changes.len() > limits::LEASE_JOURNAL_MAX {
                     *overflowed = true;
                 } else {
@@ -108,8 +108,9 @@ impl Lessor {
             State::Leading { .. } if changes.is_empty() => {}
             State::Leading { cores, .. } => {
                 let core = cores.entry(namespace).or_default();
-                changes.iter().for_each(|change| note(core, *change, now));
-                let earlier = core.next_ms(now).is_some_and(|next| next < self.wakes_at_ms.load(Ordering::Relaxed));
+                changes.iter().for_each(|change| apply_lease_change(core, *change, now));
+                let earlier =
+                    core.next_deadline_ms(now).is_some_and(|next| next < self.wakes_at_ms.load(Ordering::Relaxed));
                 drop(state);
                 if earlier {
                     self.wake.notify_one();
@@ -121,55 +122,59 @@ impl Lessor {
     /// Drops the leases of namespaces that no longer exist.
     pub fn follow(&self, readers: &Readers) {
         if let State::Leading { cores, .. } = &mut *self.state.lock() {
-            cores.retain(|namespace, _| readers.of(*namespace).is_some());
+            cores.retain(|namespace, _| readers.get(*namespace).is_some());
         }
     }
 
-    fn with_core<T>(&self, namespace: NamespaceId, ask: impl FnOnce(&mut Core, Duration) -> T) -> Told<T> {
+    fn with_deadlines<T>(
+        &self,
+        namespace: NamespaceId,
+        ask: impl FnOnce(&mut Deadlines, Duration) -> T,
+    ) -> LessorReply<T> {
         let now = self.clock.monotonic();
         match &mut *self.state.lock() {
-            State::Asleep => Told::Asleep,
-            State::Gathering { .. } => Told::NotYet,
+            State::NotLeader => LessorReply::NotLeader,
+            State::Loading { .. } => LessorReply::Loading,
             State::Leading { cores, .. } => match cores.get_mut(&namespace) {
-                Some(core) => Told::Known(ask(core, now)),
-                None => Told::Known(ask(&mut Core::default(), now)),
+                Some(core) => LessorReply::Known(ask(core, now)),
+                None => LessorReply::Known(ask(&mut Deadlines::default(), now)),
             },
         }
     }
 
-    pub(super) fn renew(&self, namespace: NamespaceId, id: LeaseId, ttl_ms: u64) -> Told<Renewal> {
-        self.with_core(namespace, |core, now| core.renew(id, ttl_ms, now))
+    pub(super) fn renew(&self, namespace: NamespaceId, id: LeaseId, ttl_ms: u64) -> LessorReply<Renewal> {
+        self.with_deadlines(namespace, |core, now| core.renew(id, ttl_ms, now))
     }
 
     /// Returns a lease's remaining time. `Known(None)` means that there is no such lease.
-    pub(super) fn left_ms(&self, namespace: NamespaceId, id: LeaseId) -> Told<Option<u64>> {
-        self.with_core(namespace, |core, now| core.left_ms(id, now))
+    pub(super) fn remaining_ms(&self, namespace: NamespaceId, id: LeaseId) -> LessorReply<Option<u64>> {
+        self.with_deadlines(namespace, |core, now| core.remaining_ms(id, now))
     }
 
     /// Returns a receiver that is notified when an expiry attempt has finished, or the lessor has started or stopped
     /// leading.
-    pub(super) fn settled(&self) -> watch::Receiver<u64> {
+    pub(super) fn subscribe_to_changes(&self) -> watch::Receiver<u64> {
         self.settled.subscribe()
     }
 
     /// Starts journaling applied changes. Any view taken from now on, together with the journal, is complete.
-    fn begin_gathering(&self) {
-        *self.state.lock() = State::Gathering { journal: Vec::new(), overflowed: false };
+    fn begin_loading(&self) {
+        *self.state.lock() = State::Loading { journal: Vec::new(), overflowed: false };
     }
 
     /// Loads every lease in the view, with its full TTL or the remainder in its checkpoint.
-    fn gather(&self, view: &View) -> Core {
+    fn load_deadlines(&self, view: &View) -> Deadlines {
         let leases = usize::try_from(view.stats().leases).unwrap_or(0);
-        let mut core = Core::with_capacity(leases);
+        let mut core = Deadlines::with_capacity(leases);
         let mut from = 0;
         loop {
             // Read the clock again for each chunk, since loading takes time. A later start is safe.
             let now = self.clock.monotonic();
-            let chunk = view.leases(from, CHUNK);
+            let chunk = view.leases(from, CHUNK_LEASES);
             for lease in &chunk {
                 let left_ms = lease.checkpoint_ms.map_or(lease.ttl_ms, |left_ms| left_ms.min(lease.ttl_ms));
                 let left_ms = if mutant::is_active(Mutant::NewLeaderCutsLeases) { left_ms / 4 } else { left_ms };
-                core.start(lease.id, left_ms, lease.checkpoint_ms.is_some(), now);
+                core.start_lease(lease.id, left_ms, lease.checkpoint_ms.is_some(), now);
             }
             match chunk.last().and_then(|last| last.id.checked_add(1)) {
                 Some(next) => from = next,
@@ -180,56 +185,56 @@ impl Lessor {
 
     /// Replays the journal and starts leading. Returns false if the journal overflowed, and the leases must be loaded
     /// again.
-    fn finish_gathering(&self, term: u64, mut cores: Cores) -> bool {
+    fn finish_loading(&self, term: u64, mut cores: DeadlinesByNamespace) -> bool {
         let now = self.clock.monotonic();
         let mut state = self.state.lock();
-        let State::Gathering { journal, overflowed } = std::mem::take(&mut *state) else { return false };
+        let State::Loading { journal, overflowed } = std::mem::take(&mut *state) else { return false };
         if overflowed {
             return false;
         }
         for (namespace, change) in journal {
-            note(cores.entry(namespace).or_default(), change, now);
+            apply_lease_change(cores.entry(namespace).or_default(), change, now);
         }
         *state = State::Leading { term, cores };
         drop(state);
-        self.tell();
+        self.wake_waiting_renewals();
         true
     }
 
-    fn sleep(&self) {
+    fn step_down(&self) {
         // Dropping a million entries takes a moment, and need not hold up apply.
         drop(std::mem::take(&mut *self.state.lock()));
-        self.tell();
+        self.wake_waiting_renewals();
     }
 
-    fn tell(&self) {
+    fn wake_waiting_renewals(&self) {
         self.settled.send_modify(|count| *count += 1);
     }
 
-    fn next_ms(&self) -> Option<u64> {
+    fn next_deadline_ms(&self) -> Option<u64> {
         let now = self.clock.monotonic();
         match &mut *self.state.lock() {
             State::Leading { cores, .. } => {
-                let next = cores.values_mut().filter_map(|core| core.next_ms(now)).min();
+                let next = cores.values_mut().filter_map(|core| core.next_deadline_ms(now)).min();
                 self.wakes_at_ms.store(next.unwrap_or(u64::MAX), Ordering::Relaxed);
                 next
             }
-            State::Gathering { .. } | State::Asleep => None,
+            State::Loading { .. } | State::NotLeader => None,
         }
     }
 
-    fn namespaces(&self) -> Vec<NamespaceId> {
+    fn list_namespaces(&self) -> Vec<NamespaceId> {
         match &*self.state.lock() {
             State::Leading { cores, .. } => cores.keys().copied().collect(),
-            State::Gathering { .. } | State::Asleep => Vec::new(),
+            State::Loading { .. } | State::NotLeader => Vec::new(),
         }
     }
 
     /// Returns up to `limit` namespaces that have due leases.
-    fn due(&self, limit: usize) -> Vec<NamespaceId> {
+    fn list_namespaces_with_due_leases(&self, limit: usize) -> Vec<NamespaceId> {
         let now = self.clock.monotonic();
         let State::Leading { cores, .. } = &mut *self.state.lock() else { return Vec::new() };
-        let is_due = |core: &mut Core| core.next_ms(now).is_some_and(|next| next <= floor_ms(now));
+        let is_due = |core: &mut Deadlines| core.next_deadline_ms(now).is_some_and(|next| next <= floor_ms(now));
         cores.iter_mut().filter_map(|(id, core)| is_due(core).then_some(*id)).take(limit).collect()
     }
 
@@ -239,29 +244,29 @@ impl Lessor {
         }
     }
 
-    fn take_due(&self, term: u64, namespace: NamespaceId, limit: usize) -> Vec<Due> {
+    fn take_due(&self, term: u64, namespace: NamespaceId, limit: usize) -> Vec<DueLease> {
         let now = self.clock.monotonic();
         match &mut *self.state.lock() {
             State::Leading { term: leading, cores } if *leading == term => {
                 cores.get_mut(&namespace).map_or_else(Vec::new, |core| core.take_due(now, limit))
             }
-            State::Leading { .. } | State::Gathering { .. } | State::Asleep => Vec::new(),
+            State::Leading { .. } | State::Loading { .. } | State::NotLeader => Vec::new(),
         }
     }
 
-    fn settle(&self, namespace: NamespaceId, due: &[Due]) {
-        self.with_core(namespace, |core, _| core.settle(due));
-        self.tell();
+    fn finish_expiry(&self, namespace: NamespaceId, due: &[DueLease]) {
+        self.with_deadlines(namespace, |core, _| core.finish_expiry(due));
+        self.wake_waiting_renewals();
     }
 }
 
-fn count(cores: &Cores) -> usize {
-    cores.values().map(Core::len).sum()
+fn count_leases(cores: &DeadlinesByNamespace) -> usize {
+    cores.values().map(Deadlines::len).sum()
 }
 
-fn note(core: &mut Core, change: LeaseChange, now: Duration) {
+fn apply_lease_change(core: &mut Deadlines, change: LeaseChange, now: Duration) {
     match change {
-        LeaseChange::Started { id, ttl_ms } => core.start(id, ttl_ms, false, now),
-        LeaseChange::Ended { id } => core.end(id),
+        LeaseChange::Started { id, ttl_ms } => core.start_lease(id, ttl_ms, false, now),
+        LeaseChange::Ended { id } => core.remove_lease(id),
     }
 }

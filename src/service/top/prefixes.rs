@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 /// The number of prefixes kept by bytes, and again by key count.
-const LARGEST: usize = 64;
+const LARGEST_KEPT: usize = 64;
 /// The maximum depth. Further slashes in a key do not start new prefixes.
 const LEVELS_MAX: usize = 16;
 /// A prefix is left out if a longer one holds this much of it, since the longer one is more informative.
@@ -22,20 +22,20 @@ pub struct PrefixSize {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Summing {
+pub(super) struct PrefixSizer {
     /// The most recently added key.
-    last: Bytes,
-    open: Vec<Open>,
+    last_key: Bytes,
+    open: Vec<OpenPrefix>,
     largest: Vec<PrefixSize>,
 }
 
 /// A prefix of the last key.
 #[derive(Debug, Default)]
-struct Open {
+struct OpenPrefix {
     length: usize,
     sum: Sum,
     /// The sum of the largest nested prefix that has been closed, by bytes.
-    most_within: Sum,
+    largest_child: Sum,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -51,64 +51,64 @@ impl Sum {
     }
 }
 
-impl Summing {
+impl PrefixSizer {
     /// Adds a key. Keys must come in ascending order.
-    pub(super) fn add(&mut self, key: &Bytes, bytes: u64) {
-        while self.open.last().is_some_and(|open| key.get(..open.length) != self.last.get(..open.length)) {
-            self.close();
+    pub(super) fn add_key(&mut self, key: &Bytes, bytes: u64) {
+        while self.open.last().is_some_and(|open| key.get(..open.length) != self.last_key.get(..open.length)) {
+            self.close_innermost_prefix();
         }
         let known = self.open.last().map_or(0, |open| open.length);
         for (at, _) in key[known..].iter().enumerate().filter(|(_, byte)| **byte == b'/') {
             if self.open.len() == LEVELS_MAX {
                 break;
             }
-            self.open.push(Open { length: known + at + 1, ..Open::default() });
+            self.open.push(OpenPrefix { length: known + at + 1, ..OpenPrefix::default() });
         }
-        self.last = key.clone();
+        self.last_key = key.clone();
         if let Some(open) = self.open.last_mut() {
             open.sum.keys += 1;
             open.sum.bytes += bytes;
         }
     }
 
-    fn close(&mut self) {
-        let Some(Open { length, sum, most_within }) = self.open.pop() else { return };
+    fn close_innermost_prefix(&mut self) {
+        let Some(OpenPrefix { length, sum, largest_child: most_within }) = self.open.pop() else { return };
         if let Some(around) = self.open.last_mut() {
             around.sum.keys += sum.keys;
             around.sum.bytes += sum.bytes;
-            if sum.bytes > around.most_within.bytes {
-                around.most_within = sum;
+            if sum.bytes > around.largest_child.bytes {
+                around.largest_child = sum;
             }
         }
         if most_within.is_nearly_all_of(sum) {
             return;
         }
-        let prefix = Bytes::copy_from_slice(&self.last[..length]);
+        let prefix = Bytes::copy_from_slice(&self.last_key[..length]);
         self.largest.push(PrefixSize { prefix, keys: sum.keys, bytes: sum.bytes });
-        if self.largest.len() >= 8 * LARGEST {
-            self.prune();
+        if self.largest.len() >= 8 * LARGEST_KEPT {
+            self.keep_largest();
         }
     }
 
     /// Keeps the largest prefixes by either measure, sorted by bytes in descending order.
-    fn prune(&mut self) {
+    fn keep_largest(&mut self) {
         self.largest.sort_unstable_by(|a, b| b.keys.cmp(&a.keys).then_with(|| a.prefix.cmp(&b.prefix)));
-        let fewest = self.largest.get(LARGEST - 1).map_or(0, |size| size.keys);
+        let fewest = self.largest.get(LARGEST_KEPT - 1).map_or(0, |size| size.keys);
         self.largest.sort_unstable_by(|a, b| b.bytes.cmp(&a.bytes).then_with(|| a.prefix.cmp(&b.prefix)));
         let (mut at, mut by_keys) = (0, 0);
         self.largest.retain(|size| {
             at += 1;
-            let is_kept = at <= LARGEST || size.keys >= fewest && by_keys < LARGEST;
-            by_keys += usize::from(at > LARGEST && is_kept);
+            let is_kept = at <= LARGEST_KEPT || size.keys >= fewest && by_keys < LARGEST_KEPT;
+            by_keys += usize::from(at > LARGEST_KEPT && is_kept);
             is_kept
         });
     }
 
     pub(super) fn finish(mut self) -> Vec<PrefixSize> {
         while !self.open.is_empty() {
-            self.close();
+            self.close_innermost_prefix();
         }
-        self.prune();
+        self.keep_largest();
         self.largest
     }
 }
@@ -119,25 +119,28 @@ mod tests {
     use crate::env::{Entropy as _, SeededEntropy};
     use std::collections::BTreeMap;
 
-    fn summed(keys: &BTreeMap<String, u64>) -> Vec<(String, u64, u64)> {
-        let mut summing = Summing::default();
-        keys.iter().for_each(|(key, bytes)| summing.add(&Bytes::copy_from_slice(key.as_bytes()), *bytes));
+    fn compute_sizes(keys: &BTreeMap<String, u64>) -> Vec<(String, u64, u64)> {
+        let mut summing = PrefixSizer::default();
+        keys.iter().for_each(|(key, bytes)| summing.add_key(&Bytes::copy_from_slice(key.as_bytes()), *bytes));
         let text = |size: PrefixSize| (String::from_utf8(size.prefix.to_vec()).unwrap(), size.keys, size.bytes);
         summing.finish().into_iter().map(text).collect()
     }
 
     #[test]
-    fn a_prefix_that_one_within_it_nearly_fills_is_left_out() {
+    fn prefix_dominated_by_a_nested_prefix_is_omitted() {
         let sizes = [("a/b/c/1", 50), ("a/b/c/2", 49), ("a/x", 1), ("b", 7), ("c/1", 5), ("c/d/1", 5), ("c/d/2", 1)];
         let keys = sizes.iter().map(|(key, bytes)| ((*key).to_owned(), *bytes)).collect();
         let own = |prefix: &str, keys, bytes| (prefix.to_owned(), keys, bytes);
         // `a/b/` is left out because it holds only `a/b/c/`. `a/` stays because that is only two thirds of its keys.
-        assert_eq!(summed(&keys), [own("a/", 3, 100), own("a/b/c/", 2, 99), own("c/", 3, 11), own("c/d/", 2, 6)]);
+        assert_eq!(
+            compute_sizes(&keys),
+            [own("a/", 3, 100), own("a/b/c/", 2, 99), own("c/", 3, 11), own("c/d/", 2, 6)]
+        );
     }
 
     /// Compares with sums that are computed separately for each prefix.
     #[test]
-    fn sums_are_exact_and_the_largest_are_there() {
+    fn sizes_are_exact_and_include_the_largest_prefixes() {
         for seed in 0..crate::test_settings::short_or_long(8, 40) {
             let entropy = SeededEntropy::new(seed);
             let part = || char::from(b'a' + u8::try_from(entropy.next_u64() % 9).unwrap()).to_string();
@@ -153,8 +156,8 @@ mod tests {
                     (*count, *sum) = (*count + 1, *sum + bytes);
                 }
             }
-            let found = summed(&keys);
-            assert!(found.len() <= 2 * LARGEST && found.len() >= LARGEST.min(exact.len()));
+            let found = compute_sizes(&keys);
+            assert!(found.len() <= 2 * LARGEST_KEPT && found.len() >= LARGEST_KEPT.min(exact.len()));
             for (prefix, keys, bytes) in &found {
                 assert_eq!(exact[prefix.as_str()], (*keys, *bytes), "seed {seed}: {prefix}");
             }

@@ -18,19 +18,19 @@ impl Default for BlockCache {
 }
 
 impl BlockCache {
-    fn slot(&self, id: u64) -> Option<&Mutex<Option<(u64, Block)>>> {
+    fn slot_for_id(&self, id: u64) -> Option<&Mutex<Option<(u64, Block)>>> {
         self.slots.get(usize::try_from(id % limits::BLOCK_CACHE_BLOCKS).ok()?)
     }
 
     pub(super) fn get(&self, id: u64) -> Option<Block> {
-        let slot = self.slot(id)?.lock();
+        let slot = self.slot_for_id(id)?.lock();
         slot.as_ref().filter(|(cached, _)| *cached == id).map(|(_, block)| block.clone())
     }
 
     pub(super) fn insert(&self, id: u64, block: &Block) {
         // A larger block holds a single large value and is not worth a slot.
         if block.size() <= limits::BLOCK_CACHE_BLOCK_BYTES_MAX
-            && let Some(slot) = self.slot(id)
+            && let Some(slot) = self.slot_for_id(id)
         {
             *slot.lock() = Some((id, block.clone()));
         }

@@ -49,7 +49,7 @@ impl Rotation {
         file_bytes >= self.full_bytes_min.max(all_file_bytes / self.full_share.max(1))
     }
 
-    fn is_outgrown(&self, all_file_bytes: u64, content_bytes: u64) -> bool {
+    fn exceeds_space_budget(&self, all_file_bytes: u64, content_bytes: u64) -> bool {
         all_file_bytes > self.full_bytes_min.max(content_bytes / 100 * self.factor_percent)
     }
 }
@@ -107,45 +107,45 @@ impl Generations {
         self.older.len() + 1
     }
 
-    fn all(&self) -> impl Iterator<Item = &Generation> {
+    fn iter(&self) -> impl Iterator<Item = &Generation> {
         self.older.iter().chain([&self.newest])
     }
 
-    pub(super) fn engine(&self, number: u64) -> Option<Arc<dyn Engine>> {
-        self.all().find(|generation| generation.number == number).map(|generation| Arc::clone(&generation.engine))
+    pub(super) fn find_engine(&self, number: u64) -> Option<Arc<dyn Engine>> {
+        self.iter().find(|generation| generation.number == number).map(|generation| Arc::clone(&generation.engine))
     }
 
     /// Returns an engine that has been read so much that it should release its cached pages.
-    pub(super) fn crowded(&self) -> Option<Arc<dyn Engine>> {
-        self.all().find(|generation| generation.engine.is_crowded()).map(|generation| Arc::clone(&generation.engine))
+    pub(super) fn find_engine_to_evict(&self) -> Option<Arc<dyn Engine>> {
+        self.iter().find(|generation| generation.engine.is_crowded()).map(|generation| Arc::clone(&generation.engine))
     }
 
-    fn of(&mut self, number: u64) -> Option<&mut Generation> {
+    fn find_mut(&mut self, number: u64) -> Option<&mut Generation> {
         self.older.iter_mut().chain([&mut self.newest]).find(|generation| generation.number == number)
     }
 
-    pub(super) fn add(&mut self, number: u64, place: BlockPlace, bytes: u64) {
-        if let Some(generation) = self.of(number)
+    pub(super) fn add_block(&mut self, number: u64, place: BlockPlace, bytes: u64) {
+        if let Some(generation) = self.find_mut(number)
             && generation.blocks.insert(place)
         {
             generation.content_bytes += bytes;
         }
     }
 
-    /// Adds a read-only engine that already holds blocks. They are registered with `add_stored`.
-    pub(super) fn adopt(&mut self, number: u64, engine: Arc<dyn Engine>) {
+    /// Adds a read-only engine that already holds blocks. They are registered with `add_adopted_block`.
+    pub(super) fn add_read_only_engine(&mut self, number: u64, engine: Arc<dyn Engine>) {
         self.older.push(Generation::new(number, engine));
     }
 
-    pub(super) fn add_stored(&mut self, number: u64, place: BlockPlace, bytes: u64, file_bytes: u64) {
-        self.add(number, place, bytes);
-        if let Some(generation) = self.of(number) {
+    pub(super) fn add_adopted_block(&mut self, number: u64, place: BlockPlace, bytes: u64, file_bytes: u64) {
+        self.add_block(number, place, bytes);
+        if let Some(generation) = self.find_mut(number) {
             generation.file_bytes += file_bytes;
         }
     }
 
-    pub(super) fn remove(&mut self, number: u64, place: BlockPlace, bytes: u64) {
-        if let Some(generation) = self.of(number)
+    pub(super) fn remove_block(&mut self, number: u64, place: BlockPlace, bytes: u64) {
+        if let Some(generation) = self.find_mut(number)
             && generation.blocks.remove(&place)
         {
             generation.content_bytes = generation.content_bytes.saturating_sub(bytes);
@@ -153,16 +153,16 @@ impl Generations {
     }
 
     pub(super) fn file_bytes(&self) -> u64 {
-        self.all().map(|generation| generation.file_bytes).sum()
+        self.iter().map(|generation| generation.file_bytes).sum()
     }
 
     /// Returns the engine whose blocks should be copied out, if any. With too many engines, that is the one with the
     /// least content. With files that are too large, it is the sparsest.
-    pub(super) fn to_empty(&self, rotation: &Rotation, content_bytes: u64) -> Option<&Generation> {
+    pub(super) fn find_engine_to_drain(&self, rotation: &Rotation, content_bytes: u64) -> Option<&Generation> {
         if self.count() > rotation.engines_max {
             return self.older.iter().min_by_key(|generation| generation.content_bytes);
         }
-        if !rotation.is_outgrown(self.file_bytes(), content_bytes) {
+        if !rotation.exceeds_space_budget(self.file_bytes(), content_bytes) {
             return None;
         }
         // The share is in hundredths of a percent. This cannot overflow, since files are far below 2^50 bytes.
@@ -171,12 +171,12 @@ impl Generations {
         sparse.min_by_key(|generation| share(generation))
     }
 
-    pub(super) fn begin(&mut self, next: Generation) {
+    pub(super) fn push_newest(&mut self, next: Generation) {
         self.older.push(std::mem::replace(&mut self.newest, next));
     }
 
     /// Removes and returns the older engines that have no blocks left.
-    pub(super) fn take_empty(&mut self) -> impl Iterator<Item = Arc<dyn Engine>> {
+    pub(super) fn take_empty_engines(&mut self) -> impl Iterator<Item = Arc<dyn Engine>> {
         self.older.extract_if(.., |generation| generation.blocks.is_empty()).map(|generation| generation.engine)
     }
 }
@@ -188,62 +188,68 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    fn rotation() -> Rotation {
+    fn default_rotation() -> Rotation {
         Rotation::new(Arc::new(|| Err(Fault::Invariant("unused".into()))))
     }
 
     /// Builds engines from (content, file size) pairs in MiB. The last one is the newest.
-    fn generations(engines: &[(u64, u64)]) -> Generations {
+    fn build_generations(engines: &[(u64, u64)]) -> Generations {
         let mut all = Generations::new(0, Arc::new(MemoryEngine::new()));
         for (number, (content, file)) in (1..).zip(engines) {
             let mut next = Generation::new(number, Arc::new(MemoryEngine::new()));
             (next.content_bytes, next.file_bytes) = (content * MIB, file * MIB);
-            all.begin(next);
+            all.push_newest(next);
         }
         all.older.remove(0);
         all
     }
 
-    fn emptied(engines: &[(u64, u64)]) -> Option<u64> {
+    fn engine_chosen_for_draining(engines: &[(u64, u64)]) -> Option<u64> {
         let content = engines.iter().map(|(content, _)| content * MIB).sum();
-        generations(engines).to_empty(&rotation(), content).map(|generation| generation.number)
+        build_generations(engines)
+            .find_engine_to_drain(&default_rotation(), content)
+            .map(|generation| generation.number)
     }
 
     #[test]
-    fn an_engine_is_full_at_a_share_of_the_whole_but_not_when_it_is_small() {
-        assert!(!rotation().is_full(23 * MIB, 23 * MIB));
-        assert!(rotation().is_full(24 * MIB, 24 * MIB));
-        assert!(!rotation().is_full(99 * MIB, 800 * MIB));
-        assert!(rotation().is_full(100 * MIB, 800 * MIB));
+    fn engine_is_full_at_its_share_of_the_total_above_a_minimum_size() {
+        assert!(!default_rotation().is_full(23 * MIB, 23 * MIB));
+        assert!(default_rotation().is_full(24 * MIB, 24 * MIB));
+        assert!(!default_rotation().is_full(99 * MIB, 800 * MIB));
+        assert!(default_rotation().is_full(100 * MIB, 800 * MIB));
     }
 
     #[test]
-    fn the_sparsest_is_emptied_only_when_that_would_help() {
-        assert_eq!(emptied(&[(1, 14), (9, 10)]), None, "they are small");
-        assert_eq!(emptied(&[(1, 99)]), None, "the newest is not sparse but new");
-        assert_eq!(emptied(&[(70, 100), (2, 40), (70, 100)]), None, "together they are dense enough");
-        assert_eq!(emptied(&[(32, 100), (30, 100), (60, 100)]), Some(2));
-        assert_eq!(emptied(&[(42, 100), (41, 100), (1, 100)]), None, "only the newest is sparse");
+    fn sparsest_engine_is_drained_only_if_that_frees_space() {
+        assert_eq!(engine_chosen_for_draining(&[(1, 14), (9, 10)]), None, "they are small");
+        assert_eq!(engine_chosen_for_draining(&[(1, 99)]), None, "the newest is not sparse but new");
+        assert_eq!(
+            engine_chosen_for_draining(&[(70, 100), (2, 40), (70, 100)]),
+            None,
+            "together they are dense enough"
+        );
+        assert_eq!(engine_chosen_for_draining(&[(32, 100), (30, 100), (60, 100)]), Some(2));
+        assert_eq!(engine_chosen_for_draining(&[(42, 100), (41, 100), (1, 100)]), None, "only the newest is sparse");
     }
 
     #[test]
-    fn of_too_many_the_one_with_the_least_content_is_emptied() {
+    fn smallest_engine_is_drained_when_there_are_too_many() {
         let mut engines = [(40, 50); 17];
         engines[3].0 = 30;
-        assert_eq!(emptied(&engines[..16]), None);
-        assert_eq!(emptied(&engines), Some(4));
+        assert_eq!(engine_chosen_for_draining(&engines[..16]), None);
+        assert_eq!(engine_chosen_for_draining(&engines), Some(4));
     }
 
     #[test]
-    fn what_is_removed_from_an_engine_is_no_longer_counted_there() {
-        let mut all = generations(&[(0, 9), (0, 9)]);
-        all.add(1, (1, (5, 0)), 100);
-        all.add(1, (1, (5, 0)), 100);
-        all.add(2, (1, (6, 0)), 50);
+    fn removed_block_no_longer_counts_towards_its_engine() {
+        let mut all = build_generations(&[(0, 9), (0, 9)]);
+        all.add_block(1, (1, (5, 0)), 100);
+        all.add_block(1, (1, (5, 0)), 100);
+        all.add_block(2, (1, (6, 0)), 50);
         assert_eq!((all.older[0].content_bytes, all.newest.content_bytes), (100, 50));
-        all.remove(2, (1, (5, 0)), 100);
-        assert_eq!(all.take_empty().count(), 0);
-        all.remove(1, (1, (5, 0)), 100);
-        assert_eq!((all.take_empty().count(), all.count(), all.newest.content_bytes), (1, 1, 50));
+        all.remove_block(2, (1, (5, 0)), 100);
+        assert_eq!(all.take_empty_engines().count(), 0);
+        all.remove_block(1, (1, (5, 0)), 100);
+        assert_eq!((all.take_empty_engines().count(), all.count(), all.newest.content_bytes), (1, 1, 50));
     }
 }

@@ -21,8 +21,10 @@ mod state;
 mod trim;
 mod writer;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::storage_blocks::*;
 pub use generations::Rotation;
-pub use read::{Walked, WalkedBlock, WalkedContent, Wanted, after};
+pub use read::{KeyFilter, WalkResult, WalkedBlock, WalkedContent, next_place};
 pub use state::EncodedBlock;
 pub use trim::TrimProgress;
 
@@ -32,20 +34,20 @@ use super::record::Record;
 use crate::model::{Fault, Revision, limits};
 use cache::BlockCache;
 use parking_lot::{Condvar, Mutex};
-use state::{Opened, State};
+use state::{HistoryHandle, State};
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
 /// A wrapper that runs an engine commit, for example to time it.
-pub type Probe = Arc<dyn Fn(&mut dyn FnMut()) + Send + Sync>;
+pub type CommitWrapper = Arc<dyn Fn(&mut dyn FnMut()) + Send + Sync>;
 
 #[derive(Clone)]
 pub struct BlockOptions {
     /// Called on an engine fault or corrupt content. The process should end soon afterwards.
     pub fatal: Fatal,
     /// Wraps every engine commit. It must call its argument exactly once.
-    pub around_commit: Probe,
+    pub around_commit: CommitWrapper,
     /// When to start a new engine. `None` means never.
     pub rotation: Option<Rotation>,
     /// Maximum bytes sealed but not yet written to the engine. At the limit, `append` waits.
@@ -100,7 +102,7 @@ pub struct BlockStore {
     writer: Arc<Writer>,
     number: u64,
     /// Ensures that only one trim runs at a time.
-    trimming: Mutex<()>,
+    trim_lock: Mutex<()>,
 }
 
 /// The write-behind thread. It stops when the last store that shares it is dropped.
@@ -115,7 +117,7 @@ struct Shared {
     options: BlockOptions,
     state: Mutex<State>,
     /// Wakes the writer when something was queued or the store is closing.
-    work: Condvar,
+    work_available: Condvar,
     /// Notified when blocks have reached the engine, or the store has failed or closed.
     progress: Condvar,
     cache: BlockCache,
@@ -130,24 +132,24 @@ impl BlockStore {
         let shared = Arc::new(Shared {
             options,
             state: Mutex::new(State::new(engine)),
-            work: Condvar::new(),
+            work_available: Condvar::new(),
             progress: Condvar::new(),
             cache: BlockCache::default(),
         });
         let of_writer = Arc::clone(&shared);
         let thread = std::thread::Builder::new()
             .name("write-behind".into())
-            .spawn(move || of_writer.write_behind())
+            .spawn(move || of_writer.run_writer_thread())
             .map_err(|error| Fault::io("start the write-behind thread", &error))?;
         let writer = Arc::new(Writer { shared: Arc::clone(&shared), thread: Mutex::new(Some(thread)) });
-        Ok(Self { shared, writer, number: 1, trimming: Mutex::new(()) })
+        Ok(Self { shared, writer, number: 1, trim_lock: Mutex::new(()) })
     }
 
     /// Creates another, empty history that shares this store's engines.
     #[must_use]
-    pub fn beside(&self) -> Self {
-        let number = self.shared.state.lock().begin();
-        Self { shared: Arc::clone(&self.shared), writer: Arc::clone(&self.writer), number, trimming: Mutex::new(()) }
+    pub fn new_sibling(&self) -> Self {
+        let number = self.shared.state.lock().create_history();
+        Self { shared: Arc::clone(&self.shared), writer: Arc::clone(&self.writer), number, trim_lock: Mutex::new(()) }
     }
 
     /// Appends the records of one applied batch. They must be in ascending order and come after all earlier records.
@@ -156,16 +158,16 @@ impl BlockStore {
     /// # Errors
     /// A fault if the order is violated, or the store has failed or is closed.
     pub fn append(&self, records: Vec<Arc<Record>>) -> Result<(), Fault> {
-        if records.is_empty() { Ok(()) } else { self.add(|mut opened| opened.append(records)) }
+        if records.is_empty() { Ok(()) } else { self.append_with_backpressure(|mut opened| opened.append(records)) }
     }
 
     /// Adds a read-only engine that already holds blocks. Register those blocks afterwards with `append_encoded`.
     ///
     /// # Errors
     /// A fault if the engine fails, or if this store is not new.
-    pub fn adopt(&self, engine: Arc<dyn Engine>) -> Result<(), Fault> {
+    pub fn adopt_engine(&self, engine: Arc<dyn Engine>) -> Result<(), Fault> {
         let file_bytes = engine.disk_bytes()?;
-        self.shared.state.lock().engines.adopt(engine, file_bytes)
+        self.shared.state.lock().engines.adopt_engine(engine, file_bytes)
     }
 
     /// Like `append`, but takes whole encoded blocks from a snapshot image.
@@ -173,23 +175,32 @@ impl BlockStore {
     /// # Errors
     /// Same as `append`.
     pub fn append_encoded(&self, blocks: Vec<EncodedBlock>) -> Result<(), Fault> {
-        if blocks.is_empty() { Ok(()) } else { self.add(|mut opened| opened.append_encoded(blocks)) }
+        if blocks.is_empty() {
+            Ok(())
+        } else {
+            self.append_with_backpressure(|mut opened| opened.append_encoded(blocks))
+        }
     }
 
-    fn add(&self, append: impl FnOnce(Opened<'_>) -> Result<(), Fault>) -> Result<(), Fault> {
+    fn append_with_backpressure(
+        &self,
+        append: impl FnOnce(HistoryHandle<'_>) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
         let mut state = self.shared.state.lock();
-        while state.engines.pending_bytes >= self.shared.options.pending_bytes_max && state.engines.usable().is_ok() {
+        while state.engines.pending_bytes >= self.shared.options.pending_bytes_max
+            && state.engines.check_usable().is_ok()
+        {
             self.shared.progress.wait(&mut state);
         }
         let (idle, before) = (state.engines.queue.is_empty(), state.engines.pending_bytes);
-        let appended = append(state.open(self.number)?);
+        let appended = append(state.open_history(self.number)?);
         let added = state.engines.pending_bytes - before;
-        let wake = idle && added > 0 || writer::is_worth_a_commit(before + added) && !writer::is_worth_a_commit(before);
+        let wake = idle && added > 0 || writer::should_commit_now(before + added) && !writer::should_commit_now(before);
         drop(state);
         if wake {
-            self.shared.work.notify_one();
+            self.shared.work_available.notify_one();
         }
-        appended.inspect_err(|fault| self.shared.fail(fault))
+        appended.inspect_err(|fault| self.shared.mark_failed(fault))
     }
 
     /// Reports that a record is no longer needed, except by holders of a pin. Call it once per record, from the thread
@@ -197,15 +208,15 @@ impl BlockStore {
     /// been reported dead is dropped without being read. A wrong report causes an extra examination, but never loses a
     /// record.
     pub fn note_dead(&self, main: Revision, sub: u32) {
-        if let Some(history) = self.shared.state.lock().history(self.number) {
-            history.note_dead((main, sub));
+        if let Some(history) = self.shared.state.lock().history_mut(self.number) {
+            history.mark_record_dead((main, sub));
         }
     }
 
-    /// Prevents trims from removing records up to revision `main` until the pin is dropped.
+    /// Prevents trims from removing records up to revision `revision` until the pin is dropped.
     #[must_use]
     pub fn pin(&self, main: Revision) -> Pin {
-        if let Some(history) = self.shared.state.lock().history(self.number) {
+        if let Some(history) = self.shared.state.lock().history_mut(self.number) {
             *history.pins.entry(main).or_insert(0) += 1;
         }
         Pin { shared: Arc::clone(&self.shared), number: self.number, main }
@@ -221,16 +232,16 @@ impl BlockStore {
     ///
     /// # Errors
     /// A fault if the store has failed or is closed.
-    pub fn settle(&self) -> Result<(), Fault> {
+    pub fn wait_until_idle(&self) -> Result<(), Fault> {
         let mut state = self.shared.state.lock();
-        state.engines.settling += 1;
-        self.shared.work.notify_one();
+        state.engines.idle_waiters += 1;
+        self.shared.work_available.notify_one();
         let rotation = self.shared.options.rotation.as_ref();
-        while state.engines.usable().is_ok() && (!state.is_settled() || state.engines.is_outgrown(rotation)) {
+        while state.engines.check_usable().is_ok() && (!state.is_idle() || state.engines.needs_draining(rotation)) {
             self.shared.progress.wait(&mut state);
         }
-        state.engines.settling -= 1;
-        state.engines.usable()
+        state.engines.idle_waiters -= 1;
+        state.engines.check_usable()
     }
 
     /// Stops the write-behind thread and waits for it. Unwritten blocks are dropped, which loses nothing because the
@@ -242,15 +253,15 @@ impl BlockStore {
 
 impl Drop for BlockStore {
     fn drop(&mut self) {
-        self.shared.state.lock().end(self.number);
-        self.shared.work.notify_one();
+        self.shared.state.lock().retire_history(self.number);
+        self.shared.work_available.notify_one();
     }
 }
 
 impl Writer {
     fn close(&self) {
         self.shared.state.lock().engines.closed = true;
-        self.shared.work.notify_all();
+        self.shared.work_available.notify_all();
         self.shared.progress.notify_all();
         if let Some(thread) = self.thread.lock().take() {
             // The thread turns its own panics into faults, so joining cannot fail.
@@ -267,11 +278,11 @@ impl Drop for Writer {
 
 impl Shared {
     /// Marks the store as failed, so that every later call is refused, and calls `fatal` to end the process.
-    fn fail(&self, fault: &Fault) {
+    fn mark_failed(&self, fault: &Fault) {
         let first = {
             let mut state = self.state.lock();
             // Errors after a failure or close are only its consequences, so they are not reported.
-            let first = state.engines.usable().is_ok();
+            let first = state.engines.check_usable().is_ok();
             if first {
                 state.engines.failed = Some(fault.clone());
             }
@@ -294,7 +305,7 @@ pub struct Pin {
 
 impl Pin {
     #[must_use]
-    pub fn main(&self) -> Revision {
+    pub fn revision(&self) -> Revision {
         self.main
     }
 }
@@ -302,7 +313,7 @@ impl Pin {
 impl Drop for Pin {
     fn drop(&mut self) {
         let mut state = self.shared.state.lock();
-        let Some(history) = state.history(self.number) else { return };
+        let Some(history) = state.history_mut(self.number) else { return };
         if let Some(count) = history.pins.get_mut(&self.main) {
             *count -= 1;
             if *count == 0 {

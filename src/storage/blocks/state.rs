@@ -22,22 +22,22 @@ pub(super) struct BlockInfo {
     /// The live bytes when the block was written or last examined.
     pub(super) live_bytes: u64,
     /// The number of records that have died since then. Their sizes are unknown, but at most `largest`.
-    pub(super) dead_since: u32,
-    pub(super) largest: u64,
-    /// The sum of the `mark` hashes of the live records. It is 0 once exactly those records have been reported dead.
-    marks: u64,
+    pub(super) newly_dead_records: u32,
+    pub(super) largest_record_bytes: u64,
+    /// The sum of the `hash_place` hashes of the live records. It is 0 once exactly those records have been reported dead.
+    live_hash_sum: u64,
     /// The number of the engine that holds the block. `None` while the block is pending.
-    pub(super) home: Option<u64>,
+    pub(super) engine_number: Option<u64>,
 }
 
 impl BlockInfo {
     /// Returns a lower bound on the block's live bytes.
     pub(super) fn live_bytes_min(&self) -> u64 {
-        self.live_bytes.saturating_sub(u64::from(self.dead_since) * self.largest)
+        self.live_bytes.saturating_sub(u64::from(self.newly_dead_records) * self.largest_record_bytes)
     }
 
-    fn is_surely_empty(&self) -> bool {
-        self.live_records == 0 && self.marks == 0
+    fn is_certainly_empty(&self) -> bool {
+        self.live_records == 0 && self.live_hash_sum == 0
     }
 
     fn may_be_sparse(&self) -> bool {
@@ -46,34 +46,34 @@ impl BlockInfo {
 }
 
 /// Hashes a position with the splitmix64 finaliser, so that sets of positions can be compared by their sums.
-pub(super) fn mark(place: Place) -> u64 {
+pub(super) fn hash_place(place: Place) -> u64 {
     let mut mixed = place.0.cast_unsigned().wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(u64::from(place.1));
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
     mixed ^ (mixed >> 31)
 }
 
-/// Returns the sum of the `mark` hashes of `records`.
-pub(super) fn marks<'a>(records: impl IntoIterator<Item = &'a Record>) -> u64 {
-    records.into_iter().fold(0, |sum, record| sum.wrapping_add(mark(record.place())))
+/// Returns the sum of the `hash_place` hashes of `records`.
+pub(super) fn sum_place_hashes<'a>(records: impl IntoIterator<Item = &'a Record>) -> u64 {
+    records.into_iter().fold(0, |sum, record| sum.wrapping_add(hash_place(record.place())))
 }
 
 /// Totals over the records of one block.
 #[derive(Debug, Clone, Copy, Default)]
-struct Size {
+struct BlockTotals {
     records: u32,
     bytes: u64,
-    largest: u64,
-    marks: u64,
+    largest_record_bytes: u64,
+    hash_sum: u64,
 }
 
-impl Size {
-    fn add(&mut self, record: &Record) {
-        let weight = u64::try_from(record.weight()).unwrap_or(u64::MAX / 4);
+impl BlockTotals {
+    fn add_record(&mut self, record: &Record) {
+        let weight = u64::try_from(record.approximate_size()).unwrap_or(u64::MAX / 4);
         self.records += 1;
         self.bytes += weight;
-        self.largest = self.largest.max(weight);
-        self.marks = self.marks.wrapping_add(mark(record.place()));
+        self.largest_record_bytes = self.largest_record_bytes.max(weight);
+        self.hash_sum = self.hash_sum.wrapping_add(hash_place(record.place()));
     }
 }
 
@@ -82,28 +82,28 @@ impl Size {
 pub struct EncodedBlock {
     bytes: Bytes,
     span: Option<(Place, Place)>,
-    size: Size,
+    size: BlockTotals,
     /// The block's id in the adopted engine, if it is stored there.
-    stored: Option<u64>,
+    stored_id: Option<u64>,
 }
 
 impl EncodedBlock {
-    /// Wraps an encoded block. Pass each of its records to `note` afterwards, in order.
+    /// Wraps an encoded block. Pass each of its records to `count_record` afterwards, in order.
     #[must_use]
     pub fn new(bytes: Bytes) -> Self {
-        Self { bytes, span: None, size: Size::default(), stored: None }
+        Self { bytes, span: None, size: BlockTotals::default(), stored_id: None }
     }
 
     /// Marks the block as stored in the adopted engine under the id `number`.
     #[must_use]
-    pub fn stored(self, number: u64) -> Self {
-        Self { stored: Some(number), ..self }
+    pub fn with_stored_id(self, number: u64) -> Self {
+        Self { stored_id: Some(number), ..self }
     }
 
-    pub fn note(&mut self, record: &Record) {
+    pub fn count_record(&mut self, record: &Record) {
         let place = record.place();
         self.span = Some((self.span.map_or(place, |(first, _)| first), place));
-        self.size.add(record);
+        self.size.add_record(record);
     }
 
     /// Returns the positions of the first and last records, or `None` if there are none.
@@ -115,14 +115,14 @@ impl EncodedBlock {
 
 /// A sealed block that is waiting to be written to the engine.
 #[derive(Debug)]
-pub(super) struct Sealed {
+pub(super) struct SealedBlock {
     pub(super) id: u64,
     pub(super) place: BlockPlace,
     pub(super) content: SealedContent,
     pub(super) weight: usize,
 }
 
-impl Sealed {
+impl SealedBlock {
     /// Returns the block's records, or an empty slice if it is already encoded.
     pub(super) fn records(&self) -> &[Arc<Record>] {
         match &self.content {
@@ -145,9 +145,9 @@ pub(super) struct State {
     /// The histories, by number.
     histories: BTreeMap<u64, History>,
     /// Histories whose stores were dropped. Their blocks are removed from the engines in steps.
-    ended: Vec<(u64, History)>,
+    dropped_histories: Vec<(u64, History)>,
     /// The number of the most recently created history.
-    begun: u64,
+    last_history_number: u64,
 }
 
 /// The state that all histories share: the engines, and the blocks waiting to be written to them.
@@ -157,17 +157,17 @@ pub(super) struct Engines {
     /// Emptied engines that readers may still use; the writer drops them.
     pub(super) retired: Vec<Arc<dyn Engine>>,
     /// The number of the most recently created engine.
-    begun: u64,
+    last_engine_number: u64,
     /// The number of the adopted read-only engine, if any.
-    adopted: Option<u64>,
-    pub(super) pending: BTreeMap<u64, Arc<Sealed>>,
+    adopted_engine: Option<u64>,
+    pub(super) pending: BTreeMap<u64, Arc<SealedBlock>>,
     pub(super) pending_bytes: usize,
     /// The number of callers waiting for the queue to drain.
-    pub(super) settling: usize,
+    pub(super) idle_waiters: usize,
     /// The blocks waiting to be written, in order.
-    pub(super) queue: VecDeque<Arc<Sealed>>,
+    pub(super) queue: VecDeque<Arc<SealedBlock>>,
     /// Whether the writer has taken blocks from the queue and is still writing them.
-    pub(super) writing: bool,
+    pub(super) is_writing: bool,
     /// The total bytes of the blocks in all maps.
     content_bytes: u64,
     next_id: u64,
@@ -190,46 +190,46 @@ pub(super) struct History {
     pub(super) sparse: BTreeSet<Place>,
     /// Trims have examined every block that starts before this position.
     pub(super) cursor: Place,
-    totals: Totals,
+    totals: HistoryTotals,
 }
 
 /// A history with the engines that it shares.
-pub(super) struct Opened<'a> {
+pub(super) struct HistoryHandle<'a> {
     pub(super) number: u64,
     pub(super) history: &'a mut History,
     pub(super) engines: &'a mut Engines,
 }
 
 /// How many blocks of a dropped history are removed from the engines in one step.
-const LEAVING_BLOCKS: usize = 256;
+const RELEASE_STEP_BLOCKS: usize = 256;
 
 #[derive(Debug, Default)]
-struct Totals {
+struct HistoryTotals {
     records: u64,
     live_records: u64,
     bytes: u64,
     live_bytes: u64,
 }
 
-impl Totals {
+impl HistoryTotals {
     fn add(&mut self, info: &BlockInfo) {
         self.records += u64::from(info.records);
         self.live_records += u64::from(info.live_records);
         self.bytes += info.bytes;
-        self.live_bytes += live_estimate(info);
+        self.live_bytes += estimate_live_bytes(info);
     }
 
     fn subtract(&mut self, info: &BlockInfo) {
         self.records -= u64::from(info.records);
         self.live_records -= u64::from(info.live_records);
         self.bytes -= info.bytes;
-        self.live_bytes -= live_estimate(info);
+        self.live_bytes -= estimate_live_bytes(info);
     }
 }
 
 /// Estimates a block's live bytes from the share of live records, because the sizes of the dead ones are unknown.
-fn live_estimate(info: &BlockInfo) -> u64 {
-    let then = u64::from(info.live_records) + u64::from(info.dead_since);
+fn estimate_live_bytes(info: &BlockInfo) -> u64 {
+    let then = u64::from(info.live_records) + u64::from(info.newly_dead_records);
     (info.live_bytes * u64::from(info.live_records)).checked_div(then).unwrap_or(0)
 }
 
@@ -237,77 +237,78 @@ impl State {
     /// Creates the state with one history, number 1.
     pub(super) fn new(engine: Arc<dyn Engine>) -> Self {
         let histories = BTreeMap::from([(1, History::new())]);
-        Self { engines: Engines::new(engine), histories, ended: Vec::new(), begun: 1 }
+        Self { engines: Engines::new(engine), histories, dropped_histories: Vec::new(), last_history_number: 1 }
     }
 
     /// Creates an empty history and returns its number.
-    pub(super) fn begin(&mut self) -> u64 {
-        self.begun += 1;
-        self.histories.insert(self.begun, History::new());
-        self.begun
+    pub(super) fn create_history(&mut self) -> u64 {
+        self.last_history_number += 1;
+        self.histories.insert(self.last_history_number, History::new());
+        self.last_history_number
     }
 
     /// # Errors
     /// A fault if the store has failed or is closed.
-    pub(super) fn open(&mut self, number: u64) -> Result<Opened<'_>, Fault> {
-        self.engines.usable()?;
+    pub(super) fn open_history(&mut self, number: u64) -> Result<HistoryHandle<'_>, Fault> {
+        self.engines.check_usable()?;
         let Self { engines, histories, .. } = self;
         let history = histories.get_mut(&number);
         let history = history.ok_or_else(|| Fault::Invariant("a history that has ended was asked for".into()))?;
-        Ok(Opened { number, history, engines })
+        Ok(HistoryHandle { number, history, engines })
     }
 
-    /// Like `open`, but works even if the engines have failed or are closed. Returns `None` once the store is dropped.
-    pub(super) fn history(&mut self, number: u64) -> Option<&mut History> {
+    /// Like `open_history`, but works even if the engines have failed or are closed. Returns `None` once the store is dropped.
+    pub(super) fn history_mut(&mut self, number: u64) -> Option<&mut History> {
         self.histories.get_mut(&number)
     }
 
-    /// Retires a history that has no readers left. `leave_some` removes its blocks later.
-    pub(super) fn end(&mut self, number: u64) {
-        self.ended.extend(self.histories.remove(&number).map(|history| (number, history)));
+    /// Retires a history that has no readers left. `release_some_retired_blocks` removes its blocks later.
+    pub(super) fn retire_history(&mut self, number: u64) {
+        self.dropped_histories.extend(self.histories.remove(&number).map(|history| (number, history)));
     }
 
     /// Returns whether no blocks are waiting to be written to the engines or removed from them.
-    pub(super) fn is_settled(&self) -> bool {
-        self.engines.queue.is_empty() && !self.engines.writing && self.ended.is_empty()
+    pub(super) fn is_idle(&self) -> bool {
+        self.engines.queue.is_empty() && !self.engines.is_writing && self.dropped_histories.is_empty()
     }
 
     /// Removes some blocks of dropped histories from the engines. Returns false if there are no such histories.
-    pub(super) fn leave_some(&mut self) -> bool {
-        let Some((number, history)) = self.ended.last_mut() else { return false };
-        let mut opened = Opened { number: *number, history, engines: &mut self.engines };
-        for _ in 0..LEAVING_BLOCKS {
+    pub(super) fn release_some_retired_blocks(&mut self) -> bool {
+        let Some((number, history)) = self.dropped_histories.last_mut() else { return false };
+        let mut opened = HistoryHandle { number: *number, history, engines: &mut self.engines };
+        for _ in 0..RELEASE_STEP_BLOCKS {
             let Some(first) = opened.history.blocks.first_key_value().map(|(first, _)| *first) else {
-                self.ended.pop();
+                self.dropped_histories.pop();
                 break;
             };
-            opened.forget(first);
+            opened.remove_block(first);
         }
         true
     }
 
     /// Records that a commit has written these blocks to engine `number`. Blocks that a trim has removed from their map
     /// in the meantime are not counted.
-    pub(super) fn written(&mut self, sealed: &[Arc<Sealed>], number: u64) {
+    pub(super) fn mark_blocks_written(&mut self, sealed: &[Arc<SealedBlock>], number: u64) {
         for block in sealed {
-            self.engines.no_longer_pending(block.id);
-            if let Some(bytes) = self.settled(block.place, block.id, number) {
-                self.engines.generations.add(number, block.place, bytes);
+            self.engines.remove_pending_block(block.id);
+            if let Some(bytes) = self.assign_block_to_engine(block.place, block.id, number) {
+                self.engines.generations.add_block(number, block.place, bytes);
             }
         }
     }
 
     /// Records which engine holds a block and returns the block's size, or `None` if it is no longer in its map.
-    pub(super) fn settled(&mut self, (history, first): BlockPlace, id: u64, engine: u64) -> Option<u64> {
-        let ended = self.ended.iter_mut().find(|(number, _)| *number == history).map(|(_, history)| history);
+    pub(super) fn assign_block_to_engine(&mut self, (history, first): BlockPlace, id: u64, engine: u64) -> Option<u64> {
+        let ended =
+            self.dropped_histories.iter_mut().find(|(number, _)| *number == history).map(|(_, history)| history);
         let history = self.histories.get_mut(&history).or(ended)?;
         let info = history.blocks.get_mut(&first).filter(|info| info.id == id)?;
-        info.home = Some(engine);
+        info.engine_number = Some(engine);
         Some(info.bytes)
     }
 
-    pub(super) fn block(&self, (history, first): BlockPlace) -> Option<&BlockInfo> {
-        let ended = self.ended.iter().find(|(number, _)| *number == history).map(|(_, history)| history);
+    pub(super) fn block_info(&self, (history, first): BlockPlace) -> Option<&BlockInfo> {
+        let ended = self.dropped_histories.iter().find(|(number, _)| *number == history).map(|(_, history)| history);
         self.histories.get(&history).or(ended)?.blocks.get(&first)
     }
 
@@ -325,7 +326,7 @@ impl State {
             pins: count(history.pins.values().sum()),
             pending_bytes: count(self.engines.pending_bytes),
             engines: count(self.engines.generations.count()),
-            engines_begun: self.engines.begun,
+            engines_begun: self.engines.last_engine_number,
         }
     }
 }
@@ -335,13 +336,13 @@ impl Engines {
         Self {
             generations: Generations::new(1, engine),
             retired: Vec::new(),
-            begun: 1,
-            adopted: None,
+            last_engine_number: 1,
+            adopted_engine: None,
             pending: BTreeMap::new(),
             pending_bytes: 0,
-            settling: 0,
+            idle_waiters: 0,
             queue: VecDeque::new(),
-            writing: false,
+            is_writing: false,
             content_bytes: 0,
             next_id: 1,
             failed: None,
@@ -349,7 +350,7 @@ impl Engines {
         }
     }
 
-    pub(super) fn usable(&self) -> Result<(), Fault> {
+    pub(super) fn check_usable(&self) -> Result<(), Fault> {
         match &self.failed {
             Some(fault) => Err(fault.clone()),
             None if self.closed => Err(Fault::Invariant("the block store is closed".into())),
@@ -358,28 +359,28 @@ impl Engines {
     }
 
     /// Adds an engine that already holds blocks. They are appended afterwards with the ids that they have there.
-    pub(super) fn adopt(&mut self, engine: Arc<dyn Engine>, file_bytes: u64) -> Result<(), Fault> {
-        if self.next_id != 1 || self.adopted.is_some() {
+    pub(super) fn adopt_engine(&mut self, engine: Arc<dyn Engine>, file_bytes: u64) -> Result<(), Fault> {
+        if self.next_id != 1 || self.adopted_engine.is_some() {
             return Err(Fault::Invariant("only a new block store can adopt an engine".into()));
         }
         // Adopted blocks take their ids from their file offsets, so new blocks need greater ids.
         self.next_id = file_bytes.saturating_add(1);
-        let number = self.next_engine();
-        self.generations.adopt(number, engine);
-        self.adopted = Some(number);
+        let number = self.allocate_engine_number();
+        self.generations.add_read_only_engine(number, engine);
+        self.adopted_engine = Some(number);
         Ok(())
     }
 
-    fn no_longer_pending(&mut self, id: u64) {
+    fn remove_pending_block(&mut self, id: u64) {
         if let Some(sealed) = self.pending.remove(&id) {
             self.pending_bytes = self.pending_bytes.saturating_sub(sealed.weight);
         }
     }
 
     /// Allocates the number of a new engine.
-    pub(super) fn next_engine(&mut self) -> u64 {
-        self.begun += 1;
-        self.begun
+    pub(super) fn allocate_engine_number(&mut self) -> u64 {
+        self.last_engine_number += 1;
+        self.last_engine_number
     }
 
     /// Returns the total bytes of the blocks of all histories.
@@ -388,7 +389,7 @@ impl Engines {
     }
 }
 
-impl Opened<'_> {
+impl HistoryHandle<'_> {
     pub(super) fn append(&mut self, records: Vec<Arc<Record>>) -> Result<(), Fault> {
         let mut last = self.history.last;
         for record in &records {
@@ -399,7 +400,7 @@ impl Opened<'_> {
         }
         self.history.last = last;
         for record in records {
-            let weight = record.weight();
+            let weight = record.approximate_size();
             if self.history.tail_bytes + weight > limits::BLOCK_BYTES_TARGET {
                 self.seal_tail();
             }
@@ -416,28 +417,28 @@ impl Opened<'_> {
         let records = std::mem::take(&mut self.history.tail);
         let dead = std::mem::take(&mut self.history.tail_dead);
         self.history.tail_bytes = 0;
-        let Some(sealed) = self.seal(records) else { return };
+        let Some(sealed) = self.seal_block(records) else { return };
         let (_, first) = sealed.place;
         self.engines.queue.push_back(sealed);
-        self.history.kill(first, dead.0, dead.1);
+        self.history.subtract_dead_records(first, dead.0, dead.1);
     }
 
     pub(super) fn append_encoded(&mut self, blocks: Vec<EncodedBlock>) -> Result<(), Fault> {
         self.seal_tail();
         for block in blocks {
-            let EncodedBlock { bytes, span: Some((first, last)), size, stored } = block else { continue };
+            let EncodedBlock { bytes, span: Some((first, last)), size, stored_id: stored } = block else { continue };
             if self.history.last.is_some_and(|last| last >= first) {
                 return Err(Fault::Invariant(format!("block {first:?} appended after {:?}", self.history.last)));
             }
             self.history.last = Some(last);
             let weight = bytes.len();
-            if let (Some(id), Some(engine)) = (stored, self.engines.adopted) {
-                self.map(id, first, last, size, Some(engine));
+            if let (Some(id), Some(engine)) = (stored, self.engines.adopted_engine) {
+                self.insert_block_info(id, first, last, size, Some(engine));
                 let file_bytes = u64::try_from(weight).unwrap_or(u64::MAX);
-                self.engines.generations.add_stored(engine, (self.number, first), size.bytes, file_bytes);
+                self.engines.generations.add_adopted_block(engine, (self.number, first), size.bytes, file_bytes);
                 continue;
             }
-            let sealed = self.enter(first, last, size, SealedContent::Encoded(bytes), weight);
+            let sealed = self.add_pending_block(first, last, size, SealedContent::Encoded(bytes), weight);
             self.engines.queue.push_back(sealed);
         }
         Ok(())
@@ -445,25 +446,32 @@ impl Opened<'_> {
 
     /// Seals `records` into a block, and adds it to the map and the pending blocks. The caller queues it for the
     /// engine.
-    pub(super) fn seal(&mut self, records: Vec<Arc<Record>>) -> Option<Arc<Sealed>> {
+    pub(super) fn seal_block(&mut self, records: Vec<Arc<Record>>) -> Option<Arc<SealedBlock>> {
         let (first, last) = (records.first()?.place(), records.last()?.place());
-        let mut size = Size::default();
-        records.iter().for_each(|record| size.add(record));
+        let mut size = BlockTotals::default();
+        records.iter().for_each(|record| size.add_record(record));
         let weight = usize::try_from(size.bytes).unwrap_or(usize::MAX) + records.len() * size_of::<Record>();
-        Some(self.enter(first, last, size, SealedContent::Records(records), weight))
+        Some(self.add_pending_block(first, last, size, SealedContent::Records(records), weight))
     }
 
-    fn enter(&mut self, first: Place, last: Place, size: Size, content: SealedContent, weight: usize) -> Arc<Sealed> {
+    fn add_pending_block(
+        &mut self,
+        first: Place,
+        last: Place,
+        size: BlockTotals,
+        content: SealedContent,
+        weight: usize,
+    ) -> Arc<SealedBlock> {
         let id = self.engines.next_id;
         self.engines.next_id += 1;
-        self.map(id, first, last, size, None);
-        let sealed = Arc::new(Sealed { id, place: (self.number, first), content, weight });
+        self.insert_block_info(id, first, last, size, None);
+        let sealed = Arc::new(SealedBlock { id, place: (self.number, first), content, weight });
         self.engines.pending.insert(id, Arc::clone(&sealed));
         self.engines.pending_bytes += weight;
         sealed
     }
 
-    fn map(&mut self, id: u64, first: Place, last: Place, size: Size, home: Option<u64>) {
+    fn insert_block_info(&mut self, id: u64, first: Place, last: Place, size: BlockTotals, home: Option<u64>) {
         let info = BlockInfo {
             id,
             last,
@@ -471,10 +479,10 @@ impl Opened<'_> {
             live_records: size.records,
             bytes: size.bytes,
             live_bytes: size.bytes,
-            dead_since: 0,
-            largest: size.largest,
-            marks: size.marks,
-            home,
+            newly_dead_records: 0,
+            largest_record_bytes: size.largest_record_bytes,
+            live_hash_sum: size.hash_sum,
+            engine_number: home,
         };
         self.history.totals.add(&info);
         self.engines.content_bytes += info.bytes;
@@ -482,13 +490,13 @@ impl Opened<'_> {
     }
 
     /// Removes a block from the map. Its space in the engine is freed when that engine is dropped.
-    pub(super) fn forget(&mut self, first: Place) {
+    pub(super) fn remove_block(&mut self, first: Place) {
         if let Some(info) = self.history.blocks.remove(&first) {
             self.history.totals.subtract(&info);
             self.engines.content_bytes -= info.bytes;
-            match info.home {
-                Some(engine) => self.engines.leave(engine, (self.number, first), info.bytes),
-                None => self.engines.no_longer_pending(info.id),
+            match info.engine_number {
+                Some(engine) => self.engines.release_block(engine, (self.number, first), info.bytes),
+                None => self.engines.remove_pending_block(info.id),
             }
         }
         self.history.empty.remove(&first);
@@ -508,61 +516,61 @@ impl History {
             empty: BTreeSet::new(),
             sparse: BTreeSet::new(),
             cursor: (Revision::MIN, 0),
-            totals: Totals::default(),
+            totals: HistoryTotals::default(),
         }
     }
 
-    pub(super) fn note_dead(&mut self, place: Place) {
+    pub(super) fn mark_record_dead(&mut self, place: Place) {
         if self.tail.first().is_some_and(|first| first.place() <= place) {
             let (count, marks) = self.tail_dead;
-            self.tail_dead = (count + 1, marks.wrapping_add(mark(place)));
+            self.tail_dead = (count + 1, marks.wrapping_add(hash_place(place)));
             return;
         }
         let block = self.blocks.range(..=place).next_back();
         if let Some(first) = block.filter(|(_, info)| info.last >= place).map(|(first, _)| *first) {
-            self.kill(first, 1, mark(place));
+            self.subtract_dead_records(first, 1, hash_place(place));
         }
     }
 
-    fn kill(&mut self, first: Place, count: u32, marks: u64) {
-        self.change(first, |info| {
-            info.marks = info.marks.wrapping_sub(marks);
+    fn subtract_dead_records(&mut self, first: Place, count: u32, marks: u64) {
+        self.update_block_info(first, |info| {
+            info.live_hash_sum = info.live_hash_sum.wrapping_sub(marks);
             let count = count.min(info.live_records);
             info.live_records -= count;
-            info.dead_since += count;
+            info.newly_dead_records += count;
         });
     }
 
     /// Records which of a block's records an examination found to be live.
-    pub(super) fn set_live(&mut self, first: Place, id: u64, live: &[Record], live_bytes: u64) {
+    pub(super) fn set_live_records(&mut self, first: Place, id: u64, live: &[Record], live_bytes: u64) {
         if self.blocks.get(&first).is_some_and(|info| info.id == id) {
-            let largest = live.iter().map(Record::weight).max().unwrap_or(0);
-            self.change(first, |info| {
+            let largest = live.iter().map(Record::approximate_size).max().unwrap_or(0);
+            self.update_block_info(first, |info| {
                 info.live_records = u32::try_from(live.len()).unwrap_or(u32::MAX);
                 info.live_bytes = live_bytes;
-                info.dead_since = 0;
-                info.largest = u64::try_from(largest).unwrap_or(u64::MAX);
-                info.marks = marks(live);
+                info.newly_dead_records = 0;
+                info.largest_record_bytes = u64::try_from(largest).unwrap_or(u64::MAX);
+                info.live_hash_sum = sum_place_hashes(live);
             });
         }
     }
 
-    fn change(&mut self, first: Place, change: impl FnOnce(&mut BlockInfo)) {
+    fn update_block_info(&mut self, first: Place, change: impl FnOnce(&mut BlockInfo)) {
         let Some(info) = self.blocks.get_mut(&first) else { return };
         self.totals.subtract(info);
         change(info);
         self.totals.add(info);
-        let (is_empty, is_sparse) = (info.is_surely_empty(), info.may_be_sparse());
-        set_member(&mut self.empty, first, is_empty);
-        set_member(&mut self.sparse, first, is_sparse && !is_empty);
+        let (is_empty, is_sparse) = (info.is_certainly_empty(), info.may_be_sparse());
+        insert_or_remove(&mut self.empty, first, is_empty);
+        insert_or_remove(&mut self.sparse, first, is_sparse && !is_empty);
     }
 
-    pub(super) fn pinned_up_to(&self) -> Option<Revision> {
+    pub(super) fn highest_pinned_revision(&self) -> Option<Revision> {
         self.pins.last_key_value().map(|(main, _)| *main)
     }
 }
 
-fn set_member(set: &mut BTreeSet<Place>, place: Place, member: bool) {
+fn insert_or_remove(set: &mut BTreeSet<Place>, place: Place, member: bool) {
     if member {
         set.insert(place);
     } else {

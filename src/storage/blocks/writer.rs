@@ -3,11 +3,11 @@
 //! their cached pages. Readers leave that to this thread because it takes milliseconds, and they may hold the state
 //! machine's lock.
 
-use super::state::{Engines, Sealed, SealedContent};
+use super::state::{Engines, SealedBlock, SealedContent};
 use super::{Shared, engine_key};
 use crate::model::Fault;
 use crate::storage::engine::{Engine, EngineBatch};
-use crate::storage::panic_text;
+use crate::storage::panic_message;
 use crate::storage::record::encode_block;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -23,28 +23,28 @@ const LINGERS_MAX: u32 = 4;
 const RETIRED_POLL: Duration = Duration::from_millis(200);
 
 /// Blocks being written, and the engine that they go to.
-struct Writing {
-    blocks: Vec<Arc<Sealed>>,
+struct WriteBatch {
+    blocks: Vec<Arc<SealedBlock>>,
     number: u64,
     engine: Arc<dyn Engine>,
 }
 
 /// Returns whether enough is queued to commit without waiting for more.
-pub(super) fn is_worth_a_commit(pending_bytes: usize) -> bool {
+pub(super) fn should_commit_now(pending_bytes: usize) -> bool {
     pending_bytes >= COMMIT_BYTES
 }
 
 enum Task {
-    Write(Writing),
+    Write(WriteBatch),
     Copy,
     /// Only do the housekeeping that follows every task.
-    Nothing,
+    Housekeeping,
     /// Drop these engines.
-    Drop(Vec<Arc<dyn Engine>>),
+    DropEngines(Vec<Arc<dyn Engine>>),
 }
 
 impl Engines {
-    fn take_blocks(&mut self) -> Option<Writing> {
+    fn take_write_batch(&mut self) -> Option<WriteBatch> {
         let mut bytes = 0;
         let mut blocks = Vec::new();
         while bytes < COMMIT_BYTES
@@ -59,9 +59,9 @@ impl Engines {
         if blocks.is_empty() {
             return None;
         }
-        self.writing = true;
+        self.is_writing = true;
         let newest = self.generations.newest();
-        Some(Writing { blocks, number: newest.number, engine: Arc::clone(&newest.engine) })
+        Some(WriteBatch { blocks, number: newest.number, engine: Arc::clone(&newest.engine) })
     }
 
     fn take_unused_engines(&mut self) -> Vec<Arc<dyn Engine>> {
@@ -72,62 +72,62 @@ impl Engines {
 
 impl Shared {
     /// The thread's main function. A panic or fault marks the store as failed.
-    pub(super) fn write_behind(&self) {
+    pub(super) fn run_writer_thread(&self) {
         let outcome = catch_unwind(AssertUnwindSafe(|| self.write_until_closed())).unwrap_or_else(|panic| {
-            Err(Fault::Invariant(format!("the write-behind thread panicked: {}", panic_text(&*panic))))
+            Err(Fault::Invariant(format!("the write-behind thread panicked: {}", panic_message(&*panic))))
         });
         if let Err(fault) = outcome {
-            self.fail(&fault);
+            self.mark_failed(&fault);
         }
     }
 
     fn write_until_closed(&self) -> Result<(), Fault> {
-        while let Some(task) = self.next_task() {
+        while let Some(task) = self.wait_for_task() {
             match task {
                 Task::Write(writing) => {
-                    self.write(writing)?;
-                    self.rotate()?;
+                    self.write_blocks(writing)?;
+                    self.rotate_engine_if_full()?;
                     // Copy after every write, so that copying finishes under any load.
-                    self.copy_step()?;
+                    self.copy_next_chunk()?;
                 }
                 Task::Copy => {
-                    self.copy_step()?;
-                    self.rotate()?;
+                    self.copy_next_chunk()?;
+                    self.rotate_engine_if_full()?;
                 }
-                Task::Nothing => {}
-                Task::Drop(engines) => drop(engines),
+                Task::Housekeeping => {}
+                Task::DropEngines(engines) => drop(engines),
             }
-            self.empty_crowded()?;
+            self.evict_one_engine_cache()?;
             self.progress.notify_all();
         }
         Ok(())
     }
 
     /// Waits for something to do; `None` when the store is closed or has failed.
-    fn next_task(&self) -> Option<Task> {
+    fn wait_for_task(&self) -> Option<Task> {
         let mut state = self.state.lock();
         let mut lingered = 0;
         loop {
-            if state.engines.usable().is_err() {
+            if state.engines.check_usable().is_err() {
                 return None;
             }
             // Blocks of dropped histories are removed in steps, so that others can take the lock in between.
-            if state.leave_some() {
-                return Some(Task::Nothing);
+            if state.release_some_retired_blocks() {
+                return Some(Task::Housekeeping);
             }
             let engines = &mut state.engines;
-            let outgrown = engines.is_outgrown(self.options.rotation.as_ref());
-            let may_grow = !engines.queue.is_empty() && !is_worth_a_commit(engines.pending_bytes);
-            if may_grow && engines.settling == 0 && !outgrown && lingered < LINGERS_MAX {
-                let wait = self.work.wait_for(&mut state, LINGER);
+            let outgrown = engines.needs_draining(self.options.rotation.as_ref());
+            let may_grow = !engines.queue.is_empty() && !should_commit_now(engines.pending_bytes);
+            if may_grow && engines.idle_waiters == 0 && !outgrown && lingered < LINGERS_MAX {
+                let wait = self.work_available.wait_for(&mut state, LINGER);
                 lingered = if wait.timed_out() { LINGERS_MAX } else { lingered + 1 };
                 continue;
             }
             let unused = engines.take_unused_engines();
             if !unused.is_empty() {
-                return Some(Task::Drop(unused));
+                return Some(Task::DropEngines(unused));
             }
-            if let Some(writing) = engines.take_blocks() {
+            if let Some(writing) = engines.take_write_batch() {
                 return Some(Task::Write(writing));
             }
             // The queue is empty, perhaps only because all of it was trimmed.
@@ -135,18 +135,18 @@ impl Shared {
             if outgrown {
                 return Some(Task::Copy);
             }
-            if engines.generations.crowded().is_some() {
-                return Some(Task::Nothing);
+            if engines.generations.find_engine_to_evict().is_some() {
+                return Some(Task::Housekeeping);
             }
             if engines.retired.is_empty() {
-                self.work.wait(&mut state);
+                self.work_available.wait(&mut state);
             } else {
-                self.work.wait_for(&mut state, RETIRED_POLL);
+                self.work_available.wait_for(&mut state, RETIRED_POLL);
             }
         }
     }
 
-    fn write(&self, writing: Writing) -> Result<(), Fault> {
+    fn write_blocks(&self, writing: WriteBatch) -> Result<(), Fault> {
         let mut batch = EngineBatch::with_capacity(writing.blocks.len());
         for sealed in &writing.blocks {
             let bytes = match &sealed.content {
@@ -155,20 +155,20 @@ impl Shared {
             };
             batch.push((engine_key(sealed.id), bytes));
         }
-        self.commit(&*writing.engine, batch)?;
+        self.commit_to_engine(&*writing.engine, batch)?;
         let mut state = self.state.lock();
-        state.engines.writing = false;
-        state.written(&writing.blocks, writing.number);
+        state.engines.is_writing = false;
+        state.mark_blocks_written(&writing.blocks, writing.number);
         Ok(())
     }
 
     /// Makes one heavily read engine release its cached pages. One per turn keeps writes going under a heavy read load.
-    fn empty_crowded(&self) -> Result<(), Fault> {
-        let crowded = self.state.lock().engines.generations.crowded();
+    fn evict_one_engine_cache(&self) -> Result<(), Fault> {
+        let crowded = self.state.lock().engines.generations.find_engine_to_evict();
         crowded.map_or(Ok(()), |engine| engine.let_go())
     }
 
-    pub(super) fn commit(&self, engine: &dyn Engine, batch: EngineBatch) -> Result<(), Fault> {
+    pub(super) fn commit_to_engine(&self, engine: &dyn Engine, batch: EngineBatch) -> Result<(), Fault> {
         let mut batch = Some(batch);
         let mut outcome = Ok(());
         (self.options.around_commit)(&mut || {

@@ -4,7 +4,7 @@ use super::*;
 use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 
-fn kinds() -> impl Strategy<Value = RecordKind> {
+fn arbitrary_kind() -> impl Strategy<Value = RecordKind> {
     prop_oneof![
         Just(RecordKind::Put),
         Just(RecordKind::Tombstone(DeleteReason::Deleted)),
@@ -13,21 +13,21 @@ fn kinds() -> impl Strategy<Value = RecordKind> {
     ]
 }
 
-fn bytes(max: usize) -> impl Strategy<Value = Bytes> {
+fn arbitrary_bytes(max: usize) -> impl Strategy<Value = Bytes> {
     prop::collection::vec(any::<u8>(), 0..max).prop_map(Bytes::from)
 }
 
 prop_compose! {
     fn records()(
-        kind in kinds(),
+        kind in arbitrary_kind(),
         main in any::<i64>(),
         sub in any::<u32>(),
         create_revision in any::<i64>(),
         version in any::<i64>(),
         lease in prop_oneof![Just(0), any::<i64>()],
         content_type in prop::option::of("[a-zä/]{0,200}"),
-        key in bytes(300),
-        value in bytes(3000),
+        key in arbitrary_bytes(300),
+        value in arbitrary_bytes(3000),
         // The times in one block can be arbitrarily far apart, and some records have none.
         stamp in prop_oneof![Just((0, None)), (1_u64.., prop::option::of("[a-zä]{0,9}"))],
     ) -> Record {
@@ -37,7 +37,7 @@ prop_compose! {
     }
 }
 
-fn sorted() -> impl Strategy<Value = Vec<Arc<Record>>> {
+fn arbitrary_sorted_records() -> impl Strategy<Value = Vec<Arc<Record>>> {
     prop::collection::vec(records(), 1..20).prop_map(|mut records| {
         records.sort_by_key(Record::place);
         records.dedup_by_key(|record| record.place());
@@ -46,7 +46,7 @@ fn sorted() -> impl Strategy<Value = Vec<Arc<Record>>> {
 }
 
 /// Runs every read operation on bytes that claim to be a block.
-fn read_all(bytes: Bytes) -> Result<usize, Fault> {
+fn run_all_block_reads(bytes: Bytes) -> Result<usize, Fault> {
     let block = Block::open(bytes)?;
     let mut seen = 0;
     block.for_each(|record| seen += record.key.len() + record.value.len())?;
@@ -56,7 +56,7 @@ fn read_all(bytes: Bytes) -> Result<usize, Fault> {
 }
 
 /// Wraps an arbitrary body in a valid header, length and checksum.
-fn framed(format: u8, count: u32, first: Place, body: &[u8]) -> Bytes {
+fn wrap_in_valid_block(format: u8, count: u32, first: Place, body: &[u8]) -> Bytes {
     let mut out = vec![format];
     out.extend_from_slice(&count.to_le_bytes());
     out.extend_from_slice(&first.0.to_le_bytes());
@@ -68,7 +68,7 @@ fn framed(format: u8, count: u32, first: Place, body: &[u8]) -> Bytes {
     out.into()
 }
 
-fn record(main: i64, sub: u32, value: &[u8]) -> Arc<Record> {
+fn make_record(main: i64, sub: u32, value: &[u8]) -> Arc<Record> {
     Arc::new(Record {
         main,
         sub,
@@ -87,9 +87,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(short_or_long(24, 256)))]
 
     #[test]
-    fn a_block_gives_back_its_records(records in sorted()) {
+    fn block_round_trips_its_records(records in arbitrary_sorted_records()) {
         let block = Block::open(encode_block(&records).unwrap()).unwrap();
-        prop_assert_eq!(block.first(), records[0].place());
+        prop_assert_eq!(block.first_place(), records[0].place());
         prop_assert_eq!(block.count() as usize, records.len());
         prop_assert_eq!(&block.records_from((i64::MIN, 0)).unwrap(), &records);
         let mut shared = Vec::new();
@@ -107,8 +107,8 @@ proptest! {
     }
 
     #[test]
-    fn weights_are_near_the_encoded_size(records in sorted()) {
-        let weight: usize = records.iter().map(|record| record.weight()).sum();
+    fn approximate_sizes_are_near_the_encoded_size(records in arbitrary_sorted_records()) {
+        let weight: usize = records.iter().map(|record| record.approximate_size()).sum();
         let size = encode_block(&records).unwrap().len() - HEADER_BYTES - TRAILER_BYTES;
         // `weight` assumes numbers of typical size, but here they can have any size.
         let odd = 72 * records.len();
@@ -116,29 +116,29 @@ proptest! {
     }
 
     #[test]
-    fn garbage_is_refused(garbage in bytes(4000)) {
-        prop_assert!(read_all(garbage).is_err());
+    fn random_bytes_are_rejected(garbage in arbitrary_bytes(4000)) {
+        prop_assert!(run_all_block_reads(garbage).is_err());
     }
 
     #[test]
-    fn garbage_behind_a_right_checksum_is_refused_or_read_without_harm(
-        format in FORMAT..=STAMPED, count in prop_oneof![0u32..50, any::<u32>()], main in any::<i64>(), sub in any::<u32>(),
-        body in bytes(2000),
+    fn random_body_with_valid_checksum_is_handled_safely(
+        format in PLAIN_FORMAT..=STAMPED_FORMAT, count in prop_oneof![0u32..50, any::<u32>()], main in any::<i64>(), sub in any::<u32>(),
+        body in arbitrary_bytes(2000),
     ) {
-        if let Ok(seen) = read_all(framed(format, count, (main, sub), &body)) {
+        if let Ok(seen) = run_all_block_reads(wrap_in_valid_block(format, count, (main, sub), &body)) {
             prop_assert!(seen <= body.len());
         }
     }
 
     #[test]
-    fn mutated_bodies_behind_a_right_checksum_do_no_harm(
-        records in sorted(), at in any::<prop::sample::Index>(), with in any::<u8>(), count in 0u32..25,
+    fn mutated_body_with_valid_checksum_is_handled_safely(
+        records in arbitrary_sorted_records(), at in any::<prop::sample::Index>(), with in any::<u8>(), count in 0u32..25,
     ) {
         let block = encode_block(&records).unwrap();
         let mut body = block[HEADER_BYTES..block.len() - TRAILER_BYTES].to_vec();
         let at = at.index(body.len());
         body[at] = with;
-        if let Ok(seen) = read_all(framed(block[0], count, records[0].place(), &body)) {
+        if let Ok(seen) = run_all_block_reads(wrap_in_valid_block(block[0], count, records[0].place(), &body)) {
             prop_assert!(seen <= body.len());
         }
     }
@@ -146,10 +146,10 @@ proptest! {
 
 /// Blocks with these bytes exist on disks, so a format must never change. A new format gets a new version.
 #[test]
-fn each_format_is_what_it_was() {
-    let old = record(5, 0, b"one");
+fn block_formats_match_golden_bytes() {
+    let old = make_record(5, 0, b"one");
     let by = |at_ms, author: Option<&str>| Stamp { at_ms, author: author.map(Arc::from) };
-    let mut new = Record { stamp: by(1_700_000_000_000, Some("ann")), ..(*record(6, 0, b"two")).clone() };
+    let mut new = Record { stamp: by(1_700_000_000_000, Some("ann")), ..(*make_record(6, 0, b"two")).clone() };
     new.content_type = Some("text/plain".into());
     let end = Record {
         kind: RecordKind::Tombstone(DeleteReason::Expired),
@@ -171,54 +171,68 @@ fn each_format_is_what_it_was() {
 }
 
 #[test]
-fn every_flipped_bit_and_every_cut_is_detected() {
-    let records = [record(5, 0, b"one"), record(5, 1, b""), record(900, 0, &[7; 200])];
+fn every_bit_flip_and_truncation_is_detected() {
+    let records = [make_record(5, 0, b"one"), make_record(5, 1, b""), make_record(900, 0, &[7; 200])];
     let block = encode_block(&records).unwrap();
-    assert!(read_all(block.clone()).is_ok());
+    assert!(run_all_block_reads(block.clone()).is_ok());
     for at in 0..block.len() {
-        assert!(read_all(block.slice(..at)).is_err(), "cut at {at}");
+        assert!(run_all_block_reads(block.slice(..at)).is_err(), "cut at {at}");
         for bit in 0..8 {
             let mut damaged = block.to_vec();
             damaged[at] ^= 1 << bit;
-            assert!(read_all(damaged.into()).is_err(), "bit {bit} of byte {at}");
+            assert!(run_all_block_reads(damaged.into()).is_err(), "bit {bit} of byte {at}");
         }
     }
     let mut longer = block.to_vec();
     longer.push(0);
-    assert!(read_all(longer.into()).is_err());
+    assert!(run_all_block_reads(longer.into()).is_err());
 }
 
 #[test]
-fn a_huge_promised_count_or_length_allocates_nothing() {
-    assert!(read_all(framed(FORMAT, u32::MAX, (1, 0), &[])).is_err());
+fn huge_declared_count_or_length_is_rejected_without_allocating() {
+    assert!(run_all_block_reads(wrap_in_valid_block(PLAIN_FORMAT, u32::MAX, (1, 0), &[])).is_err());
     // A record of 2^62 bytes.
-    assert!(read_all(framed(FORMAT, 1, (1, 0), &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x3f])).is_err());
-    // A varint that never ends, and one beyond 64 bits.
-    assert!(read_all(framed(FORMAT, 1, (1, 0), &[0xff; 40])).is_err());
     assert!(
-        read_all(framed(FORMAT, 1, (1, 0), &[0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x02])).is_err()
+        run_all_block_reads(wrap_in_valid_block(
+            PLAIN_FORMAT,
+            1,
+            (1, 0),
+            &[0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x3f]
+        ))
+        .is_err()
+    );
+    // A varint that never ends, and one beyond 64 bits.
+    assert!(run_all_block_reads(wrap_in_valid_block(PLAIN_FORMAT, 1, (1, 0), &[0xff; 40])).is_err());
+    assert!(
+        run_all_block_reads(wrap_in_valid_block(
+            PLAIN_FORMAT,
+            1,
+            (1, 0),
+            &[0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x02]
+        ))
+        .is_err()
     );
 }
 
 #[test]
-fn a_foreign_format_says_so() {
-    let mut block = encode_block(&[record(1, 0, b"v")]).unwrap().to_vec();
+fn unknown_format_version_is_reported() {
+    let mut block = encode_block(&[make_record(1, 0, b"v")]).unwrap().to_vec();
     block[0] = 3;
     let fault = Block::open(block.into()).unwrap_err();
     assert!(fault.to_string().contains("format version"), "{fault}");
 }
 
 #[test]
-fn only_rising_records_make_a_block() {
+fn encode_rejects_empty_or_unordered_records() {
     assert!(encode_block(&[]).is_err());
-    assert!(encode_block(&[record(2, 0, b""), record(1, 0, b"")]).is_err());
-    assert!(encode_block(&[record(2, 0, b""), record(2, 0, b"")]).is_err());
-    assert!(encode_block(&[record(2, 0, b""), record(2, 1, b"")]).is_ok());
+    assert!(encode_block(&[make_record(2, 0, b""), make_record(1, 0, b"")]).is_err());
+    assert!(encode_block(&[make_record(2, 0, b""), make_record(2, 0, b"")]).is_err());
+    assert!(encode_block(&[make_record(2, 0, b""), make_record(2, 1, b"")]).is_ok());
 }
 
 #[test]
 fn a_small_record_does_not_keep_its_block_alive() {
-    let records: Vec<_> = (0..50).map(|main| record(main, 0, &[1; 100])).collect();
+    let records: Vec<_> = (0..50).map(|main| make_record(main, 0, &[1; 100])).collect();
     let bytes = encode_block(&records).unwrap();
     let range = bytes.as_ptr_range();
     let block = Block::open(bytes.clone()).unwrap();

@@ -20,14 +20,14 @@ pub(super) const COUNTS_BYTES: usize = 16;
 pub(super) const DIGEST_BYTES: usize = 32;
 const ALIGNMENT: u64 = 512;
 
-pub(super) fn header(meta: &SnapshotMeta) -> Result<Vec<u8>, Fault> {
+pub(super) fn encode_header(meta: &SnapshotMeta) -> Result<Vec<u8>, Fault> {
     let meta = codec::encode(meta)?;
     if meta.len() > limits::SNAPSHOT_META_BYTES_MAX {
         return Err(Fault::Invariant("the snapshot's meta is too large".into()));
     }
     let mut out = MAGIC.to_vec();
     out.extend_from_slice(&FORMAT.to_le_bytes());
-    out.extend_from_slice(&length(meta.len())?);
+    out.extend_from_slice(&encode_length(meta.len())?);
     out.extend_from_slice(&meta);
     let crc = crc32c::crc32c(&out);
     out.extend_from_slice(&crc.to_le_bytes());
@@ -35,7 +35,7 @@ pub(super) fn header(meta: &SnapshotMeta) -> Result<Vec<u8>, Fault> {
 }
 
 /// Validates the fixed part of a header and returns the length of the metadata.
-pub(super) fn meta_length(what: &str, fixed: &[u8]) -> Result<usize, Fault> {
+pub(super) fn parse_meta_length(what: &str, fixed: &[u8]) -> Result<usize, Fault> {
     let corrupt = |detail: &str| Fault::corrupt(what, detail);
     let (magic, rest) = fixed.split_first_chunk::<8>().ok_or_else(|| corrupt("it is too short"))?;
     let (format, rest) = rest.split_first_chunk::<4>().ok_or_else(|| corrupt("it is too short"))?;
@@ -58,18 +58,18 @@ pub(super) fn block_crc(number: u64, bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&number.to_le_bytes()), bytes)
 }
 
-pub(super) fn frame(number: u64, bytes: &[u8]) -> Result<[u8; FRAME_BYTES], Fault> {
+pub(super) fn encode_block_frame(number: u64, bytes: &[u8]) -> Result<[u8; FRAME_BYTES], Fault> {
     if bytes.is_empty() || bytes.len() > limits::SNAPSHOT_BLOCK_BYTES_MAX {
         return Err(Fault::Invariant(format!("a snapshot block of {} bytes", bytes.len())));
     }
     let mut out = [0; FRAME_BYTES];
-    out[..4].copy_from_slice(&length(bytes.len())?);
+    out[..4].copy_from_slice(&encode_length(bytes.len())?);
     out[4..].copy_from_slice(&block_crc(number, bytes).to_le_bytes());
     Ok(out)
 }
 
 /// Encodes the start of the trailer: the end marker and the counts.
-pub(super) fn counts(blocks: u64, payload_bytes: u64) -> Vec<u8> {
+pub(super) fn encode_trailer_counts(blocks: u64, payload_bytes: u64) -> Vec<u8> {
     let mut out = 0u32.to_le_bytes().to_vec();
     out.extend_from_slice(&blocks.to_le_bytes());
     out.extend_from_slice(&payload_bytes.to_le_bytes());
@@ -77,11 +77,11 @@ pub(super) fn counts(blocks: u64, payload_bytes: u64) -> Vec<u8> {
 }
 
 /// Returns the number of zero bytes between the counts, which end at `position`, and the digest.
-pub(super) fn padding(position: u64) -> usize {
+pub(super) fn trailer_padding_len(position: u64) -> usize {
     usize::try_from(position.next_multiple_of(ALIGNMENT) - position).unwrap_or_default()
 }
 
-fn length(length: usize) -> Result<[u8; 4], Fault> {
+fn encode_length(length: usize) -> Result<[u8; 4], Fault> {
     let length = u32::try_from(length).map_err(|_| Fault::Invariant("a part of a snapshot above 4 GiB".into()))?;
     Ok(length.to_le_bytes())
 }

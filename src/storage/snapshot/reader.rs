@@ -1,13 +1,14 @@
 //! Reads a snapshot file as a stream. Only one buffer and the current block are held in memory.
 
 use super::format::{
-    COUNTS_BYTES, CRC_BYTES, DIGEST_BYTES, FRAME_BYTES, HEADER_FIXED_BYTES, block_crc, counts, meta_length, padding,
+    COUNTS_BYTES, CRC_BYTES, DIGEST_BYTES, FRAME_BYTES, HEADER_FIXED_BYTES, block_crc, encode_trailer_counts,
+    parse_meta_length, trailer_padding_len,
 };
-use super::temporary::Temporary;
+use super::temporary::TemporaryFile;
 use super::{SnapshotMeta, SnapshotSummary};
 use crate::model::{Fault, codec, limits};
 use crate::storage::disk::{Disk, DiskFile, read_fully};
-use crate::storage::panic_text;
+use crate::storage::panic_message;
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use std::path::Path;
@@ -24,10 +25,14 @@ const BUFFER_BYTES: usize = 256 << 10;
 pub fn verify_file(disk: &dyn Disk, path: &Path) -> Result<SnapshotSummary, Fault> {
     let what = path.display().to_string();
     let file = disk.open_read(path).map_err(|error| Fault::io(format!("open {what}"), &error))?;
-    verify(&file, what, || {})
+    verify_open_file(&file, what, || {})
 }
 
-pub(super) fn verify(file: &Arc<dyn DiskFile>, what: String, give_way: fn()) -> Result<SnapshotSummary, Fault> {
+pub(super) fn verify_open_file(
+    file: &Arc<dyn DiskFile>,
+    what: String,
+    give_way: fn(),
+) -> Result<SnapshotSummary, Fault> {
     let mut reader = SnapshotReader::new(file, what, give_way)?;
     for block in &mut reader {
         block?;
@@ -47,70 +52,70 @@ pub fn read_file(disk: &dyn Disk, path: &Path) -> Result<SnapshotReader, Fault> 
 
 /// A sequential reader that hashes the file as it goes.
 #[derive(Debug)]
-struct Source {
+struct HashingReader {
     file: Arc<dyn DiskFile>,
-    what: String,
+    display_name: String,
     offset: u64,
     length: u64,
     buffer: Vec<u8>,
-    used: usize,
+    consumed: usize,
     digest: Sha256,
 }
 
-impl Source {
-    fn corrupt(&self, detail: &str) -> Fault {
-        Fault::corrupt(self.what.as_str(), detail)
+impl HashingReader {
+    fn corruption_fault(&self, detail: &str) -> Fault {
+        Fault::corrupt(self.display_name.as_str(), detail)
     }
 
     /// Returns the number of bytes not yet consumed.
-    fn left(&self) -> u64 {
-        let buffered = u64::try_from(self.buffer.len() - self.used).unwrap_or(0);
+    fn remaining_bytes(&self) -> u64 {
+        let buffered = u64::try_from(self.buffer.len() - self.consumed).unwrap_or(0);
         self.length.saturating_sub(self.offset) + buffered
     }
 
     /// Returns the number of bytes consumed so far.
     fn position(&self) -> u64 {
-        self.length.saturating_sub(self.left())
+        self.length.saturating_sub(self.remaining_bytes())
     }
 
     /// Reads the next `length` bytes without adding them to the digest.
-    fn take_unhashed(&mut self, length: usize) -> Result<Vec<u8>, Fault> {
+    fn read_unhashed(&mut self, length: usize) -> Result<Vec<u8>, Fault> {
         // `length` comes from the file, so check it before allocating.
-        if u64::try_from(length).is_ok_and(|length| length > self.left()) {
-            return Err(self.corrupt("it ends early"));
+        if u64::try_from(length).is_ok_and(|length| length > self.remaining_bytes()) {
+            return Err(self.corruption_fault("it ends early"));
         }
         let mut out = Vec::with_capacity(length);
         while out.len() < length {
-            if self.used == self.buffer.len() {
-                self.fill()?;
+            if self.consumed == self.buffer.len() {
+                self.fill_buffer()?;
             }
-            let wanted = (length - out.len()).min(self.buffer.len() - self.used);
-            out.extend_from_slice(&self.buffer[self.used..self.used + wanted]);
-            self.used += wanted;
+            let wanted = (length - out.len()).min(self.buffer.len() - self.consumed);
+            out.extend_from_slice(&self.buffer[self.consumed..self.consumed + wanted]);
+            self.consumed += wanted;
         }
         Ok(out)
     }
 
-    fn take(&mut self, length: usize) -> Result<Vec<u8>, Fault> {
-        let out = self.take_unhashed(length)?;
+    fn read_hashed(&mut self, length: usize) -> Result<Vec<u8>, Fault> {
+        let out = self.read_unhashed(length)?;
         self.digest.update(&out);
         Ok(out)
     }
 
-    fn fill(&mut self) -> Result<(), Fault> {
+    fn fill_buffer(&mut self) -> Result<(), Fault> {
         let left = usize::try_from(self.length.saturating_sub(self.offset)).unwrap_or(BUFFER_BYTES);
         self.buffer.resize(left.min(BUFFER_BYTES), 0);
-        self.used = 0;
+        self.consumed = 0;
         let read = self.file.read_at(&mut self.buffer, self.offset);
-        let read = read.map_err(|error| Fault::io(format!("read {}", self.what), &error))?;
+        let read = read.map_err(|error| Fault::io(format!("read {}", self.display_name), &error))?;
         self.buffer.truncate(read);
         self.offset += u64::try_from(read).unwrap_or(0);
-        if read == 0 { Err(self.corrupt("it ends early")) } else { Ok(()) }
+        if read == 0 { Err(self.corruption_fault("it ends early")) } else { Ok(()) }
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Fault> {
-        let bytes = self.take(N)?;
-        bytes.try_into().map_err(|_| self.corrupt("it ends early"))
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], Fault> {
+        let bytes = self.read_hashed(N)?;
+        bytes.try_into().map_err(|_| self.corruption_fault("it ends early"))
     }
 }
 
@@ -118,7 +123,7 @@ impl Source {
 /// checked after the last block, so the file is only known to be intact if the stream ends without an error.
 #[derive(Debug)]
 pub struct SnapshotReader {
-    source: Source,
+    source: HashingReader,
     meta: SnapshotMeta,
     header_bytes: usize,
     blocks: u64,
@@ -134,15 +139,16 @@ impl SnapshotReader {
         let length = file.len().map_err(|error| Fault::io(format!("measure {what}"), &error))?;
         let digest = Sha256::new();
         let file = Arc::clone(file);
-        let mut source = Source { file, what, offset: 0, length, buffer: Vec::new(), used: 0, digest };
-        let mut head = source.take(HEADER_FIXED_BYTES)?;
-        let meta_length = meta_length(&source.what, &head)?;
-        head.extend(source.take(meta_length)?);
-        let crc = u32::from_le_bytes(source.array::<CRC_BYTES>()?);
+        let mut source =
+            HashingReader { file, display_name: what, offset: 0, length, buffer: Vec::new(), consumed: 0, digest };
+        let mut head = source.read_hashed(HEADER_FIXED_BYTES)?;
+        let meta_length = parse_meta_length(&source.display_name, &head)?;
+        head.extend(source.read_hashed(meta_length)?);
+        let crc = u32::from_le_bytes(source.read_array::<CRC_BYTES>()?);
         if crc != crc32c::crc32c(&head) {
-            return Err(source.corrupt("the checksum of its header does not match"));
+            return Err(source.corruption_fault("the checksum of its header does not match"));
         }
-        let meta = codec::decode(&source.what, &head[HEADER_FIXED_BYTES..])?;
+        let meta = codec::decode(&source.display_name, &head[HEADER_FIXED_BYTES..])?;
         let header_bytes = head.len();
         Ok(Self { source, meta, header_bytes, blocks: 0, payload_bytes: 0, digest: None, failed: None, give_way })
     }
@@ -154,10 +160,15 @@ impl SnapshotReader {
 
     /// Returns a handle for random access to the same file later.
     #[must_use]
-    pub fn bytes(&self) -> SnapshotBytes {
-        let Source { file, what, length, .. } = &self.source;
+    pub fn random_access_handle(&self) -> SnapshotBytes {
+        let HashingReader { file, display_name: what, length, .. } = &self.source;
         let first_block = u64::try_from(self.header_bytes + CRC_BYTES + FRAME_BYTES).unwrap_or(u64::MAX);
-        SnapshotBytes { file: Arc::clone(file), what: what.clone(), bytes: *length, first_block }
+        SnapshotBytes {
+            file: Arc::clone(file),
+            display_name: what.clone(),
+            file_bytes: *length,
+            first_block_offset: first_block,
+        }
     }
 
     /// Reads ahead on a thread of its own, at most `blocks` blocks.
@@ -171,7 +182,7 @@ impl SnapshotReader {
     fn into_summary(self) -> Result<SnapshotSummary, Fault> {
         match (self.failed, self.digest) {
             (Some(fault), _) => Err(fault),
-            (None, None) => Err(self.source.corrupt("it was not read to its end")),
+            (None, None) => Err(self.source.corruption_fault("it was not read to its end")),
             (None, Some(digest)) => Ok(SnapshotSummary {
                 meta: self.meta,
                 blocks: self.blocks,
@@ -183,36 +194,36 @@ impl SnapshotReader {
     }
 
     fn next_block(&mut self) -> Result<Option<Bytes>, Fault> {
-        let length = u32::from_le_bytes(self.source.array()?);
+        let length = u32::from_le_bytes(self.source.read_array()?);
         if length == 0 {
-            return self.finish().map(|()| None);
+            return self.verify_trailer().map(|()| None);
         }
         let length = usize::try_from(length).unwrap_or(usize::MAX);
         if length > limits::SNAPSHOT_BLOCK_BYTES_MAX {
-            return Err(self.source.corrupt(&format!("block {} is too long", self.blocks)));
+            return Err(self.source.corruption_fault(&format!("block {} is too long", self.blocks)));
         }
-        let crc = u32::from_le_bytes(self.source.array::<CRC_BYTES>()?);
-        let bytes = self.source.take(length)?;
+        let crc = u32::from_le_bytes(self.source.read_array::<CRC_BYTES>()?);
+        let bytes = self.source.read_hashed(length)?;
         if crc != block_crc(self.blocks, &bytes) {
-            return Err(self.source.corrupt(&format!("the checksum of block {} does not match", self.blocks)));
+            return Err(self.source.corruption_fault(&format!("the checksum of block {} does not match", self.blocks)));
         }
         self.blocks += 1;
         self.payload_bytes += u64::try_from(length).unwrap_or(0);
         Ok(Some(bytes.into()))
     }
 
-    fn finish(&mut self) -> Result<(), Fault> {
-        let promised = self.source.take(COUNTS_BYTES)?;
-        if promised != counts(self.blocks, self.payload_bytes)[4..] {
-            return Err(self.source.corrupt("blocks are missing or too many"));
+    fn verify_trailer(&mut self) -> Result<(), Fault> {
+        let promised = self.source.read_hashed(COUNTS_BYTES)?;
+        if promised != encode_trailer_counts(self.blocks, self.payload_bytes)[4..] {
+            return Err(self.source.corruption_fault("blocks are missing or too many"));
         }
-        self.source.take(padding(self.source.position()))?;
+        self.source.read_hashed(trailer_padding_len(self.source.position()))?;
         let found: [u8; DIGEST_BYTES] = self.source.digest.clone().finalize().into();
-        if self.source.take_unhashed(DIGEST_BYTES)? != found {
-            return Err(self.source.corrupt("its digest does not match"));
+        if self.source.read_unhashed(DIGEST_BYTES)? != found {
+            return Err(self.source.corruption_fault("its digest does not match"));
         }
-        if self.source.left() != 0 {
-            return Err(self.source.corrupt("something follows its end"));
+        if self.source.remaining_bytes() != 0 {
+            return Err(self.source.corruption_fault("something follows its end"));
         }
         self.digest = Some(found);
         Ok(())
@@ -266,10 +277,10 @@ impl ReadAhead {
         &self.meta
     }
 
-    fn join(&mut self) -> Option<Fault> {
+    fn join_thread(&mut self) -> Option<Fault> {
         self.blocks = None;
         let panic = self.thread.take()?.join().err()?;
-        Some(Fault::Invariant(format!("reading a snapshot panicked: {}", panic_text(&*panic))))
+        Some(Fault::Invariant(format!("reading a snapshot panicked: {}", panic_message(&*panic))))
     }
 }
 
@@ -280,14 +291,14 @@ impl Iterator for ReadAhead {
         match self.blocks.as_ref()?.recv() {
             Ok(block) => Some(block),
             // A stream cut off by a panic must not look like a normal end.
-            Err(_) => self.join().map(Err),
+            Err(_) => self.join_thread().map(Err),
         }
     }
 }
 
 impl Drop for ReadAhead {
     fn drop(&mut self) {
-        drop(self.join());
+        drop(self.join_thread());
     }
 }
 
@@ -296,32 +307,32 @@ impl Drop for ReadAhead {
 #[derive(Debug)]
 pub struct SnapshotBytes {
     file: Arc<dyn DiskFile>,
-    what: String,
-    bytes: u64,
-    first_block: u64,
+    display_name: String,
+    file_bytes: u64,
+    first_block_offset: u64,
 }
 
 impl SnapshotBytes {
     #[must_use]
-    pub fn what(&self) -> &str {
-        &self.what
+    pub fn display_name(&self) -> &str {
+        &self.display_name
     }
 
     /// Returns the file's size.
     #[must_use]
-    pub fn bytes(&self) -> u64 {
-        self.bytes
+    pub fn file_bytes(&self) -> u64 {
+        self.file_bytes
     }
 
     /// Returns the offset of the first block's payload.
     #[must_use]
-    pub fn first_block(&self) -> u64 {
-        self.first_block
+    pub fn first_block_offset(&self) -> u64 {
+        self.first_block_offset
     }
 
     /// Returns the number of framing bytes between one block's payload and the next.
     #[must_use]
-    pub fn between_blocks(&self) -> u64 {
+    pub fn block_frame_bytes(&self) -> u64 {
         u64::try_from(FRAME_BYTES).unwrap_or(u64::MAX)
     }
 
@@ -331,8 +342,8 @@ impl SnapshotBytes {
     /// `Fault::Io` if the file cannot be read, `Fault::Corrupt` if it ends too early.
     pub fn read(&self, out: &mut [u8], place: u64) -> Result<(), Fault> {
         let filled = read_fully(&*self.file, out, place);
-        let filled = filled.map_err(|error| Fault::io(format!("read {}", self.what), &error))?;
-        if filled < out.len() { Err(Fault::corrupt(self.what.as_str(), "it ends early")) } else { Ok(()) }
+        let filled = filled.map_err(|error| Fault::io(format!("read {}", self.display_name), &error))?;
+        if filled < out.len() { Err(Fault::corrupt(self.display_name.as_str(), "it ends early")) } else { Ok(()) }
     }
 }
 
@@ -343,11 +354,11 @@ pub struct RawSnapshot {
     offset: u64,
     length: u64,
     /// Set if the file is temporary. It is then removed when this is dropped.
-    _temporary: Option<Temporary>,
+    _temporary: Option<TemporaryFile>,
 }
 
 impl RawSnapshot {
-    pub(super) fn keeping(file: Arc<dyn DiskFile>, temporary: Temporary) -> Result<Self, Fault> {
+    pub(super) fn from_temporary(file: Arc<dyn DiskFile>, temporary: TemporaryFile) -> Result<Self, Fault> {
         Ok(Self { _temporary: Some(temporary), ..Self::open(file)? })
     }
 

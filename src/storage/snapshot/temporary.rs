@@ -2,7 +2,7 @@
 
 use super::{Inner, SnapshotMeta, SnapshotSummary};
 use crate::model::Fault;
-use crate::storage::disk::{DiskFile, PART_BYTES};
+use crate::storage::disk::{DiskFile, SYNC_STEP_BYTES};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,27 +16,27 @@ fn flush_before_publishing(file: &dyn DiskFile) -> Result<(), Fault> {
 
 /// A file under a temporary name, removed unless it was published.
 #[derive(Debug)]
-pub(super) struct Temporary {
+pub(super) struct TemporaryFile {
     pub(super) inner: Arc<Inner>,
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn DiskFile>,
     offset: u64,
     /// The file is synced at least up to this offset.
-    flushed: u64,
+    synced_offset: u64,
     buffer: Vec<u8>,
     published: AtomicBool,
 }
 
-impl Temporary {
+impl TemporaryFile {
     pub(super) fn create(inner: Arc<Inner>) -> Result<Self, Fault> {
-        let path = inner.temporary_path();
+        let path = inner.next_temporary_path();
         let file = inner.disk.create(&path).map_err(|error| Fault::io("create a snapshot", &error))?;
         Ok(Self {
             inner,
             path,
             file,
             offset: 0,
-            flushed: 0,
+            synced_offset: 0,
             buffer: Vec::with_capacity(BUFFER_BYTES),
             published: AtomicBool::new(false),
         })
@@ -44,10 +44,10 @@ impl Temporary {
 
     pub(super) fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         if self.buffer.len() + bytes.len() > BUFFER_BYTES {
-            self.drain()?;
+            self.write_buffer_to_file()?;
         }
         if bytes.len() >= BUFFER_BYTES {
-            return self.write_out(bytes);
+            return self.write_unbuffered(bytes);
         }
         self.buffer.extend_from_slice(bytes);
         Ok(())
@@ -58,33 +58,33 @@ impl Temporary {
         self.offset + u64::try_from(self.buffer.len()).unwrap_or(u64::MAX)
     }
 
-    pub(super) fn drain(&mut self) -> Result<(), Fault> {
+    pub(super) fn write_buffer_to_file(&mut self) -> Result<(), Fault> {
         let buffer = std::mem::take(&mut self.buffer);
-        self.write_out(&buffer)?;
+        self.write_unbuffered(&buffer)?;
         self.buffer = buffer;
         self.buffer.clear();
         Ok(())
     }
 
-    fn write_out(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+    fn write_unbuffered(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         self.file.write_at(bytes, self.offset).map_err(|error| Fault::io("write a snapshot", &error))?;
         self.offset += u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-        if self.offset - self.flushed < PART_BYTES {
+        if self.offset - self.synced_offset < SYNC_STEP_BYTES {
             return Ok(());
         }
         // Sync in parts. The log is on the same disk, and its syncs would otherwise wait for the whole large file.
-        self.flushed = self.offset;
-        let synced = (self.inner.courtesy.take_turns)(&|| self.file.sync_data());
+        self.synced_offset = self.offset;
+        let synced = (self.inner.yield_hooks.take_turns)(&|| self.file.sync_data());
         synced.map_err(|error| Fault::io("write out a snapshot", &error))
     }
 
-    pub(super) fn flush(&mut self) -> Result<(), Fault> {
-        self.drain()?;
+    pub(super) fn flush_and_sync(&mut self) -> Result<(), Fault> {
+        self.write_buffer_to_file()?;
         flush_before_publishing(&*self.file)
     }
 
-    pub(super) fn stage(&self, digest: &[u8; 32]) -> Result<(), Fault> {
-        self.inner.stage(&self.path, &self.file, digest)?;
+    pub(super) fn stage_as_backup(&self, digest: &[u8; 32]) -> Result<(), Fault> {
+        self.inner.stage_backup(&self.path, &self.file, digest)?;
         self.published.store(true, Ordering::SeqCst);
         Ok(())
     }
@@ -96,7 +96,7 @@ impl Temporary {
     }
 }
 
-impl Drop for Temporary {
+impl Drop for TemporaryFile {
     fn drop(&mut self) {
         if !self.published.load(Ordering::SeqCst) {
             // Best effort: leftovers are removed at the next start. If the rename happened, the path is already gone.

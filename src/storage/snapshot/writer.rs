@@ -1,8 +1,8 @@
 //! Writes snapshot files: this member's own, block by block, or the raw bytes of another member's.
 
-use super::format::{counts, frame, header, padding};
-use super::reader::{RawSnapshot, SnapshotReader, verify};
-use super::temporary::Temporary;
+use super::format::{encode_block_frame, encode_header, encode_trailer_counts, trailer_padding_len};
+use super::reader::{RawSnapshot, SnapshotReader, verify_open_file};
+use super::temporary::TemporaryFile;
 use super::{Inner, SnapshotMeta, SnapshotSummary};
 use crate::model::Fault;
 use sha2::{Digest, Sha256};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// A snapshot being written.
 #[derive(Debug)]
 pub struct SnapshotWriter {
-    file: Temporary,
+    file: TemporaryFile,
     meta: SnapshotMeta,
     digest: Sha256,
     blocks: u64,
@@ -20,10 +20,10 @@ pub struct SnapshotWriter {
 
 impl SnapshotWriter {
     pub(super) fn begin(inner: Arc<Inner>, meta: SnapshotMeta) -> Result<Self, Fault> {
-        let header = header(&meta)?;
-        let file = Temporary::create(inner)?;
+        let header = encode_header(&meta)?;
+        let file = TemporaryFile::create(inner)?;
         let mut writer = Self { file, meta, digest: Sha256::new(), blocks: 0, payload_bytes: 0 };
-        writer.write(&header)?;
+        writer.write_hashed(&header)?;
         Ok(writer)
     }
 
@@ -32,9 +32,9 @@ impl SnapshotWriter {
     /// # Errors
     /// A fault if the disk fails or the block's size is out of range. The snapshot must then be abandoned.
     pub fn write_block(&mut self, bytes: &[u8]) -> Result<(), Fault> {
-        let frame = frame(self.blocks, bytes)?;
-        self.write(&frame)?;
-        self.write(bytes)?;
+        let frame = encode_block_frame(self.blocks, bytes)?;
+        self.write_hashed(&frame)?;
+        self.write_hashed(bytes)?;
         self.blocks += 1;
         self.payload_bytes += u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         Ok(())
@@ -45,8 +45,8 @@ impl SnapshotWriter {
     /// # Errors
     /// A fault if the disk fails, or if the file reads back differently than it was written.
     pub fn finish(mut self) -> Result<SnapshotSummary, Fault> {
-        let digest = self.end()?;
-        self.file.flush()?;
+        let digest = self.write_trailer()?;
+        self.file.flush_and_sync()?;
         let summary = self.file.publish(&self.meta)?;
         if summary.digest != digest {
             return Err(Fault::corrupt("the snapshot just written", "another one was read back"));
@@ -58,23 +58,23 @@ impl SnapshotWriter {
     ///
     /// # Errors
     /// A disk fault.
-    pub fn finish_apart(mut self) -> Result<RawSnapshot, Fault> {
-        self.end()?;
-        self.file.drain()?;
-        RawSnapshot::keeping(Arc::clone(&self.file.file), self.file)
+    pub fn finish_without_publishing(mut self) -> Result<RawSnapshot, Fault> {
+        self.write_trailer()?;
+        self.file.write_buffer_to_file()?;
+        RawSnapshot::from_temporary(Arc::clone(&self.file.file), self.file)
     }
 
-    fn end(&mut self) -> Result<[u8; 32], Fault> {
-        let counts = counts(self.blocks, self.payload_bytes);
-        self.write(&counts)?;
-        let padding = padding(self.file.position());
-        self.write(&vec![0; padding])?;
+    fn write_trailer(&mut self) -> Result<[u8; 32], Fault> {
+        let counts = encode_trailer_counts(self.blocks, self.payload_bytes);
+        self.write_hashed(&counts)?;
+        let padding = trailer_padding_len(self.file.position());
+        self.write_hashed(&vec![0; padding])?;
         let digest: [u8; 32] = self.digest.finalize_reset().into();
         self.file.write(&digest)?;
         Ok(digest)
     }
 
-    fn write(&mut self, bytes: &[u8]) -> Result<(), Fault> {
+    fn write_hashed(&mut self, bytes: &[u8]) -> Result<(), Fault> {
         self.digest.update(bytes);
         self.file.write(bytes)
     }
@@ -83,12 +83,12 @@ impl SnapshotWriter {
 /// A snapshot file that is being received, in chunks of any size.
 #[derive(Debug)]
 pub struct SnapshotImport {
-    file: Temporary,
+    file: TemporaryFile,
 }
 
 impl SnapshotImport {
     pub(super) fn begin(inner: Arc<Inner>) -> Result<Self, Fault> {
-        Ok(Self { file: Temporary::create(inner)? })
+        Ok(Self { file: TemporaryFile::create(inner)? })
     }
 
     /// Appends the next chunk.
@@ -105,8 +105,12 @@ impl SnapshotImport {
     /// `Fault::Corrupt` if the bytes are not an intact snapshot, which is the sender's fault and not this disk's.
     /// `Fault::Io` if the disk fails.
     pub fn verify(mut self) -> Result<VerifiedImport, Fault> {
-        self.file.flush()?;
-        let summary = verify(&self.file.file, self.file.path.display().to_string(), self.file.inner.courtesy.give_way)?;
+        self.file.flush_and_sync()?;
+        let summary = verify_open_file(
+            &self.file.file,
+            self.file.path.display().to_string(),
+            self.file.inner.yield_hooks.give_way,
+        )?;
         Ok(VerifiedImport { file: self.file, summary })
     }
 }
@@ -114,7 +118,7 @@ impl SnapshotImport {
 /// A verified snapshot from elsewhere. It is not published yet, so that the caller can check its metadata first.
 #[derive(Debug)]
 pub struct VerifiedImport {
-    file: Temporary,
+    file: TemporaryFile,
     summary: SnapshotSummary,
 }
 
@@ -129,7 +133,7 @@ impl VerifiedImport {
     /// # Errors
     /// A disk fault.
     pub fn read(&self) -> Result<SnapshotReader, Fault> {
-        SnapshotReader::new(&self.file.file, self.file.path.display().to_string(), self.file.inner.courtesy.give_way)
+        SnapshotReader::new(&self.file.file, self.file.path.display().to_string(), self.file.inner.yield_hooks.give_way)
     }
 
     /// Keeps the file as a staged backup in the snapshot directory, named by its digest.
@@ -137,7 +141,7 @@ impl VerifiedImport {
     /// # Errors
     /// A disk fault.
     pub fn stage(&self) -> Result<(), Fault> {
-        self.file.stage(&self.summary.digest)
+        self.file.stage_as_backup(&self.summary.digest)
     }
 
     /// Publishes the file as this member's newest snapshot.

@@ -25,24 +25,24 @@ pub enum Missing {
     Entries { from: u64 },
 }
 
-const WHAT_TO_DO: &str = "Nothing was changed. Don't edit or delete files of the log. If other members hold the data, \
+const RECOVERY_ADVICE: &str = "Nothing was changed. Don't edit or delete files of the log. If other members hold the data, \
      remove this member from the cluster and add it again with an empty data directory under a new identity; a sole \
      member is restored from a backup, or with `tenure recover`, which gives up what can't be read";
 
 #[derive(Debug, Clone, Error)]
 pub enum WalError {
-    #[error("the log file {} is damaged at byte {offset}: {later}, so this is no torn write. {WHAT_TO_DO}", file_name(*segment))]
+    #[error("the log file {} is damaged at byte {offset}: {later}, so this is no torn write. {RECOVERY_ADVICE}", file_name(*segment))]
     DamagedMiddle { segment: u32, offset: u32, later: Damage },
-    #[error("the header of the log file {} is damaged. {WHAT_TO_DO}", file_name(*segment))]
+    #[error("the header of the log file {} is damaged. {RECOVERY_ADVICE}", file_name(*segment))]
     DamagedHeader { segment: u32 },
     #[error(
-        "the log file {} is {actual} bytes long, {expected} were allocated: it was cut. {WHAT_TO_DO}",
+        "the log file {} is {actual} bytes long, {expected} were allocated: it was cut. {RECOVERY_ADVICE}",
         file_name(*segment)
     )]
     Truncated { segment: u32, expected: u64, actual: u64 },
-    #[error("a log file before {} is missing: {missing}. {WHAT_TO_DO}", file_name(*before))]
+    #[error("a log file before {} is missing: {missing}. {RECOVERY_ADVICE}", file_name(*before))]
     MissingSegment { before: u32, missing: Missing },
-    #[error("the log file {} says it is {}: it was renamed or copied. {WHAT_TO_DO}", file_name(*segment), file_name(*header))]
+    #[error("the log file {} says it is {}: it was renamed or copied. {RECOVERY_ADVICE}", file_name(*segment), file_name(*header))]
     Misnamed { segment: u32, header: u32 },
     #[error(
         "the log file {} has format version {version}, this release reads only version 1. Start the release that wrote it",
@@ -50,11 +50,11 @@ pub enum WalError {
     )]
     ForeignVersion { segment: u32, version: u32 },
     #[error(
-        "the log file {} has entry {found} at byte {offset} where {expected} belongs. {WHAT_TO_DO}",
+        "the log file {} has entry {found} at byte {offset} where {expected} belongs. {RECOVERY_ADVICE}",
         file_name(*segment)
     )]
     Gap { segment: u32, offset: u32, expected: u64, found: u64 },
-    #[error("the log file {} contradicts itself at byte {offset}: {detail}. {WHAT_TO_DO}", file_name(*segment))]
+    #[error("the log file {} contradicts itself at byte {offset}: {detail}. {RECOVERY_ADVICE}", file_name(*segment))]
     Inconsistent { segment: u32, offset: u32, detail: &'static str },
     #[error(transparent)]
     Io(#[from] Fault),

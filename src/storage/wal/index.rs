@@ -15,7 +15,7 @@ pub(super) struct Position {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Slot {
+pub(super) struct EntryLocation {
     pub at: Position,
     pub len: u32,
 }
@@ -28,16 +28,16 @@ pub(super) struct LogIndex {
     purged: Option<(u64, Bytes)>,
     /// The index that the next entry must have. `None` allows any index, before the first entry of a log that was never
     /// purged.
-    next: Option<u64>,
+    next_index: Option<u64>,
     /// During recovery, the number of live entries whose segments are gone. They are the oldest entries.
-    absent: u64,
-    slots: VecDeque<Slot>,
+    missing_entries: u64,
+    locations: VecDeque<EntryLocation>,
     /// The payloads of the newest entries. Never longer than `slots`.
     cache: VecDeque<Bytes>,
     cache_bytes: usize,
 }
 
-fn cost(bytes: &Bytes) -> usize {
+fn cache_cost_bytes(bytes: &Bytes) -> usize {
     bytes.len() + ENTRY_OVERHEAD_BYTES
 }
 
@@ -46,63 +46,63 @@ impl LogIndex {
     pub(super) fn from_checkpoint(checkpoint: &Checkpoint) -> Self {
         Self {
             purged: checkpoint.purged.clone(),
-            next: checkpoint.live.map(|(_, next)| next),
-            absent: checkpoint.live.map_or(0, |(first, next)| next - first),
+            next_index: checkpoint.live.map(|(_, next)| next),
+            missing_entries: checkpoint.live.map_or(0, |(first, next)| next - first),
             ..Self::default()
         }
     }
 
-    pub(super) fn purged(&self) -> Option<&(u64, Bytes)> {
+    pub(super) fn last_purge(&self) -> Option<&(u64, Bytes)> {
         self.purged.as_ref()
     }
 
-    pub(super) fn next(&self) -> Option<u64> {
-        self.next
+    pub(super) fn next_index(&self) -> Option<u64> {
+        self.next_index
     }
 
-    pub(super) fn absent(&self) -> u64 {
-        self.absent
+    pub(super) fn missing_entry_count(&self) -> u64 {
+        self.missing_entries
     }
 
-    fn first_slot(&self) -> Option<u64> {
-        Some(self.next? - self.slots.len() as u64)
+    fn first_located_index(&self) -> Option<u64> {
+        Some(self.next_index? - self.locations.len() as u64)
     }
 
     /// Returns the first live index, or the next index if the log is empty. `None` if any index may come first.
-    pub(super) fn first(&self) -> Option<u64> {
-        Some(self.first_slot()? - self.absent)
+    pub(super) fn first_index(&self) -> Option<u64> {
+        Some(self.first_located_index()? - self.missing_entries)
     }
 
-    pub(super) fn last(&self) -> Option<u64> {
-        if self.slots.is_empty() && self.absent == 0 { None } else { self.next?.checked_sub(1) }
+    pub(super) fn last_index(&self) -> Option<u64> {
+        if self.locations.is_empty() && self.missing_entries == 0 { None } else { self.next_index?.checked_sub(1) }
     }
 
-    pub(super) fn live(&self) -> Option<(u64, u64)> {
-        Some((self.first()?, self.next?))
+    pub(super) fn live_range(&self) -> Option<(u64, u64)> {
+        Some((self.first_index()?, self.next_index?))
     }
 
     /// Adds an entry. The caller must have checked that `index` comes next.
-    pub(super) fn push(&mut self, index: u64, slot: Slot, bytes: Bytes) {
-        debug_assert!(self.next.is_none_or(|next| next == index));
-        self.next = Some(index + 1);
-        self.slots.push_back(slot);
-        self.cache_bytes += cost(&bytes);
+    pub(super) fn push(&mut self, index: u64, slot: EntryLocation, bytes: Bytes) {
+        debug_assert!(self.next_index.is_none_or(|next| next == index));
+        self.next_index = Some(index + 1);
+        self.locations.push_back(slot);
+        self.cache_bytes += cache_cost_bytes(&bytes);
         self.cache.push_back(bytes);
     }
 
     /// Drops entries from `from` on.
     pub(super) fn truncate(&mut self, from: u64) {
-        let (Some(next), Some(first)) = (self.next, self.first()) else { return };
+        let (Some(next), Some(first)) = (self.next_index, self.first_index()) else { return };
         let from = from.max(first);
         let mut left = next.saturating_sub(from);
-        while left > 0 && self.slots.pop_back().is_some() {
+        while left > 0 && self.locations.pop_back().is_some() {
             if let Some(bytes) = self.cache.pop_back() {
-                self.cache_bytes -= cost(&bytes);
+                self.cache_bytes -= cache_cost_bytes(&bytes);
             }
             left -= 1;
         }
-        self.absent -= left;
-        self.next = Some(from.min(next));
+        self.missing_entries -= left;
+        self.next_index = Some(from.min(next));
     }
 
     /// Drops entries up to and including `upto`, which must be below `u64::MAX`.
@@ -111,40 +111,40 @@ impl LogIndex {
             return;
         }
         self.purged = Some((upto, position));
-        match self.next {
+        match self.next_index {
             Some(next) if next > upto => {
-                let mut left = (upto + 1).saturating_sub(self.first().unwrap_or(next));
-                let absent = self.absent.min(left);
-                self.absent -= absent;
+                let mut left = (upto + 1).saturating_sub(self.first_index().unwrap_or(next));
+                let absent = self.missing_entries.min(left);
+                self.missing_entries -= absent;
                 left -= absent;
-                while left > 0 && self.slots.pop_front().is_some() {
-                    if self.cache.len() > self.slots.len() {
+                while left > 0 && self.locations.pop_front().is_some() {
+                    if self.cache.len() > self.locations.len() {
                         self.drop_oldest_cached();
                     }
                     left -= 1;
                 }
             }
             _ => {
-                self.slots.clear();
+                self.locations.clear();
                 self.cache.clear();
                 self.cache_bytes = 0;
-                self.absent = 0;
-                self.next = Some(upto + 1);
+                self.missing_entries = 0;
+                self.next_index = Some(upto + 1);
             }
         }
     }
 
     fn drop_oldest_cached(&mut self) {
         if let Some(bytes) = self.cache.pop_front() {
-            self.cache_bytes -= cost(&bytes);
+            self.cache_bytes -= cache_cost_bytes(&bytes);
         }
     }
 
     /// Evicts the oldest cached entries until the cache fits `budget`. Only entries before `written` are evicted.
-    pub(super) fn evict(&mut self, written: Position, budget: usize) {
+    pub(super) fn evict_cached(&mut self, written: Position, budget: usize) {
         while self.cache_bytes > budget {
-            let oldest = self.slots.len() - self.cache.len();
-            if self.slots.get(oldest).is_none_or(|slot| slot.at >= written) {
+            let oldest = self.locations.len() - self.cache.len();
+            if self.locations.get(oldest).is_none_or(|slot| slot.at >= written) {
                 return;
             }
             self.drop_oldest_cached();
@@ -153,16 +153,16 @@ impl LogIndex {
 
     /// Returns the segment of the oldest entry.
     pub(super) fn oldest_segment(&self) -> Option<u32> {
-        self.slots.front().map(|slot| slot.at.segment)
+        self.locations.front().map(|slot| slot.at.segment)
     }
 
-    pub(super) fn slot(&self, index: u64) -> Option<Slot> {
-        let at = usize::try_from(index.checked_sub(self.first_slot()?)?).ok()?;
-        self.slots.get(at).copied()
+    pub(super) fn entry_location(&self, index: u64) -> Option<EntryLocation> {
+        let at = usize::try_from(index.checked_sub(self.first_located_index()?)?).ok()?;
+        self.locations.get(at).copied()
     }
 
-    pub(super) fn cached(&self, index: u64) -> Option<&Bytes> {
-        let first_cached = self.next? - self.cache.len() as u64;
+    pub(super) fn cached_payload(&self, index: u64) -> Option<&Bytes> {
+        let first_cached = self.next_index? - self.cache.len() as u64;
         self.cache.get(usize::try_from(index.checked_sub(first_cached)?).ok()?)
     }
 }
@@ -171,55 +171,55 @@ impl LogIndex {
 mod tests {
     use super::*;
 
-    fn at(offset: u32) -> Slot {
-        Slot { at: Position { segment: 1, offset }, len: 1 }
+    fn location_at_offset(offset: u32) -> EntryLocation {
+        EntryLocation { at: Position { segment: 1, offset }, len: 1 }
     }
 
-    fn filled(range: std::ops::Range<u64>) -> LogIndex {
+    fn index_with_entries(range: std::ops::Range<u64>) -> LogIndex {
         let mut index = LogIndex::default();
         for i in range {
-            index.push(i, at(u32::try_from(i).unwrap() * 10), Bytes::from(vec![b'x'; 36]));
+            index.push(i, location_at_offset(u32::try_from(i).unwrap() * 10), Bytes::from(vec![b'x'; 36]));
         }
         index
     }
 
     #[test]
-    fn truncate_and_purge_keep_slots_and_cache_in_step() {
-        let mut index = filled(5..20);
-        index.evict(Position { segment: 1, offset: 100 }, 0);
-        assert!(index.cached(9).is_none() && index.cached(10).is_some(), "what is not written stays");
+    fn truncate_and_purge_keep_locations_and_cache_consistent() {
+        let mut index = index_with_entries(5..20);
+        index.evict_cached(Position { segment: 1, offset: 100 }, 0);
+        assert!(index.cached_payload(9).is_none() && index.cached_payload(10).is_some(), "what is not written stays");
         index.purge(12, Bytes::new());
-        assert_eq!((index.first(), index.last()), (Some(13), Some(19)));
-        assert_eq!(index.slot(13), Some(at(130)));
-        assert!(index.slot(12).is_none() && index.cached(12).is_none());
+        assert_eq!((index.first_index(), index.last_index()), (Some(13), Some(19)));
+        assert_eq!(index.entry_location(13), Some(location_at_offset(130)));
+        assert!(index.entry_location(12).is_none() && index.cached_payload(12).is_none());
         index.truncate(15);
-        assert_eq!(index.last(), Some(14));
-        assert!(index.cached(14).is_some() && index.cached(15).is_none());
+        assert_eq!(index.last_index(), Some(14));
+        assert!(index.cached_payload(14).is_some() && index.cached_payload(15).is_none());
         assert_eq!(index.cache_bytes, 200);
         index.truncate(0);
-        assert_eq!((index.first(), index.last(), index.cache_bytes), (Some(13), None, 0));
+        assert_eq!((index.first_index(), index.last_index(), index.cache_bytes), (Some(13), None, 0));
     }
 
     #[test]
     fn a_purge_beyond_the_end_moves_the_start() {
-        let mut index = filled(0..3);
+        let mut index = index_with_entries(0..3);
         index.purge(10, Bytes::from_static(b"p"));
-        assert_eq!((index.first(), index.last(), index.next()), (Some(11), None, Some(11)));
+        assert_eq!((index.first_index(), index.last_index(), index.next_index()), (Some(11), None, Some(11)));
         index.purge(4, Bytes::new());
-        assert_eq!(index.purged(), Some(&(10, Bytes::from_static(b"p"))), "purging never goes back");
+        assert_eq!(index.last_purge(), Some(&(10, Bytes::from_static(b"p"))), "purging never goes back");
     }
 
     #[test]
-    fn absent_entries_go_by_purge_or_truncate() {
+    fn missing_entries_are_removed_by_purge_or_truncate() {
         let checkpoint = Checkpoint { live: Some((5, 10)), ..Checkpoint::default() };
         let mut index = LogIndex::from_checkpoint(&checkpoint);
-        index.push(10, at(0), Bytes::new());
-        assert_eq!((index.first(), index.absent()), (Some(5), 5));
+        index.push(10, location_at_offset(0), Bytes::new());
+        assert_eq!((index.first_index(), index.missing_entry_count()), (Some(5), 5));
         index.purge(6, Bytes::new());
-        assert_eq!((index.first(), index.absent()), (Some(7), 3));
+        assert_eq!((index.first_index(), index.missing_entry_count()), (Some(7), 3));
         index.truncate(8);
-        assert_eq!((index.first(), index.last(), index.absent()), (Some(7), Some(7), 1));
+        assert_eq!((index.first_index(), index.last_index(), index.missing_entry_count()), (Some(7), Some(7), 1));
         index.purge(7, Bytes::new());
-        assert_eq!((index.absent(), index.next()), (0, Some(8)));
+        assert_eq!((index.missing_entry_count(), index.next_index()), (0, Some(8)));
     }
 }

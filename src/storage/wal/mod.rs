@@ -24,6 +24,8 @@ mod error;
 mod open;
 mod read;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::storage_wal::*;
 pub use error::{Damage, Missing, WalError};
 pub use recover::fuzz_recover;
 
@@ -32,7 +34,7 @@ use super::mutant::Mutant;
 use crate::model::{Fault, limits};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
-use state::{Life, State};
+use state::{Lifecycle, State};
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -49,7 +51,7 @@ pub struct WalEntry {
 
 /// A completion callback. It is called once, on the writer's thread, when its operation is durable or has failed. It
 /// must be quick, must not block, and must not wait for the log.
-pub type Done = Box<dyn FnOnce(Result<(), Fault>) + Send>;
+pub type CompletionCallback = Box<dyn FnOnce(Result<(), Fault>) + Send>;
 
 /// Ends the process. Called once, before any callback gets its error.
 pub type Fatal = Arc<dyn Fn(&Fault) + Send + Sync>;
@@ -67,16 +69,16 @@ pub trait Observer: fmt::Debug + Send + Sync {
 
 /// An observer that does nothing.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Unobserved;
+pub struct NoopObserver;
 
-impl Observer for Unobserved {}
+impl Observer for NoopObserver {}
 
 /// How the writer is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Threading {
     /// On its own thread.
     Own,
-    /// Only inside `Wal::pump`. This is for simulation, where the grouping of writes must not depend on timing.
+    /// Only inside `Wal::run_writer_inline`. This is for simulation, where the grouping of writes must not depend on timing.
     Pumped,
 }
 
@@ -108,7 +110,7 @@ impl WalOptions {
             queue_bytes: limits::WAL_QUEUE_BYTES_MAX,
             idle_mark: Some(Duration::from_millis(limits::WAL_IDLE_MARK_MS)),
             threading: Threading::Own,
-            observer: Arc::new(Unobserved),
+            observer: Arc::new(NoopObserver),
             fatal,
             mutant: super::mutant::active(),
         }
@@ -120,13 +122,13 @@ impl WalOptions {
     }
 
     #[cfg(any(test, debug_assertions))]
-    fn planted(&self) -> Option<Mutant> {
+    fn active_mutant(&self) -> Option<Mutant> {
         self.mutant
     }
 
     #[cfg(not(any(test, debug_assertions)))]
     #[expect(clippy::unused_self, reason = "the same call in both builds")]
-    const fn planted(&self) -> Option<Mutant> {
+    const fn active_mutant(&self) -> Option<Mutant> {
         None
     }
 }
@@ -159,19 +161,19 @@ pub struct Recovered {
 pub(crate) struct Shared {
     state: Mutex<State>,
     /// Wakes the writer when something was queued or the log is closing.
-    work: Condvar,
+    work_available: Condvar,
     /// Notified when the queue has shrunk or the log has failed.
-    room: Condvar,
+    room_available: Condvar,
 }
 
 impl Shared {
     /// Marks the log as failed. Calls `fatal` if this is the first fault, then fails all waiting callbacks.
-    fn fail(&self, fault: &Fault, fatal: &(dyn Fn(&Fault) + Send + Sync), mut waiting: Vec<Done>) {
+    fn mark_failed(&self, fault: &Fault, fatal: &(dyn Fn(&Fault) + Send + Sync), mut waiting: Vec<CompletionCallback>) {
         let first = {
             let mut state = self.state.lock();
-            let first = !matches!(state.life, Life::Failed(_));
+            let first = !matches!(state.life, Lifecycle::Failed(_));
             if first {
-                state.life = Life::Failed(fault.clone());
+                state.life = Lifecycle::Failed(fault.clone());
             }
             waiting.extend(std::mem::take(&mut state.pieces).into_iter().flat_map(|piece| piece.done));
             first
@@ -179,8 +181,8 @@ impl Shared {
         if first {
             fatal(fault);
         }
-        self.room.notify_all();
-        self.work.notify_all();
+        self.room_available.notify_all();
+        self.work_available.notify_all();
         for done in waiting {
             done(Err(fault.clone()));
         }
@@ -188,31 +190,31 @@ impl Shared {
 }
 
 #[derive(Debug)]
-enum Runner {
+enum WriterRunner {
     Thread(Mutex<Option<JoinHandle<()>>>),
     Pumped(Box<Mutex<Writer>>),
 }
 
 /// Closes the log when the last handle is dropped.
-struct Owner {
+struct WalInner {
     shared: Arc<Shared>,
-    runner: Runner,
+    runner: WriterRunner,
     options: WalOptions,
 }
 
 /// A cheap handle; clones share the log.
 #[derive(Clone)]
 pub struct Wal {
-    owner: Arc<Owner>,
+    inner: Arc<WalInner>,
 }
 
 impl fmt::Debug for Wal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Wal").field("dir", &self.owner.options.dir).finish_non_exhaustive()
+        f.debug_struct("Wal").field("dir", &self.inner.options.dir).finish_non_exhaustive()
     }
 }
 
-fn closed() -> Fault {
+fn closed_fault() -> Fault {
     Fault::Invariant("the log is closed".into())
 }
 
@@ -227,27 +229,27 @@ impl Wal {
 
     /// Returns whether so much is queued that `append` would wait.
     #[must_use]
-    pub fn is_full(&self) -> bool {
-        self.has_full(&self.owner.shared.state.lock())
+    pub fn is_queue_full(&self) -> bool {
+        self.has_full_queue(&self.inner.shared.state.lock())
     }
 
-    fn has_full(&self, state: &State) -> bool {
-        state.queued_bytes >= self.owner.options.queue_bytes
+    fn has_full_queue(&self, state: &State) -> bool {
+        state.queued_bytes >= self.inner.options.queue_bytes
     }
 
     /// Queues entries, which must follow the last one without a gap. They are readable when this returns. Blocks while
     /// the queue is full.
-    pub fn append(&self, entries: Vec<WalEntry>, done: Done) {
+    pub fn append(&self, entries: Vec<WalEntry>, done: CompletionCallback) {
         let crcs: Vec<u32> = entries.iter().map(|entry| record::payload_crc(&entry.bytes)).collect();
-        let mut state = self.owner.shared.state.lock();
-        if self.owner.options.threading == Threading::Own {
-            while self.has_full(&state) && matches!(state.life, Life::Open) {
-                self.owner.shared.room.wait(&mut state);
+        let mut state = self.inner.shared.state.lock();
+        if self.inner.options.threading == Threading::Own {
+            while self.has_full_queue(&state) && matches!(state.life, Lifecycle::Open) {
+                self.inner.shared.room_available.wait(&mut state);
             }
         }
         drop(state);
-        self.queue(done, |state| {
-            let mut next = state.index.next();
+        self.enqueue_change(done, |state| {
+            let mut next = state.index.next_index();
             for entry in &entries {
                 let too_long = entry.bytes.len() > limits::WAL_RECORD_BYTES_MAX;
                 if entry.index == u64::MAX || next.is_some_and(|next| next != entry.index) || too_long {
@@ -263,8 +265,8 @@ impl Wal {
         });
     }
 
-    pub fn save_vote(&self, vote: Bytes, done: Done) {
-        self.queue(done, |state| {
+    pub fn save_vote(&self, vote: Bytes, done: CompletionCallback) {
+        self.enqueue_change(done, |state| {
             state.save_vote(vote);
             Ok(())
         });
@@ -272,15 +274,15 @@ impl Wal {
 
     /// Saves the committed position with the next write. It never triggers a write itself.
     pub fn save_committed(&self, committed: Bytes) {
-        let mut state = self.owner.shared.state.lock();
+        let mut state = self.inner.shared.state.lock();
         state.committed_unsaved |= state.committed.as_ref() != Some(&committed);
         state.committed = Some(committed);
     }
 
     /// Drops all entries after `last`, or all entries if it is `None`.
-    pub fn truncate_after(&self, last: impl Into<Option<u64>>, done: Done) {
+    pub fn truncate_after(&self, last: impl Into<Option<u64>>, done: CompletionCallback) {
         let from = last.into().map_or(0, |last| last.saturating_add(1));
-        self.queue(done, |state| {
+        self.enqueue_change(done, |state| {
             state.truncate(from);
             Ok(())
         });
@@ -288,8 +290,8 @@ impl Wal {
 
     /// Drops entries up to and including `index`. If the log ends before that, the next entry must have `index + 1`.
     /// `position` is stored with the index. The purge point never moves backwards.
-    pub fn purge(&self, index: u64, position: Bytes, done: Done) {
-        self.queue(done, |state| {
+    pub fn purge(&self, index: u64, position: Bytes, done: CompletionCallback) {
+        self.enqueue_change(done, |state| {
             if index == u64::MAX {
                 return Err(Fault::Invariant("log: purge of the greatest index".into()));
             }
@@ -304,42 +306,42 @@ impl Wal {
     /// # Errors
     /// If the disk fails or returns different bytes than were written.
     pub fn read(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
-        read::read(&self.owner.shared, from, to, max_bytes)
+        read::read_entries(&self.inner.shared, from, to, max_bytes)
     }
 
     /// Returns the latest vote passed to `save_vote`.
     #[must_use]
     pub fn vote(&self) -> Option<Bytes> {
-        self.owner.shared.state.lock().vote.clone()
+        self.inner.shared.state.lock().vote.clone()
     }
 
     /// Returns the latest position passed to `save_committed`.
     #[must_use]
     pub fn committed(&self) -> Option<Bytes> {
-        self.owner.shared.state.lock().committed.clone()
+        self.inner.shared.state.lock().committed.clone()
     }
 
     /// Returns the index and position of the latest purge.
     #[must_use]
     pub fn purged(&self) -> Option<(u64, Bytes)> {
-        self.owner.shared.state.lock().index.purged().cloned()
+        self.inner.shared.state.lock().index.last_purge().cloned()
     }
 
     #[must_use]
     pub fn first_index(&self) -> Option<u64> {
-        let state = self.owner.shared.state.lock();
-        state.index.last().and(state.index.first())
+        let state = self.inner.shared.state.lock();
+        state.index.last_index().and(state.index.first_index())
     }
 
     #[must_use]
     pub fn last_index(&self) -> Option<u64> {
-        self.owner.shared.state.lock().index.last()
+        self.inner.shared.state.lock().index.last_index()
     }
 
     /// Returns how many bytes can be logged without allocating more disk space.
     #[must_use]
-    pub fn reserve_bytes(&self) -> u64 {
-        let state = self.owner.shared.state.lock();
+    pub fn preallocated_free_bytes(&self) -> u64 {
+        let state = self.inner.shared.state.lock();
         let left = u64::from(state.tail.limit.saturating_sub(state.tail.offset));
         left + if state.spare_ready { u64::from(state.segment_bytes) } else { 0 }
     }
@@ -347,38 +349,38 @@ impl Wal {
     /// Returns the approximate size of all segments, including reserved space.
     #[must_use]
     pub fn disk_bytes(&self) -> u64 {
-        let state = self.owner.shared.state.lock();
+        let state = self.inner.shared.state.lock();
         (state.files.len() as u64 + u64::from(state.spare_ready)) * u64::from(state.segment_bytes)
     }
 
     /// Runs the writer on this thread until the queue is empty. Does nothing without `Threading::Pumped`.
-    pub fn pump(&self) {
-        if let Runner::Pumped(writer) = &self.owner.runner {
-            writer.lock().pump();
+    pub fn run_writer_inline(&self) {
+        if let WriterRunner::Pumped(writer) = &self.inner.runner {
+            writer.lock().write_all_queued();
         }
     }
 
     /// Makes everything queued durable and stops the writer. Later calls fail.
     pub fn close(&self) {
-        self.owner.close();
+        self.inner.close();
     }
 
     /// Stops the writer without writing what is queued, to simulate a killed process.
-    pub fn abandon(&self) {
+    pub fn close_without_flushing(&self) {
         let fault = Fault::Invariant("the log was abandoned".into());
-        self.owner.shared.fail(&fault, &|_| {}, Vec::new());
-        self.owner.close();
+        self.inner.shared.mark_failed(&fault, &|_| {}, Vec::new());
+        self.inner.close();
     }
 
     /// Runs `change`, and calls `done` when it is durable. A call that breaks the log's rules is a bug in the caller,
     /// and ends the process like a disk failure.
-    fn queue(&self, done: Done, change: impl FnOnce(&mut State) -> Result<(), Fault>) {
-        let shared = &self.owner.shared;
+    fn enqueue_change(&self, done: CompletionCallback, change: impl FnOnce(&mut State) -> Result<(), Fault>) {
+        let shared = &self.inner.shared;
         let mut state = shared.state.lock();
         let refusal = match &state.life {
-            Life::Open => None,
-            Life::Closing => Some(closed()),
-            Life::Failed(fault) => Some(fault.clone()),
+            Lifecycle::Open => None,
+            Lifecycle::Closing => Some(closed_fault()),
+            Lifecycle::Failed(fault) => Some(fault.clone()),
         };
         if let Some(fault) = refusal {
             drop(state);
@@ -387,36 +389,36 @@ impl Wal {
         }
         if let Err(fault) = change(&mut state) {
             drop(state);
-            shared.fail(&fault, &*self.owner.options.fatal, vec![done]);
+            shared.mark_failed(&fault, &*self.inner.options.fatal, vec![done]);
             return;
         }
-        state.when_durable(done);
+        state.call_when_durable(done);
         let wake = state.writer_waits;
         drop(state);
         if wake {
-            shared.work.notify_one();
+            shared.work_available.notify_one();
         }
     }
 }
 
-impl Owner {
+impl WalInner {
     fn close(&self) {
         {
             let mut state = self.shared.state.lock();
-            if matches!(state.life, Life::Open) {
-                state.life = Life::Closing;
+            if matches!(state.life, Lifecycle::Open) {
+                state.life = Lifecycle::Closing;
             }
         }
-        self.shared.work.notify_one();
-        self.shared.room.notify_all();
+        self.shared.work_available.notify_one();
+        self.shared.room_available.notify_all();
         match &self.runner {
-            Runner::Pumped(writer) => {
+            WriterRunner::Pumped(writer) => {
                 // The lock is already held if a callback is closing the log.
                 if let Some(mut writer) = writer.try_lock() {
-                    writer.pump();
+                    writer.write_all_queued();
                 }
             }
-            Runner::Thread(thread) => {
+            WriterRunner::Thread(thread) => {
                 let thread = thread.lock().take();
                 // The last handle may be dropped in a callback, on the writer thread, which cannot join itself.
                 if let Some(thread) = thread
@@ -429,7 +431,7 @@ impl Owner {
     }
 }
 
-impl Drop for Owner {
+impl Drop for WalInner {
     fn drop(&mut self) {
         self.close();
     }

@@ -3,10 +3,10 @@
 //! Nothing is written until the whole log has been read and validated.
 
 use super::index::{LogIndex, Position};
-use super::recover::{Replay, SegmentEnd, data_end, decode_header};
-use super::state::{Life, OpenSegment, State, Tail};
+use super::recover::{Replay, SegmentEnd, decode_segment_header, find_nonzero_end};
+use super::state::{Lifecycle, OpenSegment, State, Tail};
 use super::writer::Writer;
-use super::{Missing, Owner, Recovered, Runner, Shared, Threading, Wal, WalError, WalOptions, segment};
+use super::{Missing, Recovered, Shared, Threading, Wal, WalError, WalInner, WalOptions, WriterRunner, segment};
 use crate::model::Fault;
 use crate::storage::disk::{Disk, DiskFile, read_fully};
 use crate::storage::mutant::Mutant;
@@ -22,34 +22,34 @@ pub(super) fn open(disk: Arc<dyn Disk>, options: WalOptions) -> Result<(Wal, Rec
         disk.sync_dir(parent).map_err(|error| io("sync the directory of", &error))?;
     }
     let names = disk.list(&options.dir).map_err(|error| io("list", &error))?;
-    let found: Vec<u32> = names.iter().filter_map(|name| segment::segment_of(name)).collect();
-    let log = Found::read(&*disk, &options, &found)?;
+    let found: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
+    let log = ReplayedLog::replay_segments(&*disk, &options, &found)?;
     for name in names.iter().filter(|name| *name == segment::SPARE_NAME || name.ends_with(segment::DROPPED_SUFFIX)) {
         disk.remove(&options.dir.join(name)).map_err(|error| io("remove what is left of segments of", &error))?;
     }
-    log.start(disk, options, &found)
+    log.start_wal(disk, options, &found)
 }
 
-const PIECE_BYTES: usize = 256 << 10;
+const READ_CHUNK_BYTES: usize = 256 << 10;
 
 /// A log that has been read and validated, but not yet modified.
-struct Found {
+struct ReplayedLog {
     replay: Replay,
     files: BTreeMap<u32, OpenSegment>,
     /// The last segment and its bytes, `None` for a new log.
-    last: Option<(u32, SegmentEnd, Vec<u8>)>,
+    last_segment: Option<(u32, SegmentEnd, Vec<u8>)>,
 }
 
 /// Reads the first `len` bytes of a file. Trailing zeros are not copied: most of a new segment is zeros, and they take
 /// no memory until they are written.
-fn read_file(file: &dyn DiskFile, len: u64) -> io::Result<Vec<u8>> {
+fn read_file_prefix(file: &dyn DiskFile, len: u64) -> io::Result<Vec<u8>> {
     let len = usize::try_from(len).map_err(io::Error::other)?;
-    let (mut bytes, mut piece) = (vec![0; len], vec![0; len.min(PIECE_BYTES)]);
+    let (mut bytes, mut piece) = (vec![0; len], vec![0; len.min(READ_CHUNK_BYTES)]);
     let mut filled = 0;
     while filled < len {
         let wanted = piece.len().min(len - filled);
         let read = read_fully(file, &mut piece[..wanted], filled as u64)?;
-        let written = data_end(&piece[..read], 0);
+        let written = find_nonzero_end(&piece[..read], 0);
         bytes[filled..filled + written].copy_from_slice(&piece[..written]);
         filled += read;
         if read < wanted {
@@ -62,16 +62,17 @@ fn read_file(file: &dyn DiskFile, len: u64) -> io::Result<Vec<u8>> {
 
 /// Returns the newest run of consecutive segment numbers. Older segments before a gap are leftovers of an interrupted
 /// purge, provided that the run turns out to be complete.
-fn newest_run(found: &[u32]) -> &[u32] {
+fn newest_consecutive_segments(found: &[u32]) -> &[u32] {
     let start = (1..found.len()).rev().find(|at| found[*at] != found[at - 1].wrapping_add(1)).unwrap_or(0);
     &found[start..]
 }
 
-impl Found {
-    fn read(disk: &dyn Disk, options: &WalOptions, found: &[u32]) -> Result<Self, WalError> {
-        let cut_damage = options.planted() == Some(Mutant::DamagedMiddleCut);
-        let mut log = Self { replay: Replay::new(options.cache_bytes, cut_damage), files: BTreeMap::new(), last: None };
-        let run = newest_run(found);
+impl ReplayedLog {
+    fn replay_segments(disk: &dyn Disk, options: &WalOptions, found: &[u32]) -> Result<Self, WalError> {
+        let cut_damage = options.active_mutant() == Some(Mutant::DamagedMiddleCut);
+        let mut log =
+            Self { replay: Replay::new(options.cache_bytes, cut_damage), files: BTreeMap::new(), last_segment: None };
+        let run = newest_consecutive_segments(found);
         let Some(oldest) = run.first().copied() else { return Ok(log) };
         let mut headers = Vec::with_capacity(run.len());
         for number in run {
@@ -81,12 +82,12 @@ impl Found {
         }
         for (at, number) in run.iter().enumerate() {
             // Keep only one segment's bytes in memory at a time.
-            log.last = None;
+            log.last_segment = None;
             let bytes = log.read_segment(*number)?;
-            let end = log.replay.segment(*number, &bytes, headers.get(at + 1))?;
-            log.last = Some((*number, end, bytes));
+            let end = log.replay.replay_segment(*number, &bytes, headers.get(at + 1))?;
+            log.last_segment = Some((*number, end, bytes));
         }
-        match log.replay.finish(oldest) {
+        match log.replay.check_no_entries_missing(oldest) {
             Err(WalError::MissingSegment { before, .. }) if run.len() < found.len() => {
                 Err(WalError::MissingSegment { before, missing: Missing::Between })
             }
@@ -101,29 +102,29 @@ impl Found {
         if len > u64::from(u32::MAX) {
             return Err(WalError::Inconsistent { segment: number, offset: 0, detail: "a file beyond 4 GiB" });
         }
-        Ok(read_file(&*open.file, len).map_err(|error| fault(&error))?)
+        Ok(read_file_prefix(&*open.file, len).map_err(|error| fault(&error))?)
     }
 
-    fn start(self, disk: Arc<dyn Disk>, options: WalOptions, found: &[u32]) -> Result<(Wal, Recovered), WalError> {
+    fn start_wal(self, disk: Arc<dyn Disk>, options: WalOptions, found: &[u32]) -> Result<(Wal, Recovered), WalError> {
         let index = self.replay.index;
         let mut recovered = Recovered {
             vote: self.replay.vote.clone(),
             committed: self.replay.committed.clone(),
-            purged: index.purged().cloned(),
-            first_index: index.last().and(index.first()),
-            last_index: index.last(),
+            purged: index.last_purge().cloned(),
+            first_index: index.last_index().and(index.first_index()),
+            last_index: index.last_index(),
             torn_bytes: 0,
         };
         let mut tail = Tail::default();
         let mut active = None;
         let mut marked = false;
-        if let Some((number, end, bytes)) = &self.last
+        if let Some((number, end, bytes)) = &self.last_segment
             && let Some(open) = self.files.get(number)
         {
             recovered.torn_bytes = u64::from(end.torn_end - end.offset);
             marked = end.marked && recovered.torn_bytes == 0;
             if !marked {
-                secure_end(&*disk, &options, &*open.file, end, bytes)?;
+                repair_and_sync_tail(&*disk, &options, &*open.file, end, bytes)?;
             }
             let SegmentEnd { offset, allocated: limit, seed, last_crc, .. } = *end;
             tail = Tail { segment: *number, offset, limit, seed, last_crc };
@@ -134,16 +135,20 @@ impl Found {
         if active.is_none() {
             state.begin_segment();
         }
-        let first_group = if marked { Vec::new() } else { state.take_mark() };
+        let first_group = if marked { Vec::new() } else { state.take_group_with_durable_mark() };
         state.marked = true;
         let needed = state.index.oldest_segment().unwrap_or(state.tail.segment);
-        let shared = Arc::new(Shared { state: Mutex::new(state), work: Condvar::new(), room: Condvar::new() });
+        let shared = Arc::new(Shared {
+            state: Mutex::new(state),
+            work_available: Condvar::new(),
+            room_available: Condvar::new(),
+        });
         let mut writer = Writer::new(shared.clone(), disk.clone(), options.clone(), active);
         finish_open(&mut writer, &shared, first_group)?;
-        remove_leftovers(&*disk, &options, newest_run(found), found)?;
-        writer.delete_before(needed)?;
+        remove_leftover_segments(&*disk, &options, newest_consecutive_segments(found), found)?;
+        writer.drop_segments_before(needed)?;
         let runner = start_writer(writer, options.threading)?;
-        Ok((Wal { owner: Arc::new(Owner { shared, runner, options }) }, recovered))
+        Ok((Wal { inner: Arc::new(WalInner { shared, runner, options }) }, recovered))
     }
 }
 
@@ -161,7 +166,7 @@ fn new_state(index: LogIndex, tail: Tail, options: &WalOptions, files: BTreeMap<
         marked: false,
         spare_ready: false,
         files,
-        life: Life::Open,
+        life: Lifecycle::Open,
         writer_waits: false,
         recycled: Vec::new(),
     }
@@ -175,8 +180,8 @@ fn open_segment(
     let name = segment::file_name(number);
     let fault = |error: &io::Error| Fault::io(format!("log: open {name}"), error);
     let file = disk.open(&options.dir.join(&name)).map_err(|error| fault(&error))?;
-    let head = read_file(&*file, segment::HEADER_BYTES as u64).map_err(|error| fault(&error))?;
-    let (header, seed) = decode_header(number, &head)?;
+    let head = read_file_prefix(&*file, segment::HEADER_BYTES as u64).map_err(|error| fault(&error))?;
+    let (header, seed) = decode_segment_header(number, &head)?;
     Ok((header, OpenSegment { file, seed }))
 }
 
@@ -184,7 +189,7 @@ fn open_segment(
 ///
 /// Bytes that are not proven durable are written again. After a failed sync in an earlier process, they may exist only
 /// as clean pages in the page cache, which a sync alone would not write.
-fn secure_end(
+fn repair_and_sync_tail(
     disk: &dyn Disk,
     options: &WalOptions,
     file: &dyn DiskFile,
@@ -201,18 +206,18 @@ fn secure_end(
 }
 
 /// Writes the first group and reserves the next segment before the log accepts calls. A failure here fails `open`.
-fn finish_open(writer: &mut Writer, shared: &Shared, group: Vec<super::state::Piece>) -> Result<(), Fault> {
+fn finish_open(writer: &mut Writer, shared: &Shared, group: Vec<super::state::SegmentWrite>) -> Result<(), Fault> {
     if !writer.write_group(group) {
         let state = shared.state.lock();
         return Err(match &state.life {
-            Life::Failed(fault) => fault.clone(),
-            Life::Open | Life::Closing => super::closed(),
+            Lifecycle::Failed(fault) => fault.clone(),
+            Lifecycle::Open | Lifecycle::Closing => super::closed_fault(),
         });
     }
-    writer.prepare_spare()
+    writer.ensure_spare_segment()
 }
 
-fn remove_leftovers(disk: &dyn Disk, options: &WalOptions, run: &[u32], found: &[u32]) -> Result<(), Fault> {
+fn remove_leftover_segments(disk: &dyn Disk, options: &WalOptions, run: &[u32], found: &[u32]) -> Result<(), Fault> {
     for number in found.iter().filter(|number| !run.contains(number)) {
         let path = options.dir.join(segment::file_name(*number));
         disk.remove(&path).map_err(|error| Fault::io(format!("log: remove {}", path.display()), &error))?;
@@ -220,13 +225,13 @@ fn remove_leftovers(disk: &dyn Disk, options: &WalOptions, run: &[u32], found: &
     Ok(())
 }
 
-fn start_writer(writer: Writer, threading: Threading) -> Result<Runner, Fault> {
+fn start_writer(writer: Writer, threading: Threading) -> Result<WriterRunner, Fault> {
     match threading {
-        Threading::Pumped => Ok(Runner::Pumped(Box::new(Mutex::new(writer)))),
+        Threading::Pumped => Ok(WriterRunner::Pumped(Box::new(Mutex::new(writer)))),
         Threading::Own => {
             let thread = std::thread::Builder::new().name("wal-writer".into()).spawn(|| writer.run());
             let thread = thread.map_err(|error| Fault::io("log: start the writer", &error))?;
-            Ok(Runner::Thread(Mutex::new(Some(thread))))
+            Ok(WriterRunner::Thread(Mutex::new(Some(thread))))
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Reads entries from the cache if possible, and otherwise from the segments, verifying their checksums.
 
-use super::index::Slot;
+use super::index::EntryLocation;
 use super::state::OpenSegment;
 use super::{Shared, WalEntry, record, segment};
 use crate::model::Fault;
@@ -11,48 +11,49 @@ use bytes::Bytes;
 const RUN_BYTES_MAX: u32 = 1 << 20;
 
 /// Adjacent records that are fetched with one read.
-struct Run {
+struct ReadBatch {
     first_index: u64,
     segment: u32,
     open: OpenSegment,
-    slots: Vec<Slot>,
+    slots: Vec<EntryLocation>,
 }
 
-fn end_of(slot: &Slot) -> u32 {
-    slot.at.offset.saturating_add(u32::try_from(record::footprint(slot.len as usize)).unwrap_or(u32::MAX))
+fn record_end_offset(slot: &EntryLocation) -> u32 {
+    slot.at.offset.saturating_add(u32::try_from(record::size_on_disk(slot.len as usize)).unwrap_or(u32::MAX))
 }
 
-pub(super) fn read(shared: &Shared, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
-    let (runs, cached) = plan(shared, from, to, max_bytes)?;
+pub(super) fn read_entries(shared: &Shared, from: u64, to: u64, max_bytes: usize) -> Result<Vec<WalEntry>, Fault> {
+    let (runs, cached) = plan_reads(shared, from, to, max_bytes)?;
     let mut entries = Vec::with_capacity(runs.iter().map(|run| run.slots.len()).sum::<usize>() + cached.len());
     for run in runs {
-        read_run(&run, &mut entries)?;
+        read_batch_from_disk(&run, &mut entries)?;
     }
     entries.extend(cached);
     Ok(entries)
 }
 
 /// Decides under the lock which entries to return, so that later changes cannot leave a gap in the result.
-fn plan(shared: &Shared, from: u64, to: u64, max_bytes: usize) -> Result<(Vec<Run>, Vec<WalEntry>), Fault> {
+fn plan_reads(shared: &Shared, from: u64, to: u64, max_bytes: usize) -> Result<(Vec<ReadBatch>, Vec<WalEntry>), Fault> {
     let state = shared.state.lock();
-    let Some((first, next)) = state.index.live() else { return Ok((Vec::new(), Vec::new())) };
-    let mut runs: Vec<Run> = Vec::new();
+    let Some((first, next)) = state.index.live_range() else { return Ok((Vec::new(), Vec::new())) };
+    let mut runs: Vec<ReadBatch> = Vec::new();
     let mut cached = Vec::new();
     let mut bytes = 0_usize;
     for index in from.max(first)..to.min(next) {
-        if let Some(found) = state.index.cached(index) {
+        if let Some(found) = state.index.cached_payload(index) {
             bytes += found.len();
             cached.push(WalEntry { index, bytes: found.clone() });
         } else {
-            let slot = state.index.slot(index).ok_or_else(|| Fault::Invariant(format!("log: no slot {index}")))?;
+            let slot =
+                state.index.entry_location(index).ok_or_else(|| Fault::Invariant(format!("log: no slot {index}")))?;
             bytes += slot.len as usize;
             match runs.last_mut() {
-                Some(run) if run.takes(&slot) => run.slots.push(slot),
+                Some(run) if run.can_include(&slot) => run.slots.push(slot),
                 _ => {
                     let segment = slot.at.segment;
                     let open = state.files.get(&segment).cloned();
                     let open = open.ok_or_else(|| Fault::Invariant(format!("log: segment {segment} is not open")))?;
-                    runs.push(Run { first_index: index, segment, open, slots: vec![slot] });
+                    runs.push(ReadBatch { first_index: index, segment, open, slots: vec![slot] });
                 }
             }
         }
@@ -63,17 +64,17 @@ fn plan(shared: &Shared, from: u64, to: u64, max_bytes: usize) -> Result<(Vec<Ru
     Ok((runs, cached))
 }
 
-impl Run {
-    fn takes(&self, slot: &Slot) -> bool {
+impl ReadBatch {
+    fn can_include(&self, slot: &EntryLocation) -> bool {
         let start = self.slots.first().map_or(0, |first| first.at.offset);
-        slot.at.segment == self.segment && end_of(slot).saturating_sub(start) <= RUN_BYTES_MAX
+        slot.at.segment == self.segment && record_end_offset(slot).saturating_sub(start) <= RUN_BYTES_MAX
     }
 }
 
-fn read_run(run: &Run, entries: &mut Vec<WalEntry>) -> Result<(), Fault> {
+fn read_batch_from_disk(run: &ReadBatch, entries: &mut Vec<WalEntry>) -> Result<(), Fault> {
     let (Some(first), Some(last)) = (run.slots.first(), run.slots.last()) else { return Ok(()) };
     let start = first.at.offset;
-    let mut buffer = vec![0; (end_of(last) - start) as usize];
+    let mut buffer = vec![0; (record_end_offset(last) - start) as usize];
     let name = segment::file_name(run.segment);
     let filled = read_fully(&*run.open.file, &mut buffer, u64::from(start));
     let filled = filled.map_err(|error| Fault::io(format!("log: read {name}"), &error))?;
@@ -84,7 +85,7 @@ fn read_run(run: &Run, entries: &mut Vec<WalEntry>) -> Result<(), Fault> {
     let buffer = Bytes::from(buffer);
     for (index, slot) in (run.first_index..).zip(&run.slots) {
         let within = (slot.at.offset - start) as usize;
-        let found = record::decode_whole(&buffer[within..], run.open.seed, slot.at.offset);
+        let found = record::decode_record(&buffer[within..], run.open.seed, slot.at.offset);
         let found = found.filter(|(header, _)| header.kind == record::Kind::Entry && header.index == index);
         let (_, payload) = found.ok_or_else(|| {
             Fault::corrupt(format!("log file {name}"), format!("entry {index} at byte {}", slot.at.offset))

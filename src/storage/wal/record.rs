@@ -27,7 +27,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    fn code(self) -> u8 {
+    fn to_code(self) -> u8 {
         match self {
             Self::Entry => 1,
             Self::Vote => 2,
@@ -39,7 +39,7 @@ impl Kind {
         }
     }
 
-    fn of(code: u8) -> Option<Self> {
+    fn from_code(code: u8) -> Option<Self> {
         Some(match code {
             1 => Self::Entry,
             2 => Self::Vote,
@@ -60,22 +60,22 @@ pub(super) struct Header {
     pub index: u64,
     pub group: u32,
     pub payload_crc: u32,
-    /// The header's own checksum; filled in by `push` and `decode`.
+    /// The header's own checksum; filled in by `encode_record` and `decode_header`.
     pub crc: u32,
 }
 
-fn padding(len: usize) -> usize {
+fn padding_len(len: usize) -> usize {
     len.wrapping_neg() % ALIGNMENT
 }
 
 /// Returns the size on disk of a record with a payload of `len` bytes.
-pub(super) fn footprint(len: usize) -> usize {
-    HEADER_BYTES + len + padding(len)
+pub(super) fn size_on_disk(len: usize) -> usize {
+    HEADER_BYTES + len + padding_len(len)
 }
 
 /// Returns the checksum of a payload including its padding.
 pub(super) fn payload_crc(payload: &[u8]) -> u32 {
-    crc32c_append(crc32c(payload), &[0; ALIGNMENT][..padding(payload.len())])
+    crc32c_append(crc32c(payload), &[0; ALIGNMENT][..padding_len(payload.len())])
 }
 
 fn header_crc(seed: u32, offset: u32, head: &[u8]) -> u32 {
@@ -83,11 +83,11 @@ fn header_crc(seed: u32, offset: u32, head: &[u8]) -> u32 {
 }
 
 /// Appends the record to `out`; returns the header's checksum.
-pub(super) fn push(out: &mut Vec<u8>, seed: u32, offset: u32, header: &Header, payload: &[u8]) -> u32 {
+pub(super) fn encode_record(out: &mut Vec<u8>, seed: u32, offset: u32, header: &Header, payload: &[u8]) -> u32 {
     let start = out.len();
-    out.reserve(footprint(payload.len()));
+    out.reserve(size_on_disk(payload.len()));
     out.put_u16_le(MAGIC);
-    out.put_u8(header.kind.code());
+    out.put_u8(header.kind.to_code());
     out.put_u8(0);
     out.put_u32_le(header.len);
     out.put_u64_le(header.index);
@@ -97,18 +97,18 @@ pub(super) fn push(out: &mut Vec<u8>, seed: u32, offset: u32, header: &Header, p
     let crc = header_crc(seed, offset, &out[start..]);
     out.put_u32_le(crc);
     out.put_slice(payload);
-    out.put_bytes(0, padding(payload.len()));
+    out.put_bytes(0, padding_len(payload.len()));
     crc
 }
 
 /// Decodes the header at the start of `bytes`, if it is valid for this segment and `offset`.
-pub(super) fn decode(bytes: &[u8], seed: u32, offset: u32) -> Option<Header> {
+pub(super) fn decode_header(bytes: &[u8], seed: u32, offset: u32) -> Option<Header> {
     let head = bytes.get(..HEADER_BYTES)?;
     let mut fields = head;
     if fields.get_u16_le() != MAGIC {
         return None;
     }
-    let kind = Kind::of(fields.get_u8())?;
+    let kind = Kind::from_code(fields.get_u8())?;
     let reserved = fields.get_u8();
     let len = fields.get_u32_le();
     let index = fields.get_u64_le();
@@ -123,10 +123,10 @@ pub(super) fn decode(bytes: &[u8], seed: u32, offset: u32) -> Option<Header> {
 }
 
 /// Decodes the header and payload at the start of `bytes`, if both are valid.
-pub(super) fn decode_whole(bytes: &[u8], seed: u32, offset: u32) -> Option<(Header, &[u8])> {
-    let header = decode(bytes, seed, offset)?;
+pub(super) fn decode_record(bytes: &[u8], seed: u32, offset: u32) -> Option<(Header, &[u8])> {
+    let header = decode_header(bytes, seed, offset)?;
     let len = usize::try_from(header.len).ok()?;
-    let end = HEADER_BYTES.checked_add(len)?.checked_add(padding(len))?;
+    let end = HEADER_BYTES.checked_add(len)?.checked_add(padding_len(len))?;
     let body = bytes.get(HEADER_BYTES..end)?;
     (crc32c(body) == header.payload_crc).then(|| (header, &body[..len]))
 }
@@ -198,41 +198,41 @@ impl Checkpoint {
 mod tests {
     use super::*;
 
-    fn record(payload: &[u8]) -> (Vec<u8>, Header) {
+    fn encode_sample_record(payload: &[u8]) -> (Vec<u8>, Header) {
         let len = u32::try_from(payload.len()).unwrap();
         let mut header =
             Header { kind: Kind::Entry, len, index: 9, group: 64, payload_crc: payload_crc(payload), crc: 0 };
         let mut out = Vec::new();
-        header.crc = push(&mut out, 77, 128, &header, payload);
+        header.crc = encode_record(&mut out, 77, 128, &header, payload);
         (out, header)
     }
 
     #[test]
-    fn a_record_reads_back_and_is_aligned() {
+    fn record_round_trips_and_is_aligned() {
         for len in 0..20 {
             let payload = vec![5; len];
-            let (bytes, header) = record(&payload);
-            assert_eq!(bytes.len(), footprint(len));
+            let (bytes, header) = encode_sample_record(&payload);
+            assert_eq!(bytes.len(), size_on_disk(len));
             assert_eq!(bytes.len() % ALIGNMENT, 0);
-            assert_eq!(decode_whole(&bytes, 77, 128), Some((header, payload.as_slice())));
+            assert_eq!(decode_record(&bytes, 77, 128), Some((header, payload.as_slice())));
         }
     }
 
     #[test]
-    fn no_flipped_bit_passes_nor_another_place_or_segment() {
-        let (bytes, _) = record(b"some payload");
+    fn record_with_flipped_bit_or_wrong_offset_or_seed_is_rejected() {
+        let (bytes, _) = encode_sample_record(b"some payload");
         for at in 0..bytes.len() * 8 {
             let mut bad = bytes.clone();
             bad[at / 8] ^= 1 << (at % 8);
-            assert_eq!(decode_whole(&bad, 77, 128), None, "bit {at}");
+            assert_eq!(decode_record(&bad, 77, 128), None, "bit {at}");
         }
-        assert_eq!(decode_whole(&bytes, 77, 136), None);
-        assert_eq!(decode_whole(&bytes, 78, 128), None);
-        assert_eq!(decode_whole(&bytes[..bytes.len() - 1], 77, 128), None);
+        assert_eq!(decode_record(&bytes, 77, 136), None);
+        assert_eq!(decode_record(&bytes, 78, 128), None);
+        assert_eq!(decode_record(&bytes[..bytes.len() - 1], 77, 128), None);
     }
 
     #[test]
-    fn a_checkpoint_reads_back() {
+    fn checkpoint_round_trips() {
         let full = Checkpoint {
             vote: Some(Bytes::from_static(b"vote")),
             committed: Some(Bytes::new()),
@@ -250,8 +250,8 @@ mod tests {
 
     /// Pins the on-disk layout. Never edit this test: a new format version gets its own.
     #[test]
-    fn the_layout_is_fixed() {
-        let (bytes, _) = record(b"abc");
+    fn record_layout_matches_golden_bytes() {
+        let (bytes, _) = encode_sample_record(b"abc");
         assert_eq!(bytes, GOLDEN);
     }
 

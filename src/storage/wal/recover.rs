@@ -4,9 +4,9 @@
 //! had been durable. Any other inconsistency is an error. No allocation exceeds the input's size by more than the index
 //! of its entries. It must not write.
 
-use super::index::{LogIndex, Position, Slot};
+use super::index::{EntryLocation, LogIndex, Position};
 use super::record::{self, Checkpoint, Kind};
-use super::segment::{self, HeaderProblem};
+use super::segment::{self, HeaderError};
 use super::{Damage, Missing, WalError};
 use bytes::Bytes;
 
@@ -31,15 +31,15 @@ pub(super) struct Replay {
     pub index: LogIndex,
     pub vote: Option<Bytes>,
     pub committed: Option<Bytes>,
-    begun: bool,
+    has_checkpoint: bool,
     cache_bytes: usize,
     cut_damage: bool,
 }
 
-const ANYWHERE: Position = Position { segment: u32::MAX, offset: u32::MAX };
+const MAX_POSITION: Position = Position { segment: u32::MAX, offset: u32::MAX };
 
 /// Returns where the trailing zeros of `bytes` begin, but at least `from`.
-pub(super) fn data_end(bytes: &[u8], from: usize) -> usize {
+pub(super) fn find_nonzero_end(bytes: &[u8], from: usize) -> usize {
     const ZEROS: [u8; 4096] = [0; 4096];
     let mut end = bytes.len();
     while end > from {
@@ -53,33 +53,33 @@ pub(super) fn data_end(bytes: &[u8], from: usize) -> usize {
     from
 }
 
-fn offset_of(at: usize) -> u32 {
+fn saturating_offset(at: usize) -> u32 {
     u32::try_from(at).unwrap_or(u32::MAX)
 }
 
 /// Returns the offset of a later record that was written when the bad record at `bad` was already durable.
-fn proof_of_damage(bytes: &[u8], seed: u32, bad: usize, end: usize) -> Option<u32> {
+fn find_later_durable_record(bytes: &[u8], seed: u32, bad: usize, end: usize) -> Option<u32> {
     let candidates = (bad..end).step_by(record::ALIGNMENT).skip(1);
-    candidates.map(|at| (offset_of(at), bytes.get(at..))).find_map(|(offset, rest)| {
-        let header = record::decode(rest?, seed, offset)?;
-        (header.group > offset_of(bad)).then_some(offset)
+    candidates.map(|at| (saturating_offset(at), bytes.get(at..))).find_map(|(offset, rest)| {
+        let header = record::decode_header(rest?, seed, offset)?;
+        (header.group > saturating_offset(bad)).then_some(offset)
     })
 }
 
 impl Replay {
     /// `cut_damage` plants a bug: damage in the middle is cut like a torn tail.
     pub(super) fn new(cache_bytes: usize, cut_damage: bool) -> Self {
-        Self { index: LogIndex::default(), vote: None, committed: None, begun: false, cache_bytes, cut_damage }
+        Self { index: LogIndex::default(), vote: None, committed: None, has_checkpoint: false, cache_bytes, cut_damage }
     }
 
     /// Replays one segment after those before it. `sealed` is the next segment's header, if there is one.
-    pub(super) fn segment(
+    pub(super) fn replay_segment(
         &mut self,
         number: u32,
         bytes: &[u8],
         sealed: Option<&segment::Header>,
     ) -> Result<SegmentEnd, WalError> {
-        let (header, seed) = decode_header(number, bytes)?;
+        let (header, seed) = decode_segment_header(number, bytes)?;
         if bytes.len() > u32::MAX as usize || bytes.len() < header.allocated as usize {
             let expected = u64::from(header.allocated);
             return Err(WalError::Truncated { segment: number, expected, actual: bytes.len() as u64 });
@@ -89,30 +89,30 @@ impl Replay {
             None => bytes,
         };
         let mut end = SegmentEnd {
-            offset: segment::FIRST_RECORD,
+            offset: segment::FIRST_RECORD_OFFSET,
             allocated: header.allocated,
             seed,
             last_crc: seed,
-            group: segment::FIRST_RECORD,
+            group: segment::FIRST_RECORD_OFFSET,
             marked: false,
             torn_end: 0,
         };
         while let Some((header, payload)) =
-            records.get(end.offset as usize..).and_then(|rest| record::decode_whole(rest, seed, end.offset))
+            records.get(end.offset as usize..).and_then(|rest| record::decode_record(rest, seed, end.offset))
         {
             let at = Position { segment: number, offset: end.offset };
-            self.record(at, &header, payload)?;
-            let footprint = u32::try_from(record::footprint(payload.len())).unwrap_or(u32::MAX);
+            self.apply_record(at, &header, payload)?;
+            let footprint = u32::try_from(record::size_on_disk(payload.len())).unwrap_or(u32::MAX);
             end.offset = end.offset.saturating_add(footprint);
             end.last_crc = header.crc;
             end.group = header.group;
             end.marked = header.kind == Kind::Mark && header.group == at.offset;
         }
-        self.check_end(number, records, &mut end, sealed)?;
+        self.validate_segment_end(number, records, &mut end, sealed)?;
         Ok(end)
     }
 
-    fn check_end(
+    fn validate_segment_end(
         &self,
         number: u32,
         bytes: &[u8],
@@ -125,28 +125,28 @@ impl Replay {
             return if whole { Ok(()) } else { Err(damaged(Damage::NextSegment)) };
         }
         let bad = end.offset as usize;
-        if end.offset == segment::FIRST_RECORD {
+        if end.offset == segment::FIRST_RECORD_OFFSET {
             // A segment only gets its name after its checkpoint is durable.
             return Err(damaged(Damage::Checkpoint));
         }
-        let data_end = data_end(bytes, bad.min(bytes.len()));
-        if let Some(later) = proof_of_damage(bytes, end.seed, bad, data_end)
+        let data_end = find_nonzero_end(bytes, bad.min(bytes.len()));
+        if let Some(later) = find_later_durable_record(bytes, end.seed, bad, data_end)
             && !self.cut_damage
         {
             return Err(damaged(Damage::Record(later)));
         }
-        end.torn_end = offset_of(data_end).max(end.offset);
+        end.torn_end = saturating_offset(data_end).max(end.offset);
         Ok(())
     }
 
-    fn record(&mut self, at: Position, header: &record::Header, payload: &[u8]) -> Result<(), WalError> {
+    fn apply_record(&mut self, at: Position, header: &record::Header, payload: &[u8]) -> Result<(), WalError> {
         let inconsistent = |detail| WalError::Inconsistent { segment: at.segment, offset: at.offset, detail };
-        let first_in_segment = at.offset == segment::FIRST_RECORD;
+        let first_in_segment = at.offset == segment::FIRST_RECORD_OFFSET;
         if first_in_segment != (header.kind == Kind::Checkpoint) {
             return Err(inconsistent("a checkpoint must be the first record, and only the first"));
         }
         match header.kind {
-            Kind::Entry => self.entry(at, header, payload)?,
+            Kind::Entry => self.apply_entry(at, header, payload)?,
             Kind::Vote => self.vote = Some(Bytes::copy_from_slice(payload)),
             Kind::Committed => self.committed = Some(Bytes::copy_from_slice(payload)),
             Kind::Truncate => self.index.truncate(header.index),
@@ -154,27 +154,27 @@ impl Replay {
             Kind::Purge => self.index.purge(header.index, Bytes::copy_from_slice(payload)),
             Kind::Checkpoint => {
                 let checkpoint = Checkpoint::decode(payload).ok_or_else(|| inconsistent("an unreadable checkpoint"))?;
-                self.checkpoint(checkpoint).map_err(inconsistent)?;
+                self.apply_checkpoint(checkpoint).map_err(inconsistent)?;
             }
             Kind::Mark => {}
         }
         Ok(())
     }
 
-    fn entry(&mut self, at: Position, header: &record::Header, payload: &[u8]) -> Result<(), WalError> {
-        let expected = self.index.next().unwrap_or(header.index);
+    fn apply_entry(&mut self, at: Position, header: &record::Header, payload: &[u8]) -> Result<(), WalError> {
+        let expected = self.index.next_index().unwrap_or(header.index);
         if header.index != expected || header.index == u64::MAX {
             let found = header.index;
             return Err(WalError::Gap { segment: at.segment, offset: at.offset, expected, found });
         }
-        self.index.push(header.index, Slot { at, len: header.len }, Bytes::copy_from_slice(payload));
-        self.index.evict(ANYWHERE, self.cache_bytes);
+        self.index.push(header.index, EntryLocation { at, len: header.len }, Bytes::copy_from_slice(payload));
+        self.index.evict_cached(MAX_POSITION, self.cache_bytes);
         Ok(())
     }
 
-    fn checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), &'static str> {
-        if !self.begun {
-            self.begun = true;
+    fn apply_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), &'static str> {
+        if !self.has_checkpoint {
+            self.has_checkpoint = true;
             self.index = LogIndex::from_checkpoint(&checkpoint);
             (self.vote, self.committed) = (checkpoint.vote, checkpoint.committed);
             return Ok(());
@@ -182,7 +182,7 @@ impl Replay {
         if checkpoint.vote != self.vote {
             return Err("the checkpoint's vote is not the one of the segments before");
         }
-        if checkpoint.purged.as_ref() != self.index.purged() || checkpoint.live != self.index.live() {
+        if checkpoint.purged.as_ref() != self.index.last_purge() || checkpoint.live != self.index.live_range() {
             return Err("the checkpoint's range of entries is not the one of the segments before");
         }
         self.committed = checkpoint.committed;
@@ -190,9 +190,9 @@ impl Replay {
     }
 
     /// Checks, after the last segment, that every live entry was found. `oldest` is the first existing segment.
-    pub(super) fn finish(&self, oldest: u32) -> Result<(), WalError> {
-        match self.index.first() {
-            Some(first) if self.index.absent() > 0 => {
+    pub(super) fn check_no_entries_missing(&self, oldest: u32) -> Result<(), WalError> {
+        match self.index.first_index() {
+            Some(first) if self.index.missing_entry_count() > 0 => {
                 Err(WalError::MissingSegment { before: oldest, missing: Missing::Entries { from: first } })
             }
             _ => Ok(()),
@@ -200,10 +200,10 @@ impl Replay {
     }
 }
 
-pub(super) fn decode_header(number: u32, bytes: &[u8]) -> Result<(segment::Header, u32), WalError> {
+pub(super) fn decode_segment_header(number: u32, bytes: &[u8]) -> Result<(segment::Header, u32), WalError> {
     let (header, seed) = segment::Header::decode(bytes).map_err(|problem| match problem {
-        HeaderProblem::Damaged => WalError::DamagedHeader { segment: number },
-        HeaderProblem::ForeignVersion(version) => WalError::ForeignVersion { segment: number, version },
+        HeaderError::Damaged => WalError::DamagedHeader { segment: number },
+        HeaderError::UnknownVersion(version) => WalError::ForeignVersion { segment: number, version },
     })?;
     if header.segment != number {
         return Err(WalError::Misnamed { segment: number, header: header.segment });
@@ -214,23 +214,23 @@ pub(super) fn decode_header(number: u32, bytes: &[u8]) -> Result<(segment::Heade
 /// A fuzzing entry point. Treats arbitrary bytes as the segments of one log, each as long as its header says, and runs
 /// recovery on them. The result does not matter, only that recovery returns.
 pub fn fuzz_recover(bytes: &[u8]) {
-    drop(replay_bytes(bytes));
+    drop(replay_concatenated_segments(bytes));
 }
 
-pub(super) fn replay_bytes(bytes: &[u8]) -> Result<Replay, WalError> {
+pub(super) fn replay_concatenated_segments(bytes: &[u8]) -> Result<Replay, WalError> {
     let mut replay = Replay::new(1 << 16, false);
     let oldest = segment::Header::decode(bytes).map_or(1, |(header, _)| header.segment);
     let (mut number, mut rest) = (oldest, bytes);
     loop {
-        let (header, _) = decode_header(number, rest)?;
+        let (header, _) = decode_segment_header(number, rest)?;
         let (this, later) = rest.split_at((header.allocated as usize).min(rest.len()));
-        let next = number.checked_add(1).and_then(|next| decode_header(next, later).ok());
-        replay.segment(number, this, next.as_ref().map(|(header, _)| header))?;
+        let next = number.checked_add(1).and_then(|next| decode_segment_header(next, later).ok());
+        replay.replay_segment(number, this, next.as_ref().map(|(header, _)| header))?;
         match next {
             Some((header, _)) => (number, rest) = (header.segment, later),
             None => break,
         }
     }
-    replay.finish(oldest)?;
+    replay.check_no_entries_missing(oldest)?;
     Ok(replay)
 }

@@ -9,7 +9,7 @@ use crc32c::crc32c;
 
 pub(super) const HEADER_BYTES: usize = 64;
 /// Where the first record starts.
-pub(super) const FIRST_RECORD: u32 = 64;
+pub(super) const FIRST_RECORD_OFFSET: u32 = 64;
 pub(super) const FORMAT_VERSION: u32 = 1;
 const MAGIC: [u8; 8] = *b"TENURWAL";
 const SUFFIX: &str = ".wal";
@@ -30,9 +30,9 @@ pub(super) struct Header {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum HeaderProblem {
+pub(super) enum HeaderError {
     Damaged,
-    ForeignVersion(u32),
+    UnknownVersion(u32),
 }
 
 impl Header {
@@ -51,17 +51,17 @@ impl Header {
         (bytes, crc)
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<(Self, u32), HeaderProblem> {
-        let bytes = bytes.get(..HEADER_BYTES).ok_or(HeaderProblem::Damaged)?;
+    pub(super) fn decode(bytes: &[u8]) -> Result<(Self, u32), HeaderError> {
+        let bytes = bytes.get(..HEADER_BYTES).ok_or(HeaderError::Damaged)?;
         let mut crc_field = &bytes[HEADER_BYTES - 4..];
         let crc = crc_field.get_u32_le();
         if bytes[..8] != MAGIC || crc != crc32c(&bytes[..HEADER_BYTES - 4]) {
-            return Err(HeaderProblem::Damaged);
+            return Err(HeaderError::Damaged);
         }
         let mut fields = &bytes[8..];
         let version = fields.get_u32_le();
         if version != FORMAT_VERSION {
-            return Err(HeaderProblem::ForeignVersion(version));
+            return Err(HeaderError::UnknownVersion(version));
         }
         let header = Self {
             segment: fields.get_u32_le(),
@@ -77,12 +77,12 @@ pub(super) fn file_name(segment: u32) -> String {
     format!("{segment:010}{SUFFIX}")
 }
 
-pub(super) fn dropped_name(segment: u32) -> String {
+pub(super) fn dropped_file_name(segment: u32) -> String {
     format!("{}{DROPPED_SUFFIX}", file_name(segment))
 }
 
 /// Returns the segment number in a file name, or `None` if the file is not a segment.
-pub(super) fn segment_of(name: &str) -> Option<u32> {
+pub(super) fn parse_file_name(name: &str) -> Option<u32> {
     let digits = name.strip_suffix(SUFFIX)?;
     let well_formed = digits.len() == 10 && digits.bytes().all(|byte| byte.is_ascii_digit());
     if well_formed { digits.parse().ok() } else { None }
@@ -93,21 +93,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_reads_back_and_no_flipped_bit_passes() {
+    fn header_round_trips_and_every_bit_flip_is_detected() {
         let header = Header { segment: 3, allocated: 4096, previous_end: 640, previous_crc: 0xDEAD_BEEF };
         let (bytes, seed) = header.encode();
         assert_eq!(Header::decode(&bytes), Ok((header, seed)));
         for at in 0..bytes.len() * 8 {
             let mut bad = bytes;
             bad[at / 8] ^= 1 << (at % 8);
-            assert_eq!(Header::decode(&bad), Err(HeaderProblem::Damaged));
+            assert_eq!(Header::decode(&bad), Err(HeaderError::Damaged));
         }
-        assert_eq!(Header::decode(&bytes[..63]), Err(HeaderProblem::Damaged));
+        assert_eq!(Header::decode(&bytes[..63]), Err(HeaderError::Damaged));
     }
 
     /// Pins the on-disk layout. Never edit this test: a new format version gets its own.
     #[test]
-    fn the_layout_is_fixed() {
+    fn header_layout_matches_golden_bytes() {
         let (bytes, _) = Header { segment: 3, allocated: 4096, previous_end: 640, previous_crc: 0xDEAD_BEEF }.encode();
         assert_eq!(bytes[..28], GOLDEN);
         assert_eq!(bytes[28..60], [0; 32]);
@@ -118,19 +118,19 @@ mod tests {
         [84, 69, 78, 85, 82, 87, 65, 76, 1, 0, 0, 0, 3, 0, 0, 0, 0, 16, 0, 0, 128, 2, 0, 0, 239, 190, 173, 222];
 
     #[test]
-    fn another_version_is_named() {
+    fn unknown_format_version_is_reported() {
         let (mut bytes, _) = Header { segment: 1, allocated: 0, previous_end: 0, previous_crc: 0 }.encode();
         bytes[8] = 9;
         let crc = crc32c(&bytes[..60]);
         bytes[60..].copy_from_slice(&crc.to_le_bytes());
-        assert_eq!(Header::decode(&bytes), Err(HeaderProblem::ForeignVersion(9)));
+        assert_eq!(Header::decode(&bytes), Err(HeaderError::UnknownVersion(9)));
     }
 
     #[test]
     fn names_map_to_segments_and_back() {
         assert_eq!(file_name(42), "0000000042.wal");
-        assert_eq!(segment_of("0000000042.wal"), Some(42));
-        assert_eq!(segment_of("4294967295.wal"), Some(u32::MAX));
+        assert_eq!(parse_file_name("0000000042.wal"), Some(42));
+        assert_eq!(parse_file_name("4294967295.wal"), Some(u32::MAX));
         for other in [
             "42.wal",
             "4294967296.wal",
@@ -138,9 +138,9 @@ mod tests {
             SPARE_NAME,
             "+000000042.wal",
             "0000000042.wal.bak",
-            &dropped_name(42),
+            &dropped_file_name(42),
         ] {
-            assert_eq!(segment_of(other), None, "{other}");
+            assert_eq!(parse_file_name(other), None, "{other}");
         }
     }
 }

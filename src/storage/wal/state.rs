@@ -5,9 +5,9 @@
 //! records queued between two writes form a group, which has one piece for each segment that it touches. A group is
 //! written only after the previous one is durable, so a piece's start is the `group` of its records.
 
-use super::index::{LogIndex, Position, Slot};
+use super::index::{EntryLocation, LogIndex, Position};
 use super::record::{self, Checkpoint, Kind};
-use super::{Done, segment};
+use super::{CompletionCallback, segment};
 use crate::model::Fault;
 use crate::storage::disk::DiskFile;
 use bytes::Bytes;
@@ -26,7 +26,7 @@ pub(super) struct Tail {
 }
 
 /// The consecutive bytes that a group puts into one segment.
-pub(super) struct Piece {
+pub(super) struct SegmentWrite {
     pub segment: u32,
     pub seed: u32,
     pub start: u32,
@@ -35,12 +35,12 @@ pub(super) struct Piece {
     pub vote: bool,
     /// Segments below this number can be deleted once this piece is durable.
     pub delete_before: u32,
-    pub done: Vec<Done>,
+    pub done: Vec<CompletionCallback>,
 }
 
-impl Piece {
-    pub(super) fn end(&self) -> Position {
-        Position { segment: self.segment, offset: self.start + u32_len(self.bytes.len()) }
+impl SegmentWrite {
+    pub(super) fn end_position(&self) -> Position {
+        Position { segment: self.segment, offset: self.start + len_to_u32(self.bytes.len()) }
     }
 
     /// Returns whether this piece begins a segment, and so starts with the segment's header.
@@ -49,7 +49,7 @@ impl Piece {
     }
 }
 
-impl std::fmt::Debug for Piece {
+impl std::fmt::Debug for SegmentWrite {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Piece({}@{}, {} bytes)", self.segment, self.start, self.bytes.len())
     }
@@ -62,7 +62,7 @@ pub(super) struct OpenSegment {
 }
 
 #[derive(Debug)]
-pub(super) enum Life {
+pub(super) enum Lifecycle {
     Open,
     Closing,
     Failed(Fault),
@@ -76,7 +76,7 @@ pub(super) struct State {
     pub committed_unsaved: bool,
     pub tail: Tail,
     pub segment_bytes: u32,
-    pub pieces: Vec<Piece>,
+    pub pieces: Vec<SegmentWrite>,
     /// Bytes queued or being written.
     pub queued_bytes: usize,
     /// Everything before this position is durable.
@@ -85,7 +85,7 @@ pub(super) struct State {
     pub marked: bool,
     pub spare_ready: bool,
     pub files: BTreeMap<u32, OpenSegment>,
-    pub life: Life,
+    pub life: Lifecycle,
     /// Whether the writer is asleep and must be woken for new work.
     pub writer_waits: bool,
     /// A buffer kept for reuse by the next piece.
@@ -93,31 +93,31 @@ pub(super) struct State {
 }
 
 /// Converts a size within a segment. `WalOptions` and `WAL_RECORD_BYTES_MAX` keep such sizes far below 4 GiB.
-pub(super) fn u32_len(len: usize) -> u32 {
+pub(super) fn len_to_u32(len: usize) -> u32 {
     u32::try_from(len).expect("segments and records are bounded below 4 GiB")
 }
 
 impl State {
-    pub(super) fn checkpoint(&self) -> Checkpoint {
+    pub(super) fn build_checkpoint(&self) -> Checkpoint {
         Checkpoint {
             vote: self.vote.clone(),
             committed: self.committed.clone(),
-            purged: self.index.purged().cloned(),
-            live: self.index.live(),
+            purged: self.index.last_purge().cloned(),
+            live: self.index.live_range(),
         }
     }
 
     /// Returns the oldest segment that is needed to recover everything queued so far.
-    fn oldest_needed(&self) -> u32 {
+    fn oldest_needed_segment(&self) -> u32 {
         self.index.oldest_segment().unwrap_or(self.tail.segment)
     }
 
     /// Returns the piece for the next record or callback, creating it if needed.
-    fn piece(&mut self) -> &mut Piece {
+    fn current_segment_write(&mut self) -> &mut SegmentWrite {
         let Tail { segment, offset, seed, .. } = self.tail;
         if self.pieces.last().is_none_or(|piece| piece.segment != segment) {
             let bytes = std::mem::take(&mut self.recycled);
-            let piece = Piece {
+            let piece = SegmentWrite {
                 segment,
                 seed,
                 start: offset,
@@ -134,7 +134,7 @@ impl State {
 
     /// Starts the next segment with a checkpoint of the state so far.
     pub(super) fn begin_segment(&mut self) {
-        let checkpoint = self.checkpoint().encode();
+        let checkpoint = self.build_checkpoint().encode();
         let previous = self.tail;
         let header = segment::Header {
             segment: previous.segment + 1,
@@ -144,82 +144,82 @@ impl State {
         };
         let (bytes, seed) = header.encode();
         self.tail = Tail { segment: header.segment, offset: 0, limit: header.allocated, seed, last_crc: seed };
-        self.piece().bytes.extend_from_slice(&bytes);
-        self.tail.offset = segment::FIRST_RECORD;
+        self.current_segment_write().bytes.extend_from_slice(&bytes);
+        self.tail.offset = segment::FIRST_RECORD_OFFSET;
         self.queued_bytes += bytes.len();
-        self.place(Kind::Checkpoint, 0, &checkpoint, record::payload_crc(&checkpoint));
-        let oldest_needed = self.oldest_needed();
-        self.piece().delete_before = oldest_needed;
+        self.encode_at_tail(Kind::Checkpoint, 0, &checkpoint, record::payload_crc(&checkpoint));
+        let oldest_needed = self.oldest_needed_segment();
+        self.current_segment_write().delete_before = oldest_needed;
     }
 
     /// Queues a record, in a new segment if this one is full. Returns its position.
-    pub(super) fn record(&mut self, kind: Kind, index: u64, payload: &[u8], payload_crc: u32) -> Slot {
-        let footprint = record::footprint(payload.len()) as u64;
+    pub(super) fn queue_record(&mut self, kind: Kind, index: u64, payload: &[u8], payload_crc: u32) -> EntryLocation {
+        let footprint = record::size_on_disk(payload.len()) as u64;
         let full = u64::from(self.tail.offset) + footprint > u64::from(self.tail.limit);
         if full {
             self.begin_segment();
         }
-        self.place(kind, index, payload, payload_crc)
+        self.encode_at_tail(kind, index, payload, payload_crc)
     }
 
-    fn place(&mut self, kind: Kind, index: u64, payload: &[u8], payload_crc: u32) -> Slot {
+    fn encode_at_tail(&mut self, kind: Kind, index: u64, payload: &[u8], payload_crc: u32) -> EntryLocation {
         let Tail { segment, offset, seed, .. } = self.tail;
-        let piece = self.piece();
-        let group = piece.start.max(segment::FIRST_RECORD);
-        let header = record::Header { kind, len: u32_len(payload.len()), index, group, payload_crc, crc: 0 };
-        let crc = record::push(&mut piece.bytes, seed, offset, &header, payload);
+        let piece = self.current_segment_write();
+        let group = piece.start.max(segment::FIRST_RECORD_OFFSET);
+        let header = record::Header { kind, len: len_to_u32(payload.len()), index, group, payload_crc, crc: 0 };
+        let crc = record::encode_record(&mut piece.bytes, seed, offset, &header, payload);
         piece.entries |= kind == Kind::Entry;
         piece.vote |= kind == Kind::Vote;
-        let footprint = record::footprint(payload.len());
-        self.tail.offset += u32_len(footprint);
+        let footprint = record::size_on_disk(payload.len());
+        self.tail.offset += len_to_u32(footprint);
         self.tail.last_crc = crc;
         self.queued_bytes += footprint;
         self.marked = false;
-        Slot { at: Position { segment, offset }, len: header.len }
+        EntryLocation { at: Position { segment, offset }, len: header.len }
     }
 
     /// Registers `done` to be called when everything queued so far is durable.
-    pub(super) fn when_durable(&mut self, done: Done) {
-        self.piece().done.push(done);
+    pub(super) fn call_when_durable(&mut self, done: CompletionCallback) {
+        self.current_segment_write().done.push(done);
     }
 
     pub(super) fn append(&mut self, index: u64, bytes: Bytes, payload_crc: u32) {
-        let slot = self.record(Kind::Entry, index, &bytes, payload_crc);
+        let slot = self.queue_record(Kind::Entry, index, &bytes, payload_crc);
         self.index.push(index, slot, bytes);
     }
 
     pub(super) fn save_vote(&mut self, vote: Bytes) {
-        self.record(Kind::Vote, 0, &vote, record::payload_crc(&vote));
+        self.queue_record(Kind::Vote, 0, &vote, record::payload_crc(&vote));
         self.vote = Some(vote);
     }
 
     pub(super) fn truncate(&mut self, from: u64) {
-        self.record(Kind::Truncate, from, &[], record::payload_crc(&[]));
+        self.queue_record(Kind::Truncate, from, &[], record::payload_crc(&[]));
         self.index.truncate(from);
     }
 
     pub(super) fn purge(&mut self, upto: u64, position: Bytes) {
-        self.record(Kind::Purge, upto, &position, record::payload_crc(&position));
+        self.queue_record(Kind::Purge, upto, &position, record::payload_crc(&position));
         self.index.purge(upto, position);
-        let oldest_needed = self.oldest_needed();
-        self.piece().delete_before = oldest_needed;
+        let oldest_needed = self.oldest_needed_segment();
+        self.current_segment_write().delete_before = oldest_needed;
     }
 
     /// Takes everything queued as one group, adding the committed position if it has changed.
-    pub(super) fn take_group(&mut self) -> Vec<Piece> {
+    pub(super) fn take_write_group(&mut self) -> Vec<SegmentWrite> {
         if self.committed_unsaved
             && let Some(committed) = self.committed.clone()
         {
-            self.record(Kind::Committed, 0, &committed, record::payload_crc(&committed));
+            self.queue_record(Kind::Committed, 0, &committed, record::payload_crc(&committed));
             self.committed_unsaved = false;
         }
         std::mem::take(&mut self.pieces)
     }
 
     /// Queues a mark, which records that everything before it is durable, and takes the group.
-    pub(super) fn take_mark(&mut self) -> Vec<Piece> {
-        self.record(Kind::Mark, 0, &[], record::payload_crc(&[]));
-        let group = self.take_group();
+    pub(super) fn take_group_with_durable_mark(&mut self) -> Vec<SegmentWrite> {
+        self.queue_record(Kind::Mark, 0, &[], record::payload_crc(&[]));
+        let group = self.take_write_group();
         self.marked = true;
         group
     }

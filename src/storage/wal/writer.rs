@@ -3,10 +3,10 @@
 //! The first failed write or sync is final. The writer calls the fatal handler, fails every waiting callback, and never
 //! writes or acknowledges anything again.
 
-use super::state::{Life, OpenSegment, Piece};
-use super::{Done, Fatal, Shared, WalOptions, segment};
+use super::state::{Lifecycle, OpenSegment, SegmentWrite};
+use super::{CompletionCallback, Fatal, Shared, WalOptions, segment};
 use crate::model::Fault;
-use crate::storage::disk::{Disk, DiskFile, is_full};
+use crate::storage::disk::{Disk, DiskFile, is_disk_full};
 use crate::storage::mutant::Mutant;
 use std::io;
 use std::sync::Arc;
@@ -14,28 +14,31 @@ use std::sync::Arc;
 /// A buffer larger than this is not kept for the next group.
 const RECYCLED_BYTES_MAX: usize = 4 << 20;
 /// A dropped segment is freed in this many steps. Freeing one at once was measured at 20 ms.
-const FREED_IN: u64 = 8;
+const FREE_STEPS: u64 = 8;
 /// Zeros are written this far ahead of the log's end. In space that is only preallocated, each sync needs an extra
 /// write to record which blocks are now in use. On ext4 that took one to two fifths of a sync's time.
-const AHEAD_BYTES: usize = 256 << 10;
-static ZEROS: [u8; AHEAD_BYTES] = [0; AHEAD_BYTES];
+const ZERO_AHEAD_BYTES: usize = 256 << 10;
+static ZEROS: [u8; ZERO_AHEAD_BYTES] = [0; ZERO_AHEAD_BYTES];
 
 pub(super) struct Writer {
     shared: Arc<Shared>,
     disk: Arc<dyn Disk>,
     options: WalOptions,
-    active: Option<(u32, Arc<dyn DiskFile>)>,
+    active_segment: Option<(u32, Arc<dyn DiskFile>)>,
     /// The offset up to which the active segment has been written, including zeros.
     written_to: u64,
     spare: Option<Arc<dyn DiskFile>>,
     /// Dropped segments. Their space is freed in steps, one after each group, because freeing much at once would delay
     /// the next group.
-    dropped: Vec<(u32, Arc<dyn DiskFile>)>,
+    dropped_segments: Vec<(u32, Arc<dyn DiskFile>)>,
 }
 
 impl std::fmt::Debug for Writer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Writer").field("active", &self.active).field("spare", &self.spare).finish_non_exhaustive()
+        f.debug_struct("Writer")
+            .field("active", &self.active_segment)
+            .field("spare", &self.spare)
+            .finish_non_exhaustive()
     }
 }
 
@@ -49,7 +52,7 @@ impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let fault = Fault::Invariant("the log's writer, or a callback on it, panicked".into());
-            self.shared.fail(&fault, &*self.fatal, Vec::new());
+            self.shared.mark_failed(&fault, &*self.fatal, Vec::new());
         }
     }
 }
@@ -61,7 +64,7 @@ impl Writer {
         options: WalOptions,
         active: Option<(u32, Arc<dyn DiskFile>)>,
     ) -> Self {
-        Self { shared, disk, options, active, written_to: 0, spare: None, dropped: Vec::new() }
+        Self { shared, disk, options, active_segment: active, written_to: 0, spare: None, dropped_segments: Vec::new() }
     }
 
     /// Runs until the log is closed or has failed.
@@ -75,7 +78,7 @@ impl Writer {
     }
 
     /// Writes everything that is queued. Returns false if a write fails.
-    pub(super) fn pump(&mut self) -> bool {
+    pub(super) fn write_all_queued(&mut self) -> bool {
         while let Some(group) = self.next_group(false) {
             if !self.write_group(group) {
                 return false;
@@ -86,21 +89,21 @@ impl Writer {
 
     /// Returns the next group. Returns `None` once the log is closed or has failed, or if nothing is queued and `wait`
     /// is false.
-    fn next_group(&self, wait: bool) -> Option<Vec<Piece>> {
+    fn next_group(&self, wait: bool) -> Option<Vec<SegmentWrite>> {
         let idle_mark = if wait { self.options.idle_mark } else { None };
         let mut state = self.shared.state.lock();
         loop {
-            if matches!(state.life, Life::Failed(_)) {
+            if matches!(state.life, Lifecycle::Failed(_)) {
                 return None;
             }
             if !state.pieces.is_empty() {
-                return Some(state.take_group());
+                return Some(state.take_write_group());
             }
-            if matches!(state.life, Life::Closing) {
+            if matches!(state.life, Lifecycle::Closing) {
                 let done = state.marked && !state.committed_unsaved;
-                return if done { None } else { Some(state.take_mark()) };
+                return if done { None } else { Some(state.take_group_with_durable_mark()) };
             }
-            if self.freeable().is_some() {
+            if self.find_freeable_segment().is_some() {
                 return Some(Vec::new());
             }
             if !wait {
@@ -108,53 +111,53 @@ impl Writer {
             }
             state.writer_waits = true;
             let idle = match idle_mark {
-                Some(idle) if !state.marked => self.shared.work.wait_for(&mut state, idle).timed_out(),
+                Some(idle) if !state.marked => self.shared.work_available.wait_for(&mut state, idle).timed_out(),
                 _ => {
-                    self.shared.work.wait(&mut state);
+                    self.shared.work_available.wait(&mut state);
                     false
                 }
             };
             state.writer_waits = false;
-            if idle && state.pieces.is_empty() && matches!(state.life, Life::Open) {
-                return Some(state.take_mark());
+            if idle && state.pieces.is_empty() && matches!(state.life, Lifecycle::Open) {
+                return Some(state.take_group_with_durable_mark());
             }
         }
     }
 
     /// Makes a group durable and runs its callbacks, piece by piece. Returns false on failure.
-    pub(super) fn write_group(&mut self, group: Vec<Piece>) -> bool {
+    pub(super) fn write_group(&mut self, group: Vec<SegmentWrite>) -> bool {
         let mut rotated = false;
         let mut pieces = group.into_iter();
         while let Some(mut piece) = pieces.next() {
             rotated |= piece.begins_segment();
-            let result = self.write_piece(&piece);
+            let result = self.write_and_sync_segment(&piece);
             let done = std::mem::take(&mut piece.done);
             if let Err(fault) = result {
-                self.fail(fault, done.into_iter().chain(pieces.flat_map(|piece| piece.done)).collect());
+                self.fail_log(fault, done.into_iter().chain(pieces.flat_map(|piece| piece.done)).collect());
                 return false;
             }
             let delete_before = piece.delete_before;
-            self.note_written(piece);
+            self.advance_written_position(piece);
             for done in done {
                 done(Ok(()));
             }
-            if let Err(fault) = self.delete_before(delete_before) {
-                self.fail(fault, pieces.flat_map(|piece| piece.done).collect());
+            if let Err(fault) = self.drop_segments_before(delete_before) {
+                self.fail_log(fault, pieces.flat_map(|piece| piece.done).collect());
                 return false;
             }
         }
-        if rotated && let Err(fault) = self.prepare_spare() {
-            self.fail(fault, Vec::new());
+        if rotated && let Err(fault) = self.ensure_spare_segment() {
+            self.fail_log(fault, Vec::new());
             return false;
         }
-        if let Err(fault) = self.free_some() {
-            self.fail(fault, Vec::new());
+        if let Err(fault) = self.shrink_dropped_segment() {
+            self.fail_log(fault, Vec::new());
             return false;
         }
         true
     }
 
-    fn write_piece(&mut self, piece: &Piece) -> Result<(), Fault> {
+    fn write_and_sync_segment(&mut self, piece: &SegmentWrite) -> Result<(), Fault> {
         if piece.bytes.is_empty() {
             return Ok(());
         }
@@ -163,60 +166,61 @@ impl Writer {
             self.begin_segment(piece)?;
         } else {
             let (_, file) = self
-                .active
+                .active_segment
                 .as_ref()
                 .filter(|(segment, _)| *segment == piece.segment)
                 .ok_or_else(|| Fault::Invariant(format!("segment {} is not being written", piece.segment)))?;
-            file.write_at(&piece.bytes, u64::from(piece.start)).map_err(|e| self.fault("write", piece.segment, &e))?;
-            self.written_to = self.zeroed_ahead(&**file, piece)?;
+            file.write_at(&piece.bytes, u64::from(piece.start))
+                .map_err(|e| self.segment_io_fault("write", piece.segment, &e))?;
+            self.written_to = self.write_zeros_ahead(&**file, piece)?;
             self.options.observer.syncing();
             if self.must_sync(piece) {
-                self.check_sync(file.sync_data(), piece.segment)?;
+                self.check_sync_result(file.sync_data(), piece.segment)?;
             }
         }
         self.options.observer.finished(piece.bytes.len());
         Ok(())
     }
 
-    fn fault(&self, what: &str, segment: u32, error: &io::Error) -> Fault {
+    fn segment_io_fault(&self, what: &str, segment: u32, error: &io::Error) -> Fault {
         let path = self.options.dir.join(segment::file_name(segment));
         Fault::io(format!("log: {what} {}", path.display()), error)
     }
 
-    fn must_sync(&self, piece: &Piece) -> bool {
-        match self.options.planted() {
+    fn must_sync(&self, piece: &SegmentWrite) -> bool {
+        match self.options.active_mutant() {
             Some(Mutant::NoFsyncOnAppend) => piece.vote,
             Some(Mutant::NoFsyncOnVote) => piece.entries || !piece.vote,
             _ => true,
         }
     }
 
-    fn check_sync(&self, outcome: io::Result<()>, segment: u32) -> Result<(), Fault> {
+    fn check_sync_result(&self, outcome: io::Result<()>, segment: u32) -> Result<(), Fault> {
         match outcome {
-            Err(_) if self.options.planted() == Some(Mutant::FsyncErrorIgnored) => Ok(()),
-            other => other.map_err(|error| self.fault("sync", segment, &error)),
+            Err(_) if self.options.active_mutant() == Some(Mutant::FsyncErrorIgnored) => Ok(()),
+            other => other.map_err(|error| self.segment_io_fault("sync", segment, &error)),
         }
     }
 
     /// Writes the first piece of a new segment. The file gets its name only once its header and first records are
     /// durable, so a named segment without a valid header is damaged, not torn.
-    fn begin_segment(&mut self, piece: &Piece) -> Result<(), Fault> {
+    fn begin_segment(&mut self, piece: &SegmentWrite) -> Result<(), Fault> {
         let reserved = self.spare.take();
         self.written_to = 0;
-        let fault = |what: &str, error: &io::Error| self.fault(what, piece.segment, error);
+        let fault = |what: &str, error: &io::Error| self.segment_io_fault(what, piece.segment, error);
         let file = match reserved {
             Some(file) => file,
-            None => self.make_spare().map_err(|error| fault("allocate", &error))?,
+            None => self.allocate_spare_segment().map_err(|error| fault("allocate", &error))?,
         };
         let dir = &self.options.dir;
         file.write_at(&piece.bytes, 0).map_err(|error| fault("write", &error))?;
-        let written_to = self.zeroed_ahead(&*file, piece)?;
+        let written_to = self.write_zeros_ahead(&*file, piece)?;
         self.options.observer.syncing();
-        self.check_sync(file.sync_data(), piece.segment)?;
+        self.check_sync_result(file.sync_data(), piece.segment)?;
         let path = dir.join(segment::file_name(piece.segment));
         self.disk.rename(&dir.join(segment::SPARE_NAME), &path).map_err(|error| fault("name", &error))?;
-        self.check_sync(self.disk.sync_dir(dir), piece.segment)?;
-        self.active = Some((piece.segment, file.clone()));
+        self.check_sync_result(self.disk.sync_dir(dir), piece.segment)?;
+        self.active_segment = Some((piece.segment, file.clone()));
         self.written_to = written_to;
         let mut state = self.shared.state.lock();
         state.spare_ready = false;
@@ -226,21 +230,21 @@ impl Writer {
 
     /// Writes zeros after a piece that ends in unwritten space, and returns the new `written_to`. That space reads as
     /// zeros anyway, so it does not matter how many of them survive a crash.
-    fn zeroed_ahead(&self, file: &dyn DiskFile, piece: &Piece) -> Result<u64, Fault> {
+    fn write_zeros_ahead(&self, file: &dyn DiskFile, piece: &SegmentWrite) -> Result<u64, Fault> {
         let end = u64::from(piece.start) + piece.bytes.len() as u64;
         if end <= self.written_to {
             return Ok(self.written_to);
         }
-        let reserved = file.len().map_err(|error| self.fault("measure", piece.segment, &error))?;
+        let reserved = file.len().map_err(|error| self.segment_io_fault("measure", piece.segment, &error))?;
         let room = usize::try_from(reserved.saturating_sub(end)).unwrap_or(usize::MAX);
-        let zeros = &ZEROS[..room.min(AHEAD_BYTES)];
+        let zeros = &ZEROS[..room.min(ZERO_AHEAD_BYTES)];
         if !zeros.is_empty() {
-            file.write_at(zeros, end).map_err(|error| self.fault("write", piece.segment, &error))?;
+            file.write_at(zeros, end).map_err(|error| self.segment_io_fault("write", piece.segment, &error))?;
         }
         Ok(end + zeros.len() as u64)
     }
 
-    fn make_spare(&self) -> io::Result<Arc<dyn DiskFile>> {
+    fn allocate_spare_segment(&self) -> io::Result<Arc<dyn DiskFile>> {
         let path = self.options.dir.join(segment::SPARE_NAME);
         let file = self.disk.create(&path)?;
         if let Err(error) = file.allocate(u64::from(self.options.segment_bytes_clamped())) {
@@ -253,16 +257,16 @@ impl Writer {
 
     /// Preallocates the next segment. A full disk is not an error here: the space already reserved can still be used,
     /// and this is retried when segments are deleted.
-    pub(super) fn prepare_spare(&mut self) -> Result<(), Fault> {
+    pub(super) fn ensure_spare_segment(&mut self) -> Result<(), Fault> {
         if self.spare.is_some() {
             return Ok(());
         }
         self.options.observer.started();
-        let made = self.make_spare();
+        let made = self.allocate_spare_segment();
         self.options.observer.finished(0);
         match made {
             Ok(file) => self.spare = Some(file),
-            Err(error) if is_full(&error) => return Ok(()),
+            Err(error) if is_disk_full(&error) => return Ok(()),
             Err(error) => {
                 let path = self.options.dir.join(segment::SPARE_NAME);
                 return Err(Fault::io(format!("log: allocate {}", path.display()), &error));
@@ -273,7 +277,7 @@ impl Writer {
     }
 
     /// Drops the segments below `needed`, none of which has a live entry.
-    pub(super) fn delete_before(&mut self, needed: u32) -> Result<(), Fault> {
+    pub(super) fn drop_segments_before(&mut self, needed: u32) -> Result<(), Fault> {
         let dropped = {
             let mut state = self.shared.state.lock();
             let kept = state.files.split_off(&needed);
@@ -285,27 +289,29 @@ impl Writer {
         self.options.observer.started();
         for segment in dropped.keys() {
             let path = self.options.dir.join(segment::file_name(*segment));
-            let renamed = self.disk.rename(&path, &self.options.dir.join(segment::dropped_name(*segment)));
-            renamed.map_err(|error| self.fault("drop", *segment, &error))?;
+            let renamed = self.disk.rename(&path, &self.options.dir.join(segment::dropped_file_name(*segment)));
+            renamed.map_err(|error| self.segment_io_fault("drop", *segment, &error))?;
         }
         // Sync the renames before truncating, so that a segment that reappears after a crash is complete.
-        self.disk.sync_dir(&self.options.dir).map_err(|error| self.fault("sync the directory of", needed, &error))?;
-        self.dropped.extend(dropped.into_iter().map(|(segment, open)| (segment, open.file)));
+        self.disk
+            .sync_dir(&self.options.dir)
+            .map_err(|error| self.segment_io_fault("sync the directory of", needed, &error))?;
+        self.dropped_segments.extend(dropped.into_iter().map(|(segment, open)| (segment, open.file)));
         self.options.observer.finished(0);
         Ok(())
     }
 
     /// Returns the index in `dropped` of a segment that has no readers left.
-    fn freeable(&self) -> Option<usize> {
-        self.dropped.iter().position(|(_, file)| Arc::strong_count(file) == 1)
+    fn find_freeable_segment(&self) -> Option<usize> {
+        self.dropped_segments.iter().position(|(_, file)| Arc::strong_count(file) == 1)
     }
 
-    fn free_some(&mut self) -> Result<(), Fault> {
-        let Some(at) = self.freeable() else { return Ok(()) };
+    fn shrink_dropped_segment(&mut self) -> Result<(), Fault> {
+        let Some(at) = self.find_freeable_segment() else { return Ok(()) };
         self.options.observer.started();
-        let (segment, file) = &self.dropped[at];
-        let path = self.options.dir.join(segment::dropped_name(*segment));
-        let part = u64::from(self.options.segment_bytes_clamped()).div_ceil(FREED_IN);
+        let (segment, file) = &self.dropped_segments[at];
+        let path = self.options.dir.join(segment::dropped_file_name(*segment));
+        let part = u64::from(self.options.segment_bytes_clamped()).div_ceil(FREE_STEPS);
         let left = file.len().map(|len| len.checked_sub(part).filter(|left| *left > 0));
         let freed = left.and_then(|left| match left {
             Some(left) => file.set_len(left).map(|()| false),
@@ -314,29 +320,29 @@ impl Writer {
         let gone = freed.map_err(|error| Fault::io(format!("log: free {}", path.display()), &error))?;
         self.options.observer.finished(0);
         if gone {
-            self.dropped.swap_remove(at);
-            return self.prepare_spare();
+            self.dropped_segments.swap_remove(at);
+            return self.ensure_spare_segment();
         }
         Ok(())
     }
 
-    fn note_written(&self, piece: Piece) {
-        let end = piece.end();
+    fn advance_written_position(&self, piece: SegmentWrite) {
+        let end = piece.end_position();
         let mut bytes = piece.bytes;
         let mut state = self.shared.state.lock();
         state.written = state.written.max(end);
         state.queued_bytes -= bytes.len();
         let written = state.written;
-        state.index.evict(written, self.options.cache_bytes);
+        state.index.evict_cached(written, self.options.cache_bytes);
         if bytes.capacity() <= RECYCLED_BYTES_MAX && bytes.capacity() > state.recycled.capacity() {
             bytes.clear();
             state.recycled = bytes;
         }
         drop(state);
-        self.shared.room.notify_all();
+        self.shared.room_available.notify_all();
     }
 
-    fn fail(&self, fault: Fault, waiting: Vec<Done>) {
-        self.shared.fail(&fault, &*self.options.fatal, waiting);
+    fn fail_log(&self, fault: Fault, waiting: Vec<CompletionCallback>) {
+        self.shared.mark_failed(&fault, &*self.options.fatal, waiting);
     }
 }

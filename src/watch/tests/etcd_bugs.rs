@@ -9,17 +9,17 @@ use super::*;
 /// A watch on a future revision returned old events and notifications.
 #[tokio::test]
 async fn issue_15220_future_revision_gets_no_old_events_or_progress() {
-    let store = Store::new(tiny());
+    let store = TestStore::new(tiny_hub_options());
     let mut watcher = store.watch(&[KeyRange::all()], Some(100));
     for _ in 0..99 {
         let revision = store.put("a");
-        store.hub.match_all();
+        store.hub.match_all_published();
         watcher.request_progress();
-        assert!(revision >= 100 || is_silent(&mut watcher).await, "not silent at {revision}");
+        assert!(revision >= 100 || has_no_item_ready(&mut watcher).await, "not silent at {revision}");
     }
     store.put("a");
-    store.hub.match_all();
-    assert!(matches!(must(&mut watcher).await, WatchItem::Events(events) if events.revision == 101));
+    store.hub.match_all_published();
+    assert!(matches!(expect_item(&mut watcher).await, WatchItem::Events(events) if events.revision == 101));
 }
 
 /// A watch on a future revision got notifications below its start, and then old events, when it had to catch up: after
@@ -27,7 +27,7 @@ async fn issue_15220_future_revision_gets_no_old_events_or_progress() {
 #[tokio::test]
 async fn issue_20221_a_future_start_is_kept_through_catching_up() {
     for installed in [false, true] {
-        let store = Store::new(tiny());
+        let store = TestStore::new(tiny_hub_options());
         let mut watcher = store.watch(&[KeyRange::all()], Some(100));
         for _ in 0..60 {
             store.put("a");
@@ -36,12 +36,12 @@ async fn issue_20221_a_future_start_is_kept_through_catching_up() {
         if installed {
             store.hub.reset(store.revision());
         }
-        store.hub.match_all();
-        assert!(is_silent(&mut watcher).await && watcher.progress().is_none());
+        store.hub.match_all_published();
+        assert!(has_no_item_ready(&mut watcher).await && watcher.progress().is_none());
         // Write far more than the ring holds while the reader is idle.
         for _ in 0..80 {
             if installed {
-                store.apply(&[("a", true)]);
+                store.apply_without_publishing(&[("a", true)]);
             } else {
                 store.put("a");
             }
@@ -49,10 +49,10 @@ async fn issue_20221_a_future_start_is_kept_through_catching_up() {
         if installed {
             store.hub.reset(store.revision());
         }
-        store.hub.match_all();
+        store.hub.match_all_published();
         let mut next = 101;
         while next <= store.revision() {
-            match must(&mut watcher).await {
+            match expect_item(&mut watcher).await {
                 WatchItem::Events(events) => {
                     assert_eq!(events.revision, next);
                     next += 1;
@@ -67,16 +67,16 @@ async fn issue_20221_a_future_start_is_kept_through_catching_up() {
 /// Progress was announced before events that precede it had been sent.
 #[tokio::test]
 async fn issue_15220_progress_is_in_step_with_the_stream() {
-    let store = Store::new(tiny());
+    let store = TestStore::new(tiny_hub_options());
     let mut watcher = store.watch(&[KeyRange::key("a")], None);
     for i in 0..300 {
         store.put(if i % 3 == 0 { "a" } else { "b" });
     }
     let (mut progress, mut seen) = (0, 0);
     while progress < store.revision() {
-        store.hub.match_all();
+        store.hub.match_all_published();
         watcher.request_progress();
-        match must(&mut watcher).await {
+        match expect_item(&mut watcher).await {
             WatchItem::Events(events) => {
                 assert!(events.revision > progress, "{} after progress {progress}", events.revision);
                 seen += 1;
@@ -91,83 +91,83 @@ async fn issue_15220_progress_is_in_step_with_the_stream() {
 /// A watch went back in time after a snapshot was installed.
 #[tokio::test]
 async fn issue_15271_a_snapshot_install_does_not_repeat_events() {
-    let store = Store::new(tiny());
+    let store = TestStore::new(tiny_hub_options());
     let mut watcher = store.watch(&[KeyRange::all()], None);
     for _ in 0..10 {
         store.put("a");
     }
-    store.hub.match_all();
+    store.hub.match_all_published();
     let mut last = 1;
     for _ in 0..4 {
-        last = must_events(&mut watcher).await.revision;
+        last = expect_events(&mut watcher).await.revision;
     }
     store.hub.reset(store.revision());
     store.put("a");
-    store.hub.match_all();
+    store.hub.match_all_published();
     for revision in last + 1..=12 {
-        assert_eq!(must_events(&mut watcher).await.revision, revision);
+        assert_eq!(expect_events(&mut watcher).await.revision, revision);
     }
 }
 
 /// Events were lost when a stream starved.
 #[tokio::test]
 async fn issue_17529_a_starved_stream_loses_nothing() {
-    let store = Store::new(tiny());
+    let store = TestStore::new(tiny_hub_options());
     let mut watcher = store.watch(&[KeyRange::all()], None);
     let mut expected = 2;
     for round in 0..40 {
         for _ in 0..round {
             store.put("a");
-            store.hub.match_all();
+            store.hub.match_all_published();
         }
         if round % 3 == 0 && expected <= store.revision() {
-            assert_eq!(must_events(&mut watcher).await.revision, expected);
+            assert_eq!(expect_events(&mut watcher).await.revision, expected);
             expected += 1;
         }
     }
     for revision in expected..=store.revision() {
-        assert_eq!(must_events(&mut watcher).await.revision, revision);
+        assert_eq!(expect_events(&mut watcher).await.revision, revision);
     }
 }
 
 /// A watch that started at the compacted revision silently lost a delete at that revision. The delete must be
 /// delivered, or reported as a gap once a later compaction has passed it.
 #[tokio::test]
-async fn issue_18089_a_compaction_on_a_delete_is_delivered_or_said() {
-    let store = Store::new(tiny());
+async fn issue_18089_delete_at_compacted_revision_is_delivered_or_reported() {
+    let store = TestStore::new(tiny_hub_options());
     store.put("a");
-    let deleted = store.write(&[("a", false)]);
+    let deleted = store.apply_and_publish(&[("a", false)]);
     for _ in 0..50 {
         store.put("b");
     }
     let mut early = store.watch(&[KeyRange::key("a")], Some(deleted - 1));
     store.compact(deleted);
     let mut watcher = store.watch(&[KeyRange::key("a")], Some(deleted - 1));
-    let events = must_events(&mut watcher).await;
+    let events = expect_events(&mut watcher).await;
     assert_eq!((events.revision, &events.events[0].kind), (deleted, &EventKind::Delete(DeleteReason::Deleted)));
     store.compact(deleted + 1);
-    let WatchItem::Compacted { requested, .. } = must(&mut early).await else { panic!("a silent gap") };
+    let WatchItem::Compacted { requested, .. } = expect_item(&mut early).await else { panic!("a silent gap") };
     assert_eq!(requested, deleted);
 }
 
 /// An event was delivered twice: to the live set and again on catching up.
 #[tokio::test]
 async fn issue_17247_changing_between_live_and_catch_up_repeats_nothing() {
-    let store = Store::new(tiny());
+    let store = TestStore::new(tiny_hub_options());
     let mut watcher = store.watch(&[KeyRange::all()], None);
     let mut expected = 2;
     for round in 0..200_usize {
         store.put("a");
         // Matching happens late, immediately, or after the reader has already taken the event.
         if round % 5 != 0 {
-            store.hub.match_all();
+            store.hub.match_all_published();
         }
         if round % 17 < 8 {
             continue;
         }
         while expected <= store.hub.revision() - i64::from(round % 3 == 0) {
-            store.hub.match_all();
-            assert_eq!(must_events(&mut watcher).await.revision, expected);
+            store.hub.match_all_published();
+            assert_eq!(expect_events(&mut watcher).await.revision, expected);
             expected += 1;
         }
     }

@@ -1,12 +1,12 @@
 //! Compares the index with a linear scan.
 
-use super::super::index::{Index, Parts, parts_of};
+use super::super::index::{Index, VisibleRanges, to_visible_ranges};
 use super::*;
 use crate::test_settings::short_or_long;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-fn key() -> impl Strategy<Value = Vec<u8>> {
+fn arbitrary_key() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         prop::collection::vec(prop::sample::select(b"ab\xff\0".to_vec()), 0..4),
         Just(b"_tenure/a".to_vec()),
@@ -15,11 +15,11 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
     ]
 }
 
-fn range() -> impl Strategy<Value = KeyRange> {
+fn arbitrary_range() -> impl Strategy<Value = KeyRange> {
     prop_oneof![
-        key().prop_map(KeyRange::key),
-        key().prop_map(KeyRange::prefix),
-        (key(), proptest::option::of(key()))
+        arbitrary_key().prop_map(KeyRange::key),
+        arbitrary_key().prop_map(KeyRange::prefix),
+        (arbitrary_key(), proptest::option::of(arbitrary_key()))
             .prop_map(|(start, end)| KeyRange { start: start.into(), end: end.map(Into::into) }),
     ]
 }
@@ -32,15 +32,15 @@ proptest! {
     })]
 
     #[test]
-    fn finds_exactly_the_ranges_that_show_a_key(
-        watchers in prop::collection::vec(prop::collection::vec(range(), 1..4), 1..40),
-        keys in prop::collection::vec(key(), 1..20),
+    fn index_finds_the_same_watchers_as_a_linear_scan(
+        watchers in prop::collection::vec(prop::collection::vec(arbitrary_range(), 1..4), 1..40),
+        keys in prop::collection::vec(arbitrary_key(), 1..20),
         removed in prop::collection::vec(any::<prop::sample::Index>(), 0..30),
     ) {
         let mut index = Index::new();
-        let mut live: BTreeMap<u64, (Parts, Vec<KeyRange>)> = BTreeMap::new();
+        let mut live: BTreeMap<u64, (VisibleRanges, Vec<KeyRange>)> = BTreeMap::new();
         for (id, targets) in (0_u64..).zip(watchers) {
-            let parts = parts_of(&targets);
+            let parts = to_visible_ranges(&targets);
             index.insert(&parts, id, &id);
             live.insert(id, (parts, targets));
         }
@@ -48,8 +48,8 @@ proptest! {
         loop {
             for key in &keys {
                 let mut found = BTreeSet::new();
-                index.matching(key, |id| { found.insert(*id); });
-                let wanted = live.iter().filter(|(_, (_, targets))| targets.iter().any(|t| t.shows(key)));
+                index.for_each_watcher(key, |id| { found.insert(*id); });
+                let wanted = live.iter().filter(|(_, (_, targets))| targets.iter().any(|t| t.contains_visible(key)));
                 prop_assert_eq!(found, wanted.map(|(id, _)| *id).collect());
             }
             let Some(pick) = removed.next().filter(|_| !live.is_empty()) else { break };

@@ -19,17 +19,17 @@ use std::time::Duration;
 
 /// A fake history. Revision 1 is the empty store. It has deliberate gaps below the compacted revision.
 #[derive(Debug)]
-struct Past {
+struct FakeHistory {
     revisions: Mutex<Vec<RevisionEvents>>,
     state: Mutex<(Revision, Revision)>,
     reads: AtomicUsize,
     /// The number of events that reads have returned.
-    told: AtomicUsize,
+    events_returned: AtomicUsize,
     /// The number of non-matching events after which a read stops.
-    passed_max: usize,
+    skipped_max: usize,
 }
 
-impl History for Past {
+impl History for FakeHistory {
     fn revision(&self) -> Revision {
         self.state.lock().0
     }
@@ -46,94 +46,94 @@ impl History for Past {
         let (mut records, mut passed) = (0, 0);
         let first = revisions.partition_point(|events| events.revision < from.max(compacted));
         for whole in revisions[first..].iter().take_while(|events| events.revision <= newest) {
-            if records >= max_records || passed >= self.passed_max {
+            if records >= max_records || passed >= self.skipped_max {
                 page.upto = whole.revision - 1;
                 break;
             }
-            let shown = |event: &&Event| ranges.iter().any(|range| range.shows(&event.kv.key));
+            let shown = |event: &&Event| ranges.iter().any(|range| range.contains_visible(&event.kv.key));
             let events: Arc<[Event]> = whole.events.iter().filter(shown).cloned().collect();
             (records, passed) = (records + events.len(), passed + whole.events.len() - events.len());
             if !events.is_empty() {
                 page.revisions.push(RevisionEvents { revision: whole.revision, stamp: Stamp::default(), events });
             }
         }
-        self.told.fetch_add(records, Ordering::Relaxed);
+        self.events_returned.fetch_add(records, Ordering::Relaxed);
         Ok(page)
     }
 }
 
-struct Store {
-    past: Arc<Past>,
+struct TestStore {
+    history: Arc<FakeHistory>,
     hub: Hub,
     tasks: TaskSet,
     metrics: Metrics,
 }
 
-fn tiny() -> HubOptions {
+fn tiny_hub_options() -> HubOptions {
     HubOptions { ring_bytes: 2_000, queue_events: 3, queue_bytes: 700, streams: 50, catch_ups: 2 }
 }
 
-fn roomy() -> Store {
-    Store::new(HubOptions::default())
+fn store_with_default_limits() -> TestStore {
+    TestStore::new(HubOptions::default())
 }
 
-impl Store {
+impl TestStore {
     fn new(options: HubOptions) -> Self {
-        let past = Arc::new(Past {
+        let past = Arc::new(FakeHistory {
             revisions: Mutex::default(),
             state: Mutex::new((1, 0)),
             reads: AtomicUsize::new(0),
-            told: AtomicUsize::new(0),
-            passed_max: options.queue_events + 2,
+            events_returned: AtomicUsize::new(0),
+            skipped_max: options.queue_events + 2,
         });
         let tasks = TaskSet::new();
         let metrics = Metrics::new(&mut prometheus_client::registry::Registry::default());
-        let history: Arc<dyn History> = Arc::<Past>::clone(&past);
+        let history: Arc<dyn History> = Arc::<FakeHistory>::clone(&past);
         let hub = Hub::new(history, options, tasks.clone(), metrics.clone());
-        Self { past, hub, tasks, metrics }
+        Self { history: past, hub, tasks, metrics }
     }
 
     /// Applies one transaction: makes it readable first, then publishes it.
-    fn write(&self, events: &[(&str, bool)]) -> Revision {
-        let events = self.apply(events);
+    fn apply_and_publish(&self, events: &[(&str, bool)]) -> Revision {
+        let events = self.apply_without_publishing(events);
         self.hub.publish(std::slice::from_ref(&events));
         events.revision
     }
 
     fn put(&self, key: &str) -> Revision {
-        self.write(&[(key, true)])
+        self.apply_and_publish(&[(key, true)])
     }
 
-    fn apply(&self, events: &[(&str, bool)]) -> RevisionEvents {
-        let revision = self.past.revision() + 1;
+    fn apply_without_publishing(&self, events: &[(&str, bool)]) -> RevisionEvents {
+        let revision = self.history.revision() + 1;
         let events = RevisionEvents {
             revision,
             stamp: Stamp::default(),
-            events: events.iter().map(|(k, put)| event(revision, k, *put)).collect(),
+            events: events.iter().map(|(k, put)| build_event(revision, k, *put)).collect(),
         };
-        self.past.revisions.lock().push(events.clone());
-        self.past.state.lock().0 = revision;
+        self.history.revisions.lock().push(events.clone());
+        self.history.state.lock().0 = revision;
         events
     }
 
     fn compact(&self, revision: Revision) {
-        self.past.state.lock().1 = revision;
+        self.history.state.lock().1 = revision;
     }
 
     fn revision(&self) -> Revision {
-        self.past.revision()
+        self.history.revision()
     }
 
     fn watch(&self, targets: &[KeyRange], after: Option<Revision>) -> Watcher {
-        self.hub.watch(spec(targets, after)).expect("the watch is accepted")
+        self.hub.watch(build_watch_spec(targets, after)).expect("the watch is accepted")
     }
 }
 
-fn spec(targets: &[KeyRange], after: Option<Revision>) -> WatchSpec {
+fn build_watch_spec(targets: &[KeyRange], after: Option<Revision>) -> WatchSpec {
     WatchSpec { targets: targets.to_vec(), after, kinds: Kinds::ALL }
 }
 
-fn event(revision: Revision, key: &str, put: bool) -> Event {
+fn build_event(revision: Revision, key: &str, put: bool) -> Event {
     let value = if put { Bytes::from(format!("{key}@{revision}")) } else { Bytes::new() };
     let kv = KeyValue {
         key: Bytes::copy_from_slice(key.as_bytes()),
@@ -150,26 +150,26 @@ fn event(revision: Revision, key: &str, put: bool) -> Event {
 }
 
 /// Waits for the next item, and panics on a timeout.
-async fn must(watcher: &mut Watcher) -> WatchItem {
+async fn expect_item(watcher: &mut Watcher) -> WatchItem {
     tokio::time::timeout(Duration::from_secs(10), watcher.next()).await.expect("the item comes")
 }
 
-async fn must_events(watcher: &mut Watcher) -> RevisionEvents {
-    match must(watcher).await {
+async fn expect_events(watcher: &mut Watcher) -> RevisionEvents {
+    match expect_item(watcher).await {
         WatchItem::Events(events) => events,
         other => panic!("events expected, got {other:?}"),
     }
 }
 
 /// Returns the keys of the next revision, and checks that it is `revision`.
-async fn keys_at(watcher: &mut Watcher, revision: Revision) -> Vec<String> {
-    let events = must_events(watcher).await;
+async fn expect_keys_at(watcher: &mut Watcher, revision: Revision) -> Vec<String> {
+    let events = expect_events(watcher).await;
     assert_eq!(events.revision, revision);
     events.events.iter().map(|event| String::from_utf8_lossy(&event.kv.key).into_owned()).collect()
 }
 
 /// Polls once, and returns true if no item is ready.
-async fn is_silent(watcher: &mut Watcher) -> bool {
+async fn has_no_item_ready(watcher: &mut Watcher) -> bool {
     futures_util::future::poll_immediate(watcher.next()).await.is_none()
 }
 

@@ -1,12 +1,12 @@
 //! Account setup from the command line: three commands create a user who may read `app/` and nothing else.
 
-use super::cli::{DENIED, Shell, words};
-use super::node;
+use super::cli::{EXIT_DENIED, Shell, split_args};
+use super::start_node;
 
 #[tokio::test]
-async fn three_commands_make_a_user_who_may_only_read() {
-    let (node, _door) = node(&[]).await;
-    let shell = Shell::on(&node.url());
+async fn three_cli_commands_create_a_read_only_user() {
+    let (node, _door) = start_node(&[]).await;
+    let shell = Shell::new(&node.url());
     for (line, said) in [
         ("auth status", "authentication is off"),
         ("auth enable --user root:rootpw", "authentication is on"),
@@ -14,65 +14,65 @@ async fn three_commands_make_a_user_who_may_only_read() {
         ("role set app --read app/", "role app"),
         ("user add ann:annpw --role app", "user ann is there"),
     ] {
-        let (code, output) = shell.run(&[], &words(line)).await;
+        let (code, output) = shell.run(&[], &split_args(line)).await;
         assert!(code == 0 && output.contains(said) && !output.contains("pw"), "{line}: {code}: {output}");
     }
     let ann = [("TENURE_USER", "ann:annpw")];
     let cases: &[(&str, i32, &str)] = &[
         ("ls app/", 0, ""),
-        ("get other", DENIED, "permission denied"),
-        ("put app/x 1", DENIED, "permission denied"),
+        ("get other", EXIT_DENIED, "permission denied"),
+        ("put app/x 1", EXIT_DENIED, "permission denied"),
         ("can read app/x", 0, "yes: by the role app"),
-        ("can write app/x", DENIED, "no: it takes"),
-        ("auth can-i lock deploy", DENIED, "no: it takes"),
+        ("can write app/x", EXIT_DENIED, "no: it takes"),
+        ("auth can-i lock deploy", EXIT_DENIED, "no: it takes"),
         ("can read", 2, "say of what"),
         ("whoami", 0, "ann, with the roles app, by password"),
-        ("user ls", DENIED, "permission denied"),
+        ("user ls", EXIT_DENIED, "permission denied"),
     ];
     for (line, code, said) in cases {
-        let (ended, output) = shell.run(&ann, &words(line)).await;
+        let (ended, output) = shell.run(&ann, &split_args(line)).await;
         assert!(ended == *code && output.contains(said), "{line}: {ended}: {output}");
     }
     // Root stays logged in with the token that `auth enable` saved.
     let (_, output) = shell.run(&[], &["whoami"]).await;
     assert!(output.contains("root, with the roles root, by token"), "{output}");
-    let (code, output) = shell.run(&[], &words("can read app/ --of ann -o json")).await;
+    let (code, output) = shell.run(&[], &split_args("can read app/ --of ann -o json")).await;
     assert!(code == 0 && output.contains(r#""allowed":true"#), "{output}");
-    let (code, output) = shell.run(&[], &words("user add bob:secret --curl")).await;
+    let (code, output) = shell.run(&[], &split_args("user add bob:secret --curl")).await;
     assert!(code == 2 && !output.contains("secret"), "{output}");
-    tokens(&shell).await;
+    check_named_token_lifecycle(&shell).await;
     // Changing your own password reports success, even though it ends your login.
-    let (code, output) = shell.run(&[], &words("user passwd root:rootpw")).await;
+    let (code, output) = shell.run(&[], &split_args("user passwd root:rootpw")).await;
     assert!(code == 0 && output.contains("new password"), "{output}");
-    assert_eq!(shell.run(&[], &words("login root:rootpw")).await.0, 0);
+    assert_eq!(shell.run(&[], &split_args("login root:rootpw")).await.0, 0);
     assert_eq!(shell.run(&[], &["logout"]).await.0, 0);
-    assert_eq!(shell.run(&[], &["ls"]).await.0, DENIED);
-    assert_eq!(shell.run(&[], &words("login root:wrong")).await.0, DENIED);
-    assert_eq!(shell.run(&[], &words("login root:rootpw --lasts 1h")).await.0, 0);
-    assert_eq!(shell.run(&[], &words("auth disable")).await.0, 0);
+    assert_eq!(shell.run(&[], &["ls"]).await.0, EXIT_DENIED);
+    assert_eq!(shell.run(&[], &split_args("login root:wrong")).await.0, EXIT_DENIED);
+    assert_eq!(shell.run(&[], &split_args("login root:rootpw --lasts 1h")).await.0, 0);
+    assert_eq!(shell.run(&[], &split_args("auth disable")).await.0, 0);
 }
 
 /// Checks that a named token is shown only once, is listed with its user, and can be revoked.
-async fn tokens(shell: &Shell) {
-    let (code, output) = shell.run(&[], &words("token add ci --as ann --lasts 90d")).await;
+async fn check_named_token_lifecycle(shell: &Shell) {
+    let (code, output) = shell.run(&[], &split_args("token add ci --as ann --lasts 90d")).await;
     let token = output.lines().next().unwrap_or_default().to_owned();
     assert!(code == 0 && token.starts_with("tnr_"), "{output}");
     let by_token = [("TENURE_TOKEN", &*token)];
-    assert_eq!(shell.run(&by_token, &words("ls app/")).await.0, 0);
-    let (_, listed) = shell.run(&[], &words("token ls -o ndjson")).await;
+    assert_eq!(shell.run(&by_token, &split_args("ls app/")).await.0, 0);
+    let (_, listed) = shell.run(&[], &split_args("token ls -o ndjson")).await;
     assert!(!listed.contains(&token), "{listed}");
     let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();
     assert_eq!((&listed["name"], &listed["user"]), (&"ci".into(), &"ann".into()));
     let id = listed["id"].as_str().unwrap();
     assert_eq!(shell.run(&[], &["token", "revoke", id]).await.0, 0);
-    assert_eq!(shell.run(&by_token, &words("ls app/")).await.0, DENIED);
+    assert_eq!(shell.run(&by_token, &split_args("ls app/")).await.0, EXIT_DENIED);
 }
 
 /// The `operator` role cannot read values, and the `backup` role cannot change anything.
 #[tokio::test]
-async fn roles_that_are_always_there() {
-    let (node, _door) = node(&[]).await;
-    let shell = Shell::on(&node.url());
+async fn built_in_roles_allow_only_their_own_operations() {
+    let (node, _door) = start_node(&[]).await;
+    let shell = Shell::new(&node.url());
     for line in [
         "put app/x 1",
         "auth enable --user root:rootpw",
@@ -80,21 +80,21 @@ async fn roles_that_are_always_there() {
         "user add keeper:pw --role backup",
         "user add eye:pw --role reader",
     ] {
-        let (code, output) = shell.run(&[], &words(line)).await;
+        let (code, output) = shell.run(&[], &split_args(line)).await;
         assert_eq!(code, 0, "{line}: {output}");
     }
     for (line, operator, backup, reader) in [
-        ("get app/x", DENIED, DENIED, 0),
-        ("put app/x 2", DENIED, DENIED, DENIED),
+        ("get app/x", EXIT_DENIED, EXIT_DENIED, 0),
+        ("put app/x 2", EXIT_DENIED, EXIT_DENIED, EXIT_DENIED),
         ("status", 0, 0, 0),
-        ("hash", 0, DENIED, DENIED),
-        ("config show --running", 0, DENIED, DENIED),
-        ("member remove nobody", 3, DENIED, DENIED),
-        ("snapshot save all.snap --force", DENIED, 0, DENIED),
-        ("user ls", DENIED, DENIED, DENIED),
+        ("hash", 0, EXIT_DENIED, EXIT_DENIED),
+        ("config show --running", 0, EXIT_DENIED, EXIT_DENIED),
+        ("member remove nobody", 3, EXIT_DENIED, EXIT_DENIED),
+        ("snapshot save all.snap --force", EXIT_DENIED, 0, EXIT_DENIED),
+        ("user ls", EXIT_DENIED, EXIT_DENIED, EXIT_DENIED),
     ] {
         for (user, code) in [("op:pw", operator), ("keeper:pw", backup), ("eye:pw", reader)] {
-            let (ended, output) = shell.run(&[("TENURE_USER", user)], &words(line)).await;
+            let (ended, output) = shell.run(&[("TENURE_USER", user)], &split_args(line)).await;
             assert_eq!(ended, code, "{line} by {user}: {output}");
         }
     }

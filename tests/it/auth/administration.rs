@@ -1,83 +1,84 @@
 //! Guarantees for administrators: nobody gets more rights than intended, and users can manage their own accounts.
 
-use super::cli::{DENIED, Shell, start_secured, words};
-use super::{Door, Who, node};
+use super::cli::{EXIT_DENIED, Shell, split_args, start_node_with_auth};
+use super::{Credentials, MemberClient, start_node};
 use crate::support::eventually;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-const ROOT: Who = Who::Basic("root", "rootpw");
+const ROOT: Credentials = Credentials::Basic("root", "rootpw");
 
 #[tokio::test]
-async fn on_call_has_no_way_up_and_operator_comes_with_a_warning() {
-    let (_node, _door, shell) = start_secured(&[]).await;
+async fn on_call_role_cannot_escalate_and_granting_operator_warns() {
+    let (_node, _door, shell) = start_node_with_auth(&[]).await;
     shell
-        .expect(&[
+        .assert_commands(&[
             ("user add olga:o --role operator", 0, "amounts to root"),
             ("token add bot --role operator", 0, "amounts to root"),
             ("user add otto:o --role on-call", 0, ""),
             ("--user otto:o doctor", 0, "given to bot and olga"),
-            ("--user otto:o member add b http://127.0.0.1:1", DENIED, "operator"),
-            ("--user otto:o user roles otto root", DENIED, ""),
-            ("--user otto:o user passwd root:mine", DENIED, ""),
-            ("--user otto:o token add t --as otto", DENIED, ""),
-            ("--user otto:o can --who payroll/", DENIED, ""),
+            ("--user otto:o member add b http://127.0.0.1:1", EXIT_DENIED, "operator"),
+            ("--user otto:o user roles otto root", EXIT_DENIED, ""),
+            ("--user otto:o user passwd root:mine", EXIT_DENIED, ""),
+            ("--user otto:o token add t --as otto", EXIT_DENIED, ""),
+            ("--user otto:o can --who payroll/", EXIT_DENIED, ""),
             ("role set on-call --read *", 1, "always there"),
         ])
         .await;
     // No output that `on-call` may see contains the join token of a pending member.
-    let (_, added) = shell.run(&[], &words("member add b http://127.0.0.1:1")).await;
+    let (_, added) = shell.run(&[], &split_args("member add b http://127.0.0.1:1")).await;
     let token = added.split("--join-token ").nth(1).unwrap().split_whitespace().next().unwrap();
     for line in ["member ls", "config show --running", "status", "member remove b"] {
-        let (code, output) = shell.run(&[("TENURE_USER", "otto:o")], &words(&format!("{line} -o json"))).await;
+        let (code, output) = shell.run(&[("TENURE_USER", "otto:o")], &split_args(&format!("{line} -o json"))).await;
         assert!(code == 0 && !output.contains(token), "{line}: {output}");
     }
     // A user-created role named `on-call` has only the rights that it was given.
     shell
-        .expect(&[
+        .assert_commands(&[
             ("user roles otto", 0, ""),
             ("role set on-call --read app/", 0, ""),
             ("user roles otto on-call", 0, ""),
             ("--user otto:o ls app/", 0, ""),
-            ("--user otto:o hash", DENIED, ""),
+            ("--user otto:o hash", EXIT_DENIED, ""),
         ])
         .await;
 }
 
 #[tokio::test]
-async fn an_empty_password_is_no_password() {
-    let (node, door) = node(&[]).await;
-    let shell = Shell::on(&node.url());
+async fn empty_password_never_authenticates() {
+    let (node, door) = start_node(&[]).await;
+    let shell = Shell::new(&node.url());
     shell
-        .expect(&[
+        .assert_commands(&[
             ("auth enable --user root:", 1, "empty"),
             ("auth enable --user root:rootpw", 0, ""),
             ("auth enable --user root:new", 0, "password has not changed"),
             ("user passwd root:", 1, "empty"),
             ("user add ann:", 0, "has none"),
             ("user show ann", 0, "password: no"),
-            ("--user ann: whoami", DENIED, ""),
+            ("--user ann: whoami", EXIT_DENIED, ""),
             ("user passwd ann:a", 0, ""),
             ("--user ann:a whoami", 0, ""),
             ("user passwd ann:", 0, ""),
-            ("--user ann:a whoami", DENIED, ""),
-            ("--user ann: whoami", DENIED, ""),
+            ("--user ann:a whoami", EXIT_DENIED, ""),
+            ("--user ann: whoami", EXIT_DENIED, ""),
         ])
         .await;
     door.add_user(&ROOT, "bob", "", None).await;
-    door.refusal(&Who::Nobody, "auth/authenticate", json!({"name": "bob", "password": ""})).await;
-    door.call(&ROOT, "auth/user/changepw", json!({"name": "bob", "password": "b"})).await;
-    door.token("bob", "b").await;
+    door.call_etcd_for_error(&Credentials::Anonymous, "auth/authenticate", json!({"name": "bob", "password": ""}))
+        .await;
+    door.call_etcd(&ROOT, "auth/user/changepw", json!({"name": "bob", "password": "b"})).await;
+    door.log_in("bob", "b").await;
 }
 
 #[tokio::test]
-async fn a_password_file_counts_as_it_was_meant_and_as_it_was_stored() {
-    let (_node, door, shell) = start_secured(&[]).await;
-    std::fs::write(shell.path("file"), "\u{feff}secret \r\n \r\n\r\n").unwrap();
+async fn password_file_matches_both_trimmed_and_untrimmed_passwords() {
+    let (_node, door, shell) = start_node_with_auth(&[]).await;
+    std::fs::write(shell.file_path("file"), "\u{feff}secret \r\n \r\n\r\n").unwrap();
     door.add_user(&ROOT, "old", "\u{feff}secret \r\n \r\n", None).await;
     shell
-        .expect(&[
+        .assert_commands(&[
             ("user add new --new-password-file file", 0, ""),
             ("--user new --password-file file whoami", 0, ""),
             ("--user old --password-file file whoami", 0, ""),
@@ -85,14 +86,15 @@ async fn a_password_file_counts_as_it_was_meant_and_as_it_was_stored() {
             ("login old --password-file file", 0, ""),
         ])
         .await;
-    door.token("new", "secret ").await;
+    door.log_in("new", "secret ").await;
 }
 
 #[tokio::test]
-async fn users_change_their_own_password_and_learn_their_rights() {
-    let (_node, door, shell) = start_secured(&["--password-min-length", "3", "--password-retry-delay", "1s"]).await;
+async fn users_can_change_their_own_password_and_list_their_permissions() {
+    let (_node, door, shell) =
+        start_node_with_auth(&["--password-min-length", "3", "--password-retry-delay", "1s"]).await;
     shell
-        .expect(&[
+        .assert_commands(&[
             ("role set dev --read app/ --ratelimit api/", 0, ""),
             ("user add ann:ä --role dev", 1, "at least 3"),
             ("user add ann:one --role dev", 0, ""),
@@ -103,42 +105,42 @@ async fn users_change_their_own_password_and_learn_their_rights() {
             ("user show ann", 0, "last log-in: 2"),
             ("whoami", 0, "may read app/*"),
             ("can", 0, "may read app/*"),
-            ("ls", DENIED, "read every key that begins with app/"),
-            ("role ls", DENIED, "app/"),
-            ("lock deploy --try", DENIED, "the lock deploy (--take-lock"),
-            ("ratelimit web --limit 1 --per 1s", DENIED, "--ratelimit"),
+            ("ls", EXIT_DENIED, "read every key that begins with app/"),
+            ("role ls", EXIT_DENIED, "app/"),
+            ("lock deploy --try", EXIT_DENIED, "the lock deploy (--take-lock"),
+            ("ratelimit web --limit 1 --per 1s", EXIT_DENIED, "--ratelimit"),
             ("ratelimit api/a --limit 1 --per 1s", 0, ""),
         ])
         .await;
     // A token alone is not enough.
-    let (token, began) = (door.token("ann", "rootpw").await, Instant::now());
-    door.refusal(&token, "auth/user/changepw", json!({"name": "ann", "password": "new"})).await;
+    let (token, began) = (door.log_in("ann", "rootpw").await, Instant::now());
+    door.call_etcd_for_error(&token, "auth/user/changepw", json!({"name": "ann", "password": "new"})).await;
     for (body, status) in [
         (json!({"password": "new"}), 400),
         (json!({"password": "new", "roles": ["root"]}), 403),
         (json!({"password": "new", "current_password": "guess"}), 400),
         (json!({"password": "new", "current_password": "rootpw"}), 200),
     ] {
-        assert_eq!(door.status(&token, "PATCH", "/v1/users/ann", &body.to_string()).await, status, "{body}");
+        assert_eq!(door.send_for_status(&token, "PATCH", "/v1/users/ann", &body.to_string()).await, status, "{body}");
     }
     assert!(began.elapsed() >= Duration::from_secs(1), "the guess delays the next attempt");
-    door.token("ann", "new").await;
+    door.log_in("ann", "new").await;
 }
 
 #[tokio::test]
-async fn what_is_taken_away_comes_back_by_the_printed_command() {
-    let (_node, door, shell) = start_secured(&[]).await;
+async fn printed_undo_command_restores_removed_permissions() {
+    let (_node, door, shell) = start_node_with_auth(&[]).await;
     shell
-        .expect(&[
+        .assert_commands(&[
             ("role set app --read it's/ --write a* --lock l --take-semaphore s --compact", 0, ""),
             (r#"role grant app --rule {"actions":["read"],"key":"x/"}"#, 0, "added: read x/"),
             ("user add ann:a --role app --role reader", 0, ""),
         ])
         .await;
-    let look = async || door.ask(&ROOT, "GET", "/v1/users/ann?details", "").await.text().await.unwrap();
+    let look = async || door.send_request(&ROOT, "GET", "/v1/users/ann?details", "").await.text().await.unwrap();
     let before = look().await;
     for line in ["role set app", "user roles ann"] {
-        let (_, output) = shell.run(&[], &words(line)).await;
+        let (_, output) = shell.run(&[], &split_args(line)).await;
         assert_ne!(look().await, before);
         let arguments = output.lines().find_map(|line| line.strip_prefix("to put that back: tenure ")).unwrap();
         let split =
@@ -147,7 +149,7 @@ async fn what_is_taken_away_comes_back_by_the_printed_command() {
         assert_eq!(look().await, before, "{output}");
     }
     shell
-        .expect(&[
+        .assert_commands(&[
             ("role revoke app --write a/b", 1, "no rule to write a/b"),
             ("role revoke app --take-semaphore s", 0, "removed: take semaphores s"),
             ("role rename app root", 1, "always there"),
@@ -163,32 +165,37 @@ async fn what_is_taken_away_comes_back_by_the_printed_command() {
 }
 
 #[tokio::test]
-async fn concurrent_grants_all_count_and_a_limit_is_final() {
-    let (_node, door, shell) = start_secured(&[]).await;
-    shell.expect(&[("role set app", 0, "")]).await;
-    let grant =
-        async |rules: Vec<Value>| door.ask(&ROOT, "PATCH", "/v1/roles/app", &json!({"grant": rules}).to_string()).await;
+async fn concurrent_role_grants_all_apply_and_size_limit_is_not_retryable() {
+    let (_node, door, shell) = start_node_with_auth(&[]).await;
+    shell.assert_commands(&[("role set app", 0, "")]).await;
+    let grant = async |rules: Vec<Value>| {
+        door.send_request(&ROOT, "PATCH", "/v1/roles/app", &json!({"grant": rules}).to_string()).await
+    };
     let rule = |at: usize| json!({"actions": [(["read", "write"][at % 2])], "key": (at / 2).to_string()});
     join_all((0..8).map(|at| grant(vec![rule(at)]))).await;
-    shell.expect(&[("role ls", 0, "read, write 0; read, write 1; read, write 2; read, write 3")]).await;
+    shell.assert_commands(&[("role ls", 0, "read, write 0; read, write 1; read, write 2; read, write 3")]).await;
     let long = |at: usize| json!({"actions": ["read"], "key": format!("{at:4000}")});
     let refusal: Value = grant((0..140).map(long).collect()).await.json().await.unwrap();
     assert_eq!((&refusal["code"], &refusal["retryable"]), (&json!("limit-reached"), &json!(false)));
 }
 
 #[tokio::test]
-async fn who_can_read_lists_every_way_to_the_keys() {
-    let (_node, door, shell) = start_secured(&[]).await;
+async fn auth_who_lists_every_role_that_can_read_a_prefix() {
+    let (_node, door, shell) = start_node_with_auth(&[]).await;
     shell
-        .expect(&[
+        .assert_commands(&[
             ("role set hr --read pay*", 0, ""),
             ("role set clerk --read payroll/2026/", 0, ""),
             ("role set feed --write payroll/ --read payroll0", 0, ""),
             ("user add ann:a --role clerk --role feed", 0, ""),
         ])
         .await;
-    let found: Value =
-        door.ask(&ROOT, "POST", "/v1/auth/who", r#"{"action":"read","prefix":"payroll/"}"#).await.json().await.unwrap();
+    let found: Value = door
+        .send_request(&ROOT, "POST", "/v1/auth/who", r#"{"action":"read","prefix":"payroll/"}"#)
+        .await
+        .json()
+        .await
+        .unwrap();
     let rows: Value = found["grants"]
         .as_array()
         .unwrap()
@@ -207,17 +214,17 @@ async fn who_can_read_lists_every_way_to_the_keys() {
 }
 
 #[tokio::test]
-async fn a_namespaces_own_users_work_with_the_command_line() {
-    let (_node, _door, shell) = start_secured(&[]).await;
+async fn cli_works_with_namespace_local_users() {
+    let (_node, _door, shell) = start_node_with_auth(&[]).await;
     shell
-        .expect(&[
+        .assert_commands(&[
             ("put k 1", 0, ""),
             ("ns create team", 0, ""),
             ("--ns team user add ann:team --role root", 0, ""),
             ("user add ann:cluster --role root", 0, ""),
             ("--ns team --user ann:team status -o json", 0, r#""keys":0"#),
             ("--ns team --user ann:team member ls", 0, "n1"),
-            ("--ns team --user ann:team ns ls", DENIED, "user of the namespace team"),
+            ("--ns team --user ann:team ns ls", EXIT_DENIED, "user of the namespace team"),
             ("--ns team --user ann:team can --who k", 0, "(hidden)"),
             ("--ns team --user ann:cluster put k 1", 0, ""),
             ("--ns team --user ann:team put k 2", 0, ""),
@@ -227,25 +234,25 @@ async fn a_namespaces_own_users_work_with_the_command_line() {
         .await;
     // A password sent with each request counts as a login.
     eventually("the log-in is recorded", Duration::from_secs(20), async || {
-        shell.run(&[], &words("--ns team user ls -o json")).await.1.contains("last_login_at")
+        shell.run(&[], &split_args("--ns team user ls -o json")).await.1.contains("last_login_at")
     })
     .await;
     shell
-        .expect(&[
+        .assert_commands(&[
             ("--ns team --user ann:cluster passwd --new-password-file password", 0, ""),
             ("--user ann:rootpw whoami", 0, ""),
             ("logout", 0, ""),
             ("--ns team login ann:team", 0, ""),
-            ("whoami", DENIED, "--ns team"),
+            ("whoami", EXIT_DENIED, "--ns team"),
         ])
         .await;
 }
 
 #[tokio::test]
 async fn a_dry_run_needs_the_rights_of_the_real_operation() {
-    let (_node, door, shell) = start_secured(&[]).await;
+    let (_node, door, shell) = start_node_with_auth(&[]).await;
     shell
-        .expect(&[
+        .assert_commands(&[
             ("ns create team", 0, ""),
             ("--ns team role set w --write app/", 0, ""),
             ("--ns team user add wes:w --role w", 0, ""),
@@ -253,8 +260,8 @@ async fn a_dry_run_needs_the_rights_of_the_real_operation() {
             ("--ns team user add root:t --role root", 0, ""),
         ])
         .await;
-    assert_eq!(door.status(&ROOT, "PUT", "/v1/auth?ns=team", r#"{"enabled":true}"#).await, 200);
-    for who in [Who::Basic("wes", "w"), Who::Basic("rita", "r")] {
+    assert_eq!(door.send_for_status(&ROOT, "PUT", "/v1/auth?ns=team", r#"{"enabled":true}"#).await, 200);
+    for who in [Credentials::Basic("wes", "w"), Credentials::Basic("rita", "r")] {
         for (method, target, body) in [
             ("DELETE", "/v1/kv?ns=team&prefix=app/", ""),
             ("DELETE", "/v1/kv?ns=team&prefix=app/&prev", ""),
@@ -262,11 +269,11 @@ async fn a_dry_run_needs_the_rights_of_the_real_operation() {
             ("POST", "/v1/revert?ns=team&prefix=app/&to=1", ""),
             ("PUT", "/v1/kv/app/x?ns=team", "v"),
         ] {
-            door.ask(&ROOT, "PUT", "/v1/kv/app/unlisted?ns=team", "v").await;
-            let tried = door.ask(&who, method, &format!("{target}&dry_run"), body).await;
+            door.send_request(&ROOT, "PUT", "/v1/kv/app/unlisted?ns=team", "v").await;
+            let tried = door.send_request(&who, method, &format!("{target}&dry_run"), body).await;
             assert_eq!(
                 tried.status().as_u16() / 100,
-                door.status(&who, method, target, body).await / 100,
+                door.send_for_status(&who, method, target, body).await / 100,
                 "{who:?} {target}"
             );
             assert!(!tried.text().await.unwrap().contains("unlisted"), "{who:?} {target}");
@@ -275,37 +282,47 @@ async fn a_dry_run_needs_the_rights_of_the_real_operation() {
 }
 
 #[tokio::test]
-async fn a_named_token_ends_on_time_while_nothing_is_written() {
-    let (node, door, shell) = start_secured(&[]).await;
+async fn named_token_expires_on_time_on_an_idle_cluster() {
+    let (node, door, shell) = start_node_with_auth(&[]).await;
     let issue = async || {
-        let (_, output) = shell.run(&[], &words("token add t --as root --lasts 4s")).await;
-        Who::Token(output.lines().next().unwrap().to_owned())
+        let (_, output) = shell.run(&[], &split_args("token add t --as root --lasts 4s")).await;
+        Credentials::Token(output.lines().next().unwrap().to_owned())
     };
     let token = issue().await;
-    let watch = door.ask(&token, "GET", "/v1/watch?prefix=a", "").await;
+    let watch = door.send_request(&token, "GET", "/v1/watch?prefix=a", "").await;
     assert_eq!(watch.status(), 200);
     assert!(tokio::time::timeout(Duration::from_secs(10), watch.bytes()).await.is_ok(), "its watch ends");
     tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(door.status(&token, "GET", "/v1/status", "").await, 401);
+    assert_eq!(door.send_for_status(&token, "GET", "/v1/status", "").await, 401);
     // A restart does not extend the token's lifetime.
     let token = issue().await;
     tokio::time::sleep(Duration::from_millis(4_100)).await;
     let node = node.restart().await;
-    assert_eq!(Door::new(node.url()).status(&token, "GET", "/v1/status", "").await, 401);
+    assert_eq!(MemberClient::new(node.url()).send_for_status(&token, "GET", "/v1/status", "").await, 401);
 }
 
 #[tokio::test]
-async fn config_check_warns_about_what_cannot_work() {
-    let shell = Shell::on("http://127.0.0.1:1");
+async fn config_check_warns_about_bad_oidc_roles_and_missing_files() {
+    let shell = Shell::new("http://127.0.0.1:1");
     let write = |settings: &str| {
         std::fs::write(
-            shell.path("t.toml"),
+            shell.file_path("t.toml"),
             format!("oidc-issuer = 'https://id.example'\noidc-client-id = 't'\n{settings}"),
         )
         .unwrap()
     };
     write("oidc-roles = ['groups=CN=a,OU=b:root', 'sub=*:reader']");
-    shell.expect(&[("config check --strict t.toml", 0, "fine"), ("config show --config t.toml", 0, "root; sub")]).await;
+    shell
+        .assert_commands(&[
+            ("config check --strict t.toml", 0, "fine"),
+            ("config show --config t.toml", 0, "root; sub"),
+        ])
+        .await;
     write("oidc-roles = 'groups=a:root, sub=*:reader'\ntls-cert = 'missing.crt'");
-    shell.expect(&[("config check t.toml", 0, "semicolons"), ("config check --strict t.toml", 1, "missing.crt")]).await;
+    shell
+        .assert_commands(&[
+            ("config check t.toml", 0, "semicolons"),
+            ("config check --strict t.toml", 1, "missing.crt"),
+        ])
+        .await;
 }

@@ -1,9 +1,9 @@
 //! The command line against a member with authentication on. Every command sends credentials, every way of giving them
 //! works, and no secret is printed.
 
-use super::{Door, Who, node};
+use super::{Credentials, MemberClient, start_node};
 use crate::support::skip::is_skipped_without;
-use crate::support::{Data, Node, binary};
+use crate::support::{Node, TempDataDir, binary_path};
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
@@ -11,39 +11,39 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::Command;
 
-const LONG: Duration = Duration::from_secs(60);
-pub(super) const DENIED: i32 = 6;
+const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const EXIT_DENIED: i32 = 6;
 
 /// Commands to run with authentication on, each with its exit code when no credentials are given.
 const COMMANDS: &[(&str, i32)] = &[
-    ("put a 1", DENIED),
-    ("get a", DENIED),
-    ("ls", DENIED),
-    ("ls --count", DENIED),
-    ("incr n", DENIED),
-    ("history a", DENIED),
-    ("ttl a", DENIED),
-    ("txn --file txn.json", DENIED),
-    ("lease grant 60s --id a1", DENIED),
-    ("lease keepalive a1", DENIED),
-    ("lease ls", DENIED),
-    ("lease revoke a1", DENIED),
-    ("ratelimit r --limit 10 --per 1s", DENIED),
+    ("put a 1", EXIT_DENIED),
+    ("get a", EXIT_DENIED),
+    ("ls", EXIT_DENIED),
+    ("ls --count", EXIT_DENIED),
+    ("incr n", EXIT_DENIED),
+    ("history a", EXIT_DENIED),
+    ("ttl a", EXIT_DENIED),
+    ("txn --file txn.json", EXIT_DENIED),
+    ("lease grant 60s --id a1", EXIT_DENIED),
+    ("lease keepalive a1", EXIT_DENIED),
+    ("lease ls", EXIT_DENIED),
+    ("lease revoke a1", EXIT_DENIED),
+    ("ratelimit r --limit 10 --per 1s", EXIT_DENIED),
     ("lock l -- true", 125),
-    ("lock ls", DENIED),
+    ("lock ls", EXIT_DENIED),
     ("sem s --limit 2 -- true", 125),
     ("elect e --value v -- true", 125),
-    ("edit a", DENIED),
-    ("export -f all.ndjson", DENIED),
-    ("import all.ndjson", DENIED),
-    ("status", DENIED),
-    ("member list", DENIED),
-    ("leader", DENIED),
-    ("hash", DENIED),
-    ("config show --running", DENIED),
-    ("snapshot save backup.snap --force", DENIED),
-    ("compact --keep-revisions 1000", DENIED),
-    ("del n", DENIED),
+    ("edit a", EXIT_DENIED),
+    ("export -f all.ndjson", EXIT_DENIED),
+    ("import all.ndjson", EXIT_DENIED),
+    ("status", EXIT_DENIED),
+    ("member list", EXIT_DENIED),
+    ("leader", EXIT_DENIED),
+    ("hash", EXIT_DENIED),
+    ("config show --running", EXIT_DENIED),
+    ("snapshot save backup.snap --force", EXIT_DENIED),
+    ("compact --keep-revisions 1000", EXIT_DENIED),
+    ("del n", EXIT_DENIED),
     ("bench put -n 50 -c 2 --key-space 10", 7),
     ("bench get -n 50 -c 2 --key-space 10", 7),
     ("bench mixed --etcd -n 50 -c 2 --key-space 10", 7),
@@ -61,7 +61,7 @@ pub(super) struct Shell {
 }
 
 impl Shell {
-    pub(super) fn on(url: &str) -> Self {
+    pub(super) fn new(url: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("txn.json"), r#"{"then":[{"get":{"key":"a"}}]}"#).unwrap();
         std::fs::write(dir.path().join("password"), "rootpw\n").unwrap();
@@ -69,7 +69,7 @@ impl Shell {
     }
 
     /// Builds a command that runs without a terminal, in a minimal environment plus `env`.
-    fn command(&self, env: Env<'_>, args: &[&str]) -> Command {
+    fn build_command(&self, env: Env<'_>, args: &[&str]) -> Command {
         let mut command = Command::new("setsid");
         command.arg("--wait").arg(env!("CARGO_BIN_EXE_tenure")).args(args);
         command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.dir.path()).env("EDITOR", "true");
@@ -79,45 +79,45 @@ impl Shell {
     }
 
     pub(super) async fn run(&self, env: Env<'_>, args: &[&str]) -> (i32, String) {
-        let output = tokio::time::timeout(LONG, self.command(env, args).output()).await.unwrap().unwrap();
+        let output = tokio::time::timeout(TIMEOUT, self.build_command(env, args).output()).await.unwrap().unwrap();
         let said = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         (output.status.code().unwrap_or(-1), said.concat())
     }
 
     /// Runs each line, and checks its exit code and a part of its output.
-    pub(super) async fn expect(&self, cases: &[(&str, i32, &str)]) {
+    pub(super) async fn assert_commands(&self, cases: &[(&str, i32, &str)]) {
         for (line, code, said) in cases {
-            let (ended, output) = self.run(&[], &words(line)).await;
+            let (ended, output) = self.run(&[], &split_args(line)).await;
             assert!(ended == *code && output.contains(said), "{line}: expected {code} {said:?}, got {ended}: {output}");
         }
     }
 
-    pub(super) fn path(&self, name: &str) -> String {
+    pub(super) fn file_path(&self, name: &str) -> String {
         self.dir.path().join(name).display().to_string()
     }
 }
 
 /// Starts a node with authentication on, and a shell in which root is logged in.
-pub(super) async fn start_secured(arguments: &[&str]) -> (Node, Door, Shell) {
-    let (node, door) = node(arguments).await;
-    let shell = Shell::on(&node.url());
-    shell.expect(&[("auth enable --user root:rootpw", 0, "is on")]).await;
+pub(super) async fn start_node_with_auth(arguments: &[&str]) -> (Node, MemberClient, Shell) {
+    let (node, door) = start_node(arguments).await;
+    let shell = Shell::new(&node.url());
+    shell.assert_commands(&[("auth enable --user root:rootpw", 0, "is on")]).await;
     (node, door, shell)
 }
 
-pub(super) fn words(line: &str) -> Vec<&str> {
+pub(super) fn split_args(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
 #[tokio::test]
-async fn every_command_says_who_asks() {
-    let (node, door) = node(&[]).await;
-    door.secured().await;
-    let shell = Shell::on(&node.url());
+async fn every_command_sends_credentials() {
+    let (node, door) = start_node(&[]).await;
+    door.enable_auth().await;
+    let shell = Shell::new(&node.url());
     let mut wrong = Vec::new();
     for (line, code) in COMMANDS {
         for (env, code) in [(&[("TENURE_USER", "root:rootpw")][..], 0), (&[], *code)] {
-            let (ended, said) = shell.run(env, &words(line)).await;
+            let (ended, said) = shell.run(env, &split_args(line)).await;
             if ended != code || said.contains("rootpw") {
                 wrong.push(format!("{line}: {ended} instead of {code}: {said}"));
             }
@@ -129,9 +129,9 @@ async fn every_command_says_who_asks() {
     // Commands that run until they are stopped.
     for line in ["watch --prefix --initial", "ls --watch", "lease hold b1"] {
         if line.starts_with("lease") {
-            shell.run(&[("TENURE_USER", "root:rootpw")], &words("lease grant 60s --id b1")).await;
+            shell.run(&[("TENURE_USER", "root:rootpw")], &split_args("lease grant 60s --id b1")).await;
         }
-        let mut child = shell.command(&[("TENURE_USER", "root:rootpw")], &words(line)).spawn().unwrap();
+        let mut child = shell.build_command(&[("TENURE_USER", "root:rootpw")], &split_args(line)).spawn().unwrap();
         let (mut out, mut err) = (
             BufReader::new(child.stdout.take().unwrap()).lines(),
             BufReader::new(child.stderr.take().unwrap()).lines(),
@@ -139,21 +139,21 @@ async fn every_command_says_who_asks() {
         let first = async {
             tokio::select! { line = out.next_line() => line, line = err.next_line() => line }
         };
-        let first = tokio::time::timeout(LONG, first).await.unwrap().unwrap();
+        let first = tokio::time::timeout(TIMEOUT, first).await.unwrap().unwrap();
         assert!(first.as_ref().is_some_and(|first| !first.contains("error")), "{line}: {first:?}");
         assert!(child.try_wait().unwrap().is_none(), "{line} goes on");
         child.kill().await.unwrap();
-        let (ended, said) = shell.run(&[], &words(line)).await;
-        assert_eq!(ended, DENIED, "{line}, by nobody: {said}");
+        let (ended, said) = shell.run(&[], &split_args(line)).await;
+        assert_eq!(ended, EXIT_DENIED, "{line}, by nobody: {said}");
     }
 }
 
 #[tokio::test]
-async fn in_whichever_way_it_is_said() {
-    let (node, door) = node(&[]).await;
-    let super::Who::Token(token) = door.secured().await else { panic!("a token") };
-    let shell = Shell::on(&node.url());
-    let file = shell.path("password");
+async fn credentials_work_from_flags_env_and_context_and_conflicts_fail() {
+    let (node, door) = start_node(&[]).await;
+    let super::Credentials::Token(token) = door.enable_auth().await else { panic!("a token") };
+    let shell = Shell::new(&node.url());
+    let file = shell.file_path("password");
     let fine: &[(Env<'_>, &[&str])] = &[
         (&[], &["ls", "--user", "root:rootpw"]),
         (&[], &["--user", "root:rootpw", "ls"]),
@@ -176,11 +176,11 @@ async fn in_whichever_way_it_is_said() {
     std::fs::write(shell.dir.path().join("client.toml"), config).unwrap();
     let context = [("TENURE_CLIENT_CONFIG", "client.toml")];
     assert_eq!(shell.run(&context, &["ls"]).await.0, 0);
-    assert_eq!(shell.run(&context, &["ls", "--user", "root:wrong"]).await.0, DENIED);
+    assert_eq!(shell.run(&context, &["ls", "--user", "root:wrong"]).await.0, EXIT_DENIED);
     let wrong: &[(Env<'_>, &[&str], i32, &str)] = &[
-        (&[], &["ls", "--user", "root:canary"], DENIED, "authentication failed"),
-        (&[], &["ls", "--user", "canary:rootpw"], DENIED, "authentication failed"),
-        (&[], &["ls", "--token", "canary.1"], DENIED, "token"),
+        (&[], &["ls", "--user", "root:canary"], EXIT_DENIED, "authentication failed"),
+        (&[], &["ls", "--user", "canary:rootpw"], EXIT_DENIED, "authentication failed"),
+        (&[], &["ls", "--token", "canary.1"], EXIT_DENIED, "token"),
         (&[], &["ls", "--token", "canary token"], 2, "visible ASCII"),
         (&[], &["ls", "--user", ":canary"], 2, "NAME or NAME:PASSWORD"),
         (&[], &["ls", "--user", "root"], 2, "--password-file"),
@@ -191,7 +191,7 @@ async fn in_whichever_way_it_is_said() {
         (&[], &["ls", "--token", "canary", "--password-file", &file], 2, "say one of them"),
         (&[], &["ls", "--user", "root:canary", "--password-file", &file], 2, "say one of them"),
         (&[], &["ls", "--endpoints", "http://root:canary@127.0.0.1:1"], 2, "--user"),
-        (&[], &["ls"], DENIED, "this needs a user"),
+        (&[], &["ls"], EXIT_DENIED, "this needs a user"),
     ];
     for (env, args, code, text) in wrong {
         for mode in ["human", "json"] {
@@ -205,8 +205,8 @@ async fn in_whichever_way_it_is_said() {
 }
 
 #[tokio::test]
-async fn nothing_that_is_printed_holds_a_secret() {
-    let shell = Shell::on("http://127.0.0.1:1");
+async fn cli_output_never_contains_credentials() {
+    let shell = Shell::new("http://127.0.0.1:1");
     let token = [("TENURE_TOKEN", "canary.1")];
     let user = [("TENURE_USER", "ann:canary")];
     let (code, said) = shell.run(&user, &["get", "a", "--curl"]).await;
@@ -228,19 +228,19 @@ async fn nothing_that_is_printed_holds_a_secret() {
 }
 
 #[tokio::test]
-async fn a_password_is_asked_for_at_the_terminal_and_not_shown_there() {
+async fn password_prompt_does_not_echo_and_restores_the_terminal() {
     if is_skipped_without("script", "the password prompt") {
         return;
     }
-    let (node, door) = node(&[]).await;
-    door.secured().await;
-    let shell = Shell::on(&node.url());
+    let (node, door) = start_node(&[]).await;
+    door.enable_auth().await;
+    let shell = Shell::new(&node.url());
     // The prompt must not end up in the command's standard output.
     let line = |args: &str| format!("{} {args} >out; echo \"ended $?\"; stty -a", env!("CARGO_BIN_EXE_tenure"));
     for (args, typed, code) in [
         ("ls --count --user root", "rootpw\n", 0),
         ("ls --count --user root", "nonsense\x15rootpwx\x7f\n", 0),
-        ("ls --count --user root", "wrongpw\n", DENIED),
+        ("ls --count --user root", "wrongpw\n", EXIT_DENIED),
         ("ls --count --user root", "roo\x03", 130),
     ] {
         let mut command = Command::new("script");
@@ -262,78 +262,79 @@ async fn a_password_is_asked_for_at_the_terminal_and_not_shown_there() {
                 }
             }
         };
-        tokio::time::timeout(LONG, watched).await.unwrap();
+        tokio::time::timeout(TIMEOUT, watched).await.unwrap();
         let seen = String::from_utf8_lossy(&seen).into_owned();
         assert!(seen.contains(&format!("ended {code}")), "{typed:?}: {seen}");
         assert!(!seen.contains("rootpw") && !seen.contains("wrongpw") && !seen.contains("roo\r"), "{seen}");
         assert!(seen.contains(" echo ") && seen.contains(" icanon ") && seen.contains("isig "), "{seen}");
-        let out = std::fs::read_to_string(shell.path("out")).unwrap();
+        let out = std::fs::read_to_string(shell.file_path("out")).unwrap();
         assert_eq!(out.trim(), if code == 0 { "0" } else { "" });
     }
 }
 
 /// Covers a token that a script obtains once and passes on.
 #[tokio::test]
-async fn a_token_of_the_command_line_ends_with_its_password() {
-    let (node, door) = node(&[]).await;
-    let root = door.secured().await;
-    let super::Who::Token(token) = door.token("root", "rootpw").await else { panic!("a token") };
-    let shell = Shell::on(&node.url());
+async fn password_change_invalidates_a_token_passed_to_the_cli() {
+    let (node, door) = start_node(&[]).await;
+    let root = door.enable_auth().await;
+    let super::Credentials::Token(token) = door.log_in("root", "rootpw").await else { panic!("a token") };
+    let shell = Shell::new(&node.url());
     let env = [("TENURE_TOKEN", token.as_str())];
     assert_eq!(shell.run(&env, &["put", "a", "1"]).await.0, 0);
-    Door::new(node.url())
-        .call(&root, "auth/user/changepw", serde_json::json!({"name": "root", "password": "new"}))
+    MemberClient::new(node.url())
+        .call_etcd(&root, "auth/user/changepw", serde_json::json!({"name": "root", "password": "new"}))
         .await;
     let (code, said) = shell.run(&env, &["put", "a", "2"]).await;
-    assert!(code == DENIED && !said.contains(&token), "{code} {said}");
+    assert!(code == EXIT_DENIED && !said.contains(&token), "{code} {said}");
     assert_eq!(shell.run(&[("TENURE_USER", "root:new")], &["get", "a"]).await, (0, "1".to_owned()));
 }
 
 #[tokio::test]
-async fn a_backup_is_its_owners_and_lets_everybody_in_only_if_that_is_asked_for() {
-    let (node, door) = node(&[]).await;
-    let shell = Shell::on(&node.url());
+async fn backup_is_owner_only_and_restore_disables_auth_only_on_request() {
+    let (node, door) = start_node(&[]).await;
+    let shell = Shell::new(&node.url());
     let root = [("TENURE_USER", "root:rootpw")];
     // Simulate a world-readable file left by an earlier attempt.
-    std::fs::write(shell.path("before.snap.part"), "").unwrap();
-    std::fs::set_permissions(shell.path("before.snap.part"), Permissions::from_mode(0o666)).unwrap();
-    assert_eq!(shell.run(&[], &words("snapshot save before.snap")).await.0, 0);
-    door.secured().await;
-    assert_eq!(shell.run(&root, &words("snapshot save after.snap")).await.0, 0);
+    std::fs::write(shell.file_path("before.snap.part"), "").unwrap();
+    std::fs::set_permissions(shell.file_path("before.snap.part"), Permissions::from_mode(0o666)).unwrap();
+    assert_eq!(shell.run(&[], &split_args("snapshot save before.snap")).await.0, 0);
+    door.enable_auth().await;
+    assert_eq!(shell.run(&root, &split_args("snapshot save after.snap")).await.0, 0);
     for file in ["before.snap", "after.snap"] {
-        let mode = std::fs::metadata(shell.path(file)).unwrap().permissions().mode();
+        let mode = std::fs::metadata(shell.file_path(file)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{file}");
     }
-    let let_in = async || door.status(&Who::Nobody, "GET", "/v1/status", "").await == 200;
-    let (ended, said) = shell.run(&root, &words("snapshot restore before.snap --confirm tenure")).await;
+    let let_in = async || door.send_for_status(&Credentials::Anonymous, "GET", "/v1/status", "").await == 200;
+    let (ended, said) = shell.run(&root, &split_args("snapshot restore before.snap --confirm tenure")).await;
     assert!(ended != 0 && said.contains("authentication") && said.contains("--without-auth"), "{ended}: {said}");
     assert!(!let_in().await);
-    let (ended, said) = shell.run(&root, &words("snapshot restore after.snap --confirm tenure")).await;
+    let (ended, said) = shell.run(&root, &split_args("snapshot restore after.snap --confirm tenure")).await;
     assert_eq!((ended, let_in().await), (0, false), "{said}");
-    let (ended, said) = shell.run(&root, &words("snapshot restore before.snap --confirm tenure --without-auth")).await;
+    let (ended, said) =
+        shell.run(&root, &split_args("snapshot restore before.snap --confirm tenure --without-auth")).await;
     assert_eq!((ended, let_in().await), (0, true), "{said}");
     // Authentication is already off, so the restore does not need `--without-auth`.
-    assert_eq!(shell.run(&[], &words("snapshot restore before.snap --confirm tenure")).await.0, 0);
+    assert_eq!(shell.run(&[], &split_args("snapshot restore before.snap --confirm tenure")).await.0, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_has_the_host_sets_roots_forgotten_password_anew() {
-    let data = Data::fresh();
+async fn reset_root_sets_a_new_password_through_the_local_socket() {
+    let data = TempDataDir::new();
     let node = Node::start_with(&data, &[]).await;
-    let door = Door::new(node.url());
-    let before = door.secured().await;
+    let door = MemberClient::new(node.url());
+    let before = door.enable_auth().await;
     let password = data.path().join("../password");
     std::fs::write(&password, "found again\n").unwrap();
     let reset = |dir: std::path::PathBuf| {
-        let mut command = std::process::Command::new(binary());
+        let mut command = std::process::Command::new(binary_path());
         command.args(["auth", "reset-root", "--password-file"]).arg(&password).arg("--data-dir").arg(dir);
         command.output().unwrap()
     };
     let done = reset(data.path());
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    let now = Who::Basic("root", "found again");
-    assert_eq!(door.status(&now, "PUT", "/v1/kv/a", "1").await, 201);
-    assert_eq!(door.status(&before, "GET", "/v1/kv/a", "").await, 401, "a token of before");
+    let now = Credentials::Basic("root", "found again");
+    assert_eq!(door.send_for_status(&now, "PUT", "/v1/kv/a", "1").await, 201);
+    assert_eq!(door.send_for_status(&before, "GET", "/v1/kv/a", "").await, 401, "a token of before");
     let elsewhere = reset(data.path().join("../none"));
     let said = String::from_utf8_lossy(&elsewhere.stderr).into_owned();
     assert!(!elsewhere.status.success() && said.contains("none") && said.contains("hint: "), "{said}");

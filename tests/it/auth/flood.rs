@@ -1,7 +1,7 @@
 //! More concurrent logins than a member can hash passwords for. Some wait, the rest are told to retry, and clients that
 //! are already authenticated are not affected.
 
-use super::{Door, Who, node};
+use super::{Credentials, MemberClient, start_node};
 use crate::support::eventually;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -11,10 +11,10 @@ use std::time::Duration;
 const LOGINS: usize = 300;
 
 /// Floods etcd's login method. Returns how many attempts got "wrong password" and how many were told to retry.
-async fn logins(door: &Door, name: &'static str) -> (usize, usize) {
+async fn flood_etcd_logins(door: &MemberClient, name: &'static str) -> (usize, usize) {
     let answers = join_all((0..LOGINS).map(|n| async move {
         let body = json!({"name": name, "password": format!("wrong {n}")});
-        door.ask(&Who::Nobody, "POST", "/v3/auth/authenticate", &body.to_string()).await
+        door.send_request(&Credentials::Anonymous, "POST", "/v3/auth/authenticate", &body.to_string()).await
     }))
     .await;
     let (mut wrong, mut again) = (0, 0);
@@ -33,9 +33,11 @@ async fn logins(door: &Door, name: &'static str) -> (usize, usize) {
     (wrong, again)
 }
 
-/// Like `logins`, but sends REST requests that all carry the same wrong password.
-async fn requests(door: &Door) -> (usize, usize) {
-    let answers = join_all((0..LOGINS).map(|_| door.ask(&Who::Basic("ann", "wrong"), "PUT", "/v1/kv/a", "1"))).await;
+/// Like `flood_etcd_logins`, but sends REST requests that all carry the same wrong password.
+async fn flood_rest_requests(door: &MemberClient) -> (usize, usize) {
+    let answers =
+        join_all((0..LOGINS).map(|_| door.send_request(&Credentials::Basic("ann", "wrong"), "PUT", "/v1/kv/a", "1")))
+            .await;
     let (mut wrong, mut again) = (0, 0);
     for answer in answers {
         let (status, after) = (answer.status().as_u16(), answer.headers().contains_key("retry-after"));
@@ -55,20 +57,20 @@ async fn requests(door: &Door) -> (usize, usize) {
 
 #[tokio::test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn a_flood_of_logins_is_bounded_and_disturbs_nobody_who_is_known() {
-    let (_node, door) = node(&[]).await;
-    let root = door.secured().await;
+async fn login_flood_is_throttled_without_affecting_other_users() {
+    let (_node, door) = start_node(&[]).await;
+    let root = door.enable_auth().await;
     for (name, password) in [("ann", "annpw"), ("bob", "bobpw"), ("eve", "evepw")] {
         door.add_user(&root, name, password, None).await;
     }
     // This request caches the password, so later ones do not hash it.
-    let bob = Who::Basic("bob", "bobpw");
-    assert_eq!(door.status(&bob, "GET", "/v1/status", "").await, 200);
+    let bob = Credentials::Basic("bob", "bobpw");
+    assert_eq!(door.send_for_status(&bob, "GET", "/v1/status", "").await, 200);
     for flood in 0..3 {
         let calm = async {
             loop {
                 for who in [&bob, &root] {
-                    assert_eq!(door.status(who, "GET", "/v1/status", "").await, 200, "{who:?}");
+                    assert_eq!(door.send_for_status(who, "GET", "/v1/status", "").await, 200, "{who:?}");
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -76,14 +78,14 @@ async fn a_flood_of_logins_is_bounded_and_disturbs_nobody_who_is_known() {
         // Another user logs in during the flood.
         let other = async {
             tokio::time::sleep(Duration::from_millis(200)).await;
-            door.token("eve", "evepw").await
+            door.log_in("eve", "evepw").await
         };
         let flooding = async {
             let flooded = async {
                 match flood {
-                    0 => logins(&door, "ann").await,
-                    1 => logins(&door, "who is not there").await,
-                    _ => requests(&door).await,
+                    0 => flood_etcd_logins(&door, "ann").await,
+                    1 => flood_etcd_logins(&door, "who is not there").await,
+                    _ => flood_rest_requests(&door).await,
                 }
             };
             tokio::join!(flooded, other).0
@@ -98,19 +100,19 @@ async fn a_flood_of_logins_is_bounded_and_disturbs_nobody_who_is_known() {
         assert!(flood == 2 || again > LOGINS / 2, "{flood}: {wrong} hashed, {again} refused");
     }
     // The right password works again after the flood.
-    door.token("ann", "annpw").await;
+    door.log_in("ann", "annpw").await;
 }
 
 #[tokio::test]
-async fn who_still_sends_a_former_password_keeps_nobody_out() {
-    let (_node, door) = node(&[]).await;
-    let root = door.secured().await;
+async fn clients_retrying_an_old_password_do_not_block_the_new_one() {
+    let (_node, door) = start_node(&[]).await;
+    let root = door.enable_auth().await;
     door.add_user(&root, "ann", "former", None).await;
-    door.call(&root, "auth/user/changepw", json!({"name": "ann", "password": "present"})).await;
-    let (former, present) = (Who::Basic("ann", "former"), Who::Basic("ann", "present"));
+    door.call_etcd(&root, "auth/user/changepw", json!({"name": "ann", "password": "present"})).await;
+    let (former, present) = (Credentials::Basic("ann", "former"), Credentials::Basic("ann", "present"));
     let client = async || {
         loop {
-            assert_ne!(door.status(&former, "GET", "/v1/status", "").await, 200);
+            assert_ne!(door.send_for_status(&former, "GET", "/v1/status", "").await, 200);
         }
     };
     let forgotten = join_all((0..24).map(|_| client()));
@@ -119,7 +121,7 @@ async fn who_still_sends_a_former_password_keeps_nobody_out() {
         tokio::time::sleep(Duration::from_millis(300)).await;
         eventually("the present one counts", Duration::from_secs(3), async || {
             tokio::time::sleep(Duration::from_millis(200)).await;
-            door.status(&present, "GET", "/v1/status", "").await == 200
+            door.send_for_status(&present, "GET", "/v1/status", "").await == 200
         })
         .await;
     };

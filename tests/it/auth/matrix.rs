@@ -1,30 +1,31 @@
 //! Calls every REST operation and etcd method as every kind of user, and compares the results with `rights.txt`. An
 //! operation without a row fails the test, and so does a row without an operation.
 
-use super::{Door, Who, b64, node};
-use crate::support::grpc::Etcd;
+use super::{Credentials, MemberClient, b64, start_node};
+use crate::support::grpc::EtcdClient;
 use crate::support::{Node, eventually};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tenure_cli::client::etcd::pb::etcdserverpb::RangeRequest;
 
-fn list_rows() -> impl Iterator<Item = Vec<&'static str>> {
+fn parse_rights_table() -> impl Iterator<Item = Vec<&'static str>> {
     let lines = include_str!("rights.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines.map(|line| line.split_whitespace().collect())
 }
 
-pub(crate) fn find_cell(operation: &str, kind: &str) -> &'static str {
-    let column = list_rows().next().unwrap().iter().position(|name| *name == kind).unwrap();
-    list_rows().find(|row| row[0] == operation).unwrap_or_else(|| panic!("rights.txt has no row for {operation}"))
-        [column]
+pub(crate) fn find_expected_access(operation: &str, kind: &str) -> &'static str {
+    let column = parse_rights_table().next().unwrap().iter().position(|name| *name == kind).unwrap();
+    parse_rights_table()
+        .find(|row| row[0] == operation)
+        .unwrap_or_else(|| panic!("rights.txt has no row for {operation}"))[column]
 }
 
 #[test]
-fn the_table_has_exactly_the_operations_that_exist() {
-    let mut operations = methods();
+fn rights_table_lists_exactly_the_existing_operations() {
+    let mut operations = list_grpc_methods();
     operations.extend(tenure::api::ROUTES.iter().map(|route| route.operation_id.to_owned()));
-    let rows: BTreeSet<String> = list_rows().skip(1).map(|row| row[0].to_owned()).collect();
+    let rows: BTreeSet<String> = parse_rights_table().skip(1).map(|row| row[0].to_owned()).collect();
     assert_eq!(rows.symmetric_difference(&operations).collect::<Vec<_>>(), [""; 0]);
 }
 
@@ -32,12 +33,12 @@ struct Principal {
     /// The principal's column in `rights.txt`.
     kind: &'static str,
     name: &'static str,
-    who: Who,
+    credentials: Credentials,
 }
 
 impl Principal {
-    fn check_cell(&self, operation: &str, found: &str) -> Option<String> {
-        let expected = find_cell(operation, self.kind);
+    fn find_mismatch(&self, operation: &str, found: &str) -> Option<String> {
+        let expected = find_expected_access(operation, self.kind);
         (found != expected).then(|| format!("{operation} by {}: {found}, but the table says {expected}", self.name))
     }
 }
@@ -46,23 +47,23 @@ impl Principal {
 const PREFIXES: [(&str, &str); 2] = [("m/", "m0"), ("_tenure/", "_tenure0")];
 
 /// Starts a member with authentication on. Also returns an expired token, which was issued for only one second.
-async fn secured() -> (Node, Door, Who) {
-    let (node, door) = node(&["--auth-token-ttl", "1s"]).await;
-    let root = door.secured().await;
+async fn start_with_expired_token() -> (Node, MemberClient, Credentials) {
+    let (node, door) = start_node(&["--auth-token-ttl", "1s"]).await;
+    let root = door.enable_auth().await;
     door.add_user(&root, "u-expired", "pw", None).await;
-    let expired = door.token("u-expired", "pw").await;
+    let expired = door.log_in("u-expired", "pw").await;
     eventually("it runs out", Duration::from_secs(20), async || {
         // Each check uses the token and so extends it. Wait longer than its lifetime between checks.
         tokio::time::sleep(Duration::from_millis(2500)).await;
-        door.status(&expired, "GET", "/v1/status", "").await == 401
+        door.send_for_status(&expired, "GET", "/v1/status", "").await == 401
     })
     .await;
     let node = node.restart().await;
-    let door = Door::new(node.url());
+    let door = MemberClient::new(node.url());
     (node, door, expired)
 }
 
-async fn principals(door: &Door, root: Who, expired: Who) -> Vec<Principal> {
+async fn create_principals(door: &MemberClient, root: Credentials, expired: Credentials) -> Vec<Principal> {
     let all = |access: &'static str| PREFIXES.map(|(key, end)| (access, key, end));
     let (read, write, both) = (all("READ"), all("WRITE"), all("READWRITE"));
     door.add_role(&root, "one", &[("READ", "m/key", "")]).await;
@@ -82,39 +83,40 @@ async fn principals(door: &Door, root: Who, expired: Who) -> Vec<Principal> {
     }
     let targets = [("locks", "m"), ("semaphores", "m"), ("elections", "m"), ("prefix", "m/l/"), ("prefix", "m/e/")];
     let rules = targets.map(|(kind, name)| json!({"actions": ["take"], kind: name}));
-    assert_eq!(door.status(&root, "PUT", "/v1/roles/takes", &json!({"rules": rules}).to_string()).await, 201);
-    assert_eq!(door.status(&root, "POST", "/v1/namespaces", r#"{"name":"team"}"#).await, 201);
+    assert_eq!(door.send_for_status(&root, "PUT", "/v1/roles/takes", &json!({"rules": rules}).to_string()).await, 201);
+    assert_eq!(door.send_for_status(&root, "POST", "/v1/namespaces", r#"{"name":"team"}"#).await, 201);
     let tenant = async |name: &str, roles: &[&str]| {
-        let made =
-            door.ask(&root, "POST", "/v1/tokens?ns=team", &json!({"name": name, "roles": roles}).to_string()).await;
-        Who::Token(made.json::<Value>().await.unwrap()["token"].as_str().unwrap().to_owned())
+        let made = door
+            .send_request(&root, "POST", "/v1/tokens?ns=team", &json!({"name": name, "roles": roles}).to_string())
+            .await;
+        Credentials::Token(made.json::<Value>().await.unwrap()["token"].as_str().unwrap().to_owned())
     };
     for role in ["operator", "on-call", "backup", "reader", "takes"] {
         let user = json!({"name": format!("u-{role}"), "password": "pw", "roles": [role]}).to_string();
-        assert_eq!(door.status(&root, "POST", "/v1/users", &user).await, 201);
+        assert_eq!(door.send_for_status(&root, "POST", "/v1/users", &user).await, 201);
     }
-    door.call(&root, "auth/user/grant", json!({"user": "u-expired", "role": "both"})).await;
-    door.call(&root, "auth/user/add", json!({"name": "u-cert", "options": {"no_password": true}})).await;
-    door.call(&root, "auth/user/grant", json!({"user": "u-cert", "role": "both"})).await;
-    let (_elsewhere, other) = node(&[]).await;
-    other.secured().await;
-    other.add_user(&other.token("root", "rootpw").await, "u-both", "pw", None).await;
-    let foreign = other.token("u-both", "pw").await;
-    let token = async |name: &str| door.token(name, "pw").await;
+    door.call_etcd(&root, "auth/user/grant", json!({"user": "u-expired", "role": "both"})).await;
+    door.call_etcd(&root, "auth/user/add", json!({"name": "u-cert", "options": {"no_password": true}})).await;
+    door.call_etcd(&root, "auth/user/grant", json!({"user": "u-cert", "role": "both"})).await;
+    let (_elsewhere, other) = start_node(&[]).await;
+    other.enable_auth().await;
+    other.add_user(&other.log_in("root", "rootpw").await, "u-both", "pw", None).await;
+    let foreign = other.log_in("u-both", "pw").await;
+    let token = async |name: &str| door.log_in(name, "pw").await;
     let (deleted, changed) = (token("u-deleted").await, token("u-changed").await);
-    door.call(&root, "auth/user/delete", json!({"name": "u-deleted"})).await;
-    door.call(&root, "auth/user/changepw", json!({"name": "u-changed", "password": "new"})).await;
-    let nobody = |name, who| Principal { kind: "nobody", name, who };
-    let user = |kind, who| Principal { kind, name: kind, who };
+    door.call_etcd(&root, "auth/user/delete", json!({"name": "u-deleted"})).await;
+    door.call_etcd(&root, "auth/user/changepw", json!({"name": "u-changed", "password": "new"})).await;
+    let nobody = |name, who| Principal { kind: "nobody", name, credentials: who };
+    let user = |kind, who| Principal { kind, name: kind, credentials: who };
     vec![
-        nobody("anonymous", Who::Nobody),
-        nobody("garbage", Who::Token("garbage.12".into())),
+        nobody("anonymous", Credentials::Anonymous),
+        nobody("garbage", Credentials::Token("garbage.12".into())),
         nobody("expired token", expired),
         nobody("token of another cluster", foreign),
         nobody("token of a deleted user", deleted),
         nobody("token older than the password", changed),
-        nobody("user without a password", Who::Basic("u-cert", "pw")),
-        nobody("wrong password", Who::Basic("u-both", "wrong")),
+        nobody("user without a password", Credentials::Basic("u-cert", "pw")),
+        nobody("wrong password", Credentials::Basic("u-both", "wrong")),
         user("no-role", token("u-none").await),
         user("one-key", token("u-one").await),
         user("reads", token("u-reads").await),
@@ -125,7 +127,7 @@ async fn principals(door: &Door, root: Who, expired: Who) -> Vec<Principal> {
         user("backup", token("u-backup").await),
         user("on-call", token("u-on-call").await),
         user("operator", token("u-operator").await),
-        Principal { kind: "both", name: "both, by password", who: Who::Basic("u-both", "pw") },
+        Principal { kind: "both", name: "both, by password", credentials: Credentials::Basic("u-both", "pw") },
         user("ns-user", tenant("tom", &[]).await),
         user("ns-root", tenant("tina", &["root"]).await),
         user("root", root),
@@ -133,7 +135,7 @@ async fn principals(door: &Door, root: Who, expired: Who) -> Vec<Principal> {
 }
 
 /// Returns the target and body of a request for a REST operation. The request is harmless if it is allowed.
-pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
+pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static str) {
     match operation {
         "kvGet" | "kvHead" => ("/v1/kv/m/key", ""),
         "kvPut" => ("/v1/kv/m/key", "v"),
@@ -155,7 +157,7 @@ pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
         "ttlDelete" => ("/v1/ttl/m/key", ""),
         "leaseGrant" => ("/v1/leases?ttl=1s", ""),
         "leaseList" => ("/v1/leases", ""),
-        // This is the lease of `m/leased`, which `hang` creates.
+        // This is the lease of `m/leased`, which `put_fixture_keys_and_lease` creates.
         "leaseGet" => ("/v1/leases/0000000000000077", ""),
         "leaseRevoke" => ("/v1/leases/0000000000000077", ""),
         "leaseKeepalive" => ("/v1/leases/0000000000000077/keepalive", ""),
@@ -163,7 +165,7 @@ pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
         "rateGet" => ("/v1/ratelimits/m/key?limit=10&per=1s", ""),
         "rateTake" => ("/v1/ratelimits/m/key?limit=10&per=1s", ""),
         "rateReset" => ("/v1/ratelimits/m/key", ""),
-        // These claims do not exist, so the request ends at the lookup. `nobody_lets_go_of_what_is_not_theirs` covers
+        // These claims do not exist, so the request ends at the lookup. `read_only_user_cannot_release_another_users_claim` covers
         // existing claims.
         "lockList" => ("/v1/locks", ""),
         "lockGet" => ("/v1/locks/m", ""),
@@ -238,38 +240,38 @@ pub(crate) fn rest(operation: &str) -> (&'static str, &'static str) {
 }
 
 /// Writes `m/key` and a lease with a key under `m/` attached, so that changing the lease needs write access there.
-async fn hang(door: &Door, root: &Who) {
+async fn put_fixture_keys_and_lease(door: &MemberClient, root: &Credentials) {
     for namespace in ["default", "team"] {
         let grant = json!({"ID": "119", "TTL": "600"});
-        door.ask(root, "POST", &format!("/v3/lease/grant?ns={namespace}"), &grant.to_string()).await;
+        door.send_request(root, "POST", &format!("/v3/lease/grant?ns={namespace}"), &grant.to_string()).await;
         let put = format!("kv/put?ns={namespace}");
-        door.call(root, &put, json!({"key": b64("m/leased"), "value": b64("v"), "lease": "119"})).await;
-        door.call(root, &put, json!({"key": b64("m/key"), "value": b64("{}")})).await;
+        door.call_etcd(root, &put, json!({"key": b64("m/leased"), "value": b64("v"), "lease": "119"})).await;
+        door.call_etcd(root, &put, json!({"key": b64("m/key"), "value": b64("{}")})).await;
     }
 }
 
 #[tokio::test]
-async fn every_route_against_everybody() {
-    let (_node, door, expired) = secured().await;
-    let root = door.token("root", "rootpw").await;
-    let principals = principals(&door, root.clone(), expired).await;
+async fn every_rest_route_enforces_the_rights_table() {
+    let (_node, door, expired) = start_with_expired_token().await;
+    let root = door.log_in("root", "rootpw").await;
+    let principals = create_principals(&door, root.clone(), expired).await;
     let mut wrong = Vec::new();
     for route in tenure::api::ROUTES {
-        let (target, body) = rest(route.operation_id);
+        let (target, body) = sample_rest_request(route.operation_id);
         for principal in &principals {
             if matches!(route.operation_id, "leaseRevoke" | "kvPatch" | "ttlGet" | "leaseKeepalive" | "leaseHold") {
-                hang(&door, &root).await;
+                put_fixture_keys_and_lease(&door, &root).await;
             }
             if let Some(kind) = route.operation_id.strip_suffix("Break") {
                 let limit = if kind == "semaphore" { "&limit=2" } else { "" };
-                while door.status(&root, "DELETE", target, "").await == 200 {}
-                door.ask(&root, "POST", &format!("{target}?ttl=60s{limit}"), "").await;
+                while door.send_for_status(&root, "DELETE", target, "").await == 200 {}
+                door.send_request(&root, "POST", &format!("{target}?ttl=60s{limit}"), "").await;
             }
-            let status = door.status(&principal.who, route.method, target, body).await;
+            let status = door.send_for_status(&principal.credentials, route.method, target, body).await;
             if (route.operation_id, status) == ("leaseHold", 200) {
-                // The connection has closed, which revokes the lease. Wait for that before `hang` recreates it.
+                // The connection has closed, which revokes the lease. Wait for that before `put_fixture_keys_and_lease` recreates it.
                 eventually("the held lease has gone", Duration::from_secs(20), async || {
-                    door.status(&principal.who, "GET", "/v1/leases/0000000000000077", "").await == 404
+                    door.send_for_status(&principal.credentials, "GET", "/v1/leases/0000000000000077", "").await == 404
                 })
                 .await;
             }
@@ -279,16 +281,16 @@ async fn every_route_against_everybody() {
                 500.. => "a server error",
                 _ => "yes",
             };
-            wrong.extend(principal.check_cell(route.operation_id, found));
+            wrong.extend(principal.find_mismatch(route.operation_id, found));
         }
     }
     assert!(wrong.is_empty(), "{} cells:\n{}", wrong.len(), wrong.join("\n"));
 }
 
-const LAST: &str = "Auth.AuthDisable";
+const AUTH_DISABLE_METHOD: &str = "Auth.AuthDisable";
 
 /// Returns the gateway path and body of a request for an etcd method. The request is harmless if it is allowed.
-pub(crate) fn etcd(method: &str) -> (&'static str, Value) {
+pub(crate) fn sample_etcd_request(method: &str) -> (&'static str, Value) {
     let key = || json!({"key": b64("m/key")});
     let claim = || json!({"leader": {"name": b64("m/e"), "key": b64("m/e/1"), "rev": "1", "lease": "1"}});
     match method {
@@ -319,7 +321,7 @@ pub(crate) fn etcd(method: &str) -> (&'static str, Value) {
         "Maintenance.Downgrade" => ("maintenance/downgrade", json!({})),
         "Auth.AuthEnable" => ("auth/enable", json!({})),
         // This row must run last, with root as its last cell, because it turns authentication off.
-        LAST => ("auth/disable", json!({})),
+        AUTH_DISABLE_METHOD => ("auth/disable", json!({})),
         "Auth.AuthStatus" => ("auth/status", json!({})),
         "Auth.Authenticate" => ("auth/authenticate", json!({"name": "root", "password": "rootpw"})),
         "Auth.UserAdd" => ("auth/user/add", json!({"name": "root", "password": "x"})),
@@ -352,7 +354,7 @@ pub(crate) fn etcd(method: &str) -> (&'static str, Value) {
 pub(crate) const GRPC_ONLY: &[&str] = &["KV.RangeStream", "Health.Check", "Health.Watch"];
 
 /// Returns every `Service.Method` that the proto files define.
-pub(crate) fn methods() -> BTreeSet<String> {
+pub(crate) fn list_grpc_methods() -> BTreeSet<String> {
     let mut methods = BTreeSet::new();
     for proto in ["rpc", "lock", "election", "health"] {
         let path = format!("{}/src/api/etcd/proto/{proto}.proto", env!("CARGO_MANIFEST_DIR"));
@@ -370,29 +372,29 @@ pub(crate) fn methods() -> BTreeSet<String> {
 }
 
 /// Returns the auth error in the first response, if there is one. A stream that stays silent counts as allowed.
-async fn refusal(door: &Door, who: &Who, path: &str, body: &Value) -> Option<String> {
+async fn call_for_auth_error(door: &MemberClient, who: &Credentials, path: &str, body: &Value) -> Option<String> {
     let first = async {
-        let mut answer = door.ask(who, "POST", &format!("/v3/{path}"), &body.to_string()).await;
+        let mut answer = door.send_request(who, "POST", &format!("/v3/{path}"), &body.to_string()).await;
         answer.chunk().await.ok().flatten().unwrap_or_default()
     };
-    let text = tokio::time::timeout(SILENCE, first).await.unwrap_or_default();
+    let text = tokio::time::timeout(SILENCE_TIMEOUT, first).await.unwrap_or_default();
     let text = String::from_utf8_lossy(&text).into_owned();
-    REFUSALS.iter().find(|known| text.contains(**known)).map(|known| (*known).to_owned())
+    AUTH_ERRORS.iter().find(|known| text.contains(**known)).map(|known| (*known).to_owned())
 }
 
 /// A stream that stays silent for this long is assumed to be open.
-const SILENCE: Duration = Duration::from_secs(2);
-const REFUSALS: [&str; 5] =
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(2);
+const AUTH_ERRORS: [&str; 5] =
     ["permission denied", "user name is empty", "invalid auth token", "authentication failed", "auth store is old"];
 
 /// Calls one of `GRPC_ONLY`. The health service reads the key as a service's name.
-async fn try_grpc(door: &Door, who: &Who, method: &str) -> &'static str {
+async fn probe_grpc_access(door: &MemberClient, who: &Credentials, method: &str) -> &'static str {
     let package = if method.starts_with("Health") { "grpc.health.v1" } else { "etcdserverpb" };
     let mut request = tonic::Request::new(RangeRequest { key: "m/key".into(), ..Default::default() });
     *request.metadata_mut() = tonic::metadata::MetadataMap::from_headers(
-        who.sign(door.http.get(&door.url)).build().unwrap().headers().clone(),
+        who.add_to_request(door.http.get(&door.url)).build().unwrap().headers().clone(),
     );
-    let mut client = tonic::client::Grpc::new(Etcd::at(door.url.strip_prefix("http://").unwrap()).await.0);
+    let mut client = tonic::client::Grpc::new(EtcdClient::connect(door.url.strip_prefix("http://").unwrap()).await.0);
     client.ready().await.unwrap();
     let path = format!("/{package}.{}", method.replace('.', "/")).parse().unwrap();
     let first = async {
@@ -411,79 +413,87 @@ async fn try_grpc(door: &Door, who: &Who, method: &str) -> &'static str {
 }
 
 /// Calls an etcd method as every principal, and returns the mismatches with `rights.txt`.
-async fn row(door: &Door, principals: &[Principal], method: &str) -> Vec<String> {
-    let (path, body) = etcd(method);
+async fn check_etcd_method(door: &MemberClient, principals: &[Principal], method: &str) -> Vec<String> {
+    let (path, body) = sample_etcd_request(method);
     let mut wrong = Vec::new();
     for principal in principals {
         if method.starts_with("Lease.") {
-            hang(door, &Who::Basic("root", "rootpw")).await;
+            put_fixture_keys_and_lease(door, &Credentials::Basic("root", "rootpw")).await;
         }
-        let refused = refusal(door, &principal.who, path, &body).await;
+        let refused = call_for_auth_error(door, &principal.credentials, path, &body).await;
         let found = match refused.as_deref() {
             None => "yes",
             Some("permission denied") => "-",
             Some(_) => "401",
         };
-        wrong.extend(principal.check_cell(method, found));
+        wrong.extend(principal.find_mismatch(method, found));
     }
     wrong
 }
 
 #[tokio::test]
-async fn every_method_of_etcds_against_everybody() {
-    let methods = methods();
+async fn every_etcd_method_enforces_the_rights_table() {
+    let methods = list_grpc_methods();
     assert!(methods.len() > 45, "{methods:?}");
-    let (_node, door, expired) = secured().await;
-    let root = door.token("root", "rootpw").await;
-    let principals = principals(&door, root.clone(), expired).await;
+    let (_node, door, expired) = start_with_expired_token().await;
+    let root = door.log_in("root", "rootpw").await;
+    let principals = create_principals(&door, root.clone(), expired).await;
     let mut wrong = Vec::new();
-    for method in methods.iter().filter(|method| **method != LAST && !GRPC_ONLY.contains(&method.as_str())) {
-        wrong.extend(row(&door, &principals, method).await);
+    for method in
+        methods.iter().filter(|method| **method != AUTH_DISABLE_METHOD && !GRPC_ONLY.contains(&method.as_str()))
+    {
+        wrong.extend(check_etcd_method(&door, &principals, method).await);
     }
     for method in GRPC_ONLY {
         for principal in &principals {
-            wrong.extend(principal.check_cell(method, try_grpc(&door, &principal.who, method).await));
+            wrong.extend(
+                principal.find_mismatch(method, probe_grpc_access(&door, &principal.credentials, method).await),
+            );
         }
     }
-    let both = Who::Basic("u-both", "pw");
+    let both = Credentials::Basic("u-both", "pw");
     // Users may read their own record and their own role.
-    door.call(&both, "auth/user/get", json!({"name": "u-both"})).await;
-    door.call(&both, "auth/role/get", json!({"role": "both"})).await;
-    assert!(methods.contains(LAST) && principals.last().is_some_and(|last| last.kind == "root"));
-    wrong.extend(row(&door, &principals, LAST).await);
+    door.call_etcd(&both, "auth/user/get", json!({"name": "u-both"})).await;
+    door.call_etcd(&both, "auth/role/get", json!({"role": "both"})).await;
+    assert!(methods.contains(AUTH_DISABLE_METHOD) && principals.last().is_some_and(|last| last.kind == "root"));
+    wrong.extend(check_etcd_method(&door, &principals, AUTH_DISABLE_METHOD).await);
     assert!(wrong.is_empty(), "{} cells:\n{}", wrong.len(), wrong.join("\n"));
-    assert_eq!(refusal(&door, &Who::Nobody, "kv/range", &json!({"key": b64("m/key")})).await, None);
+    assert_eq!(
+        call_for_auth_error(&door, &Credentials::Anonymous, "kv/range", &json!({"key": b64("m/key")})).await,
+        None
+    );
 }
 
 #[tokio::test]
-async fn nobody_lets_go_of_what_is_not_theirs() {
-    let (_node, door) = node(&[]).await;
-    let root = door.secured().await;
+async fn read_only_user_cannot_release_another_users_claim() {
+    let (_node, door) = start_node(&[]).await;
+    let root = door.enable_auth().await;
     door.add_role(&root, "reads", &[("READ", "_tenure/", "_tenure0")]).await;
     door.add_user(&root, "reader", "pw", Some("reads")).await;
-    let reader = door.token("reader", "pw").await;
+    let reader = door.log_in("reader", "pw").await;
     for kind in ["locks", "elections"] {
-        let claim: Value = door.ask(&root, "POST", &format!("/v1/{kind}/mine?ttl=60s"), "").await.json().await.unwrap();
+        let claim: Value =
+            door.send_request(&root, "POST", &format!("/v1/{kind}/mine?ttl=60s"), "").await.json().await.unwrap();
         let lease = claim["lease"].as_str().unwrap_or_else(|| panic!("{claim}")).to_owned();
         let path = format!("/v1/{kind}/mine/claims/{lease}");
-        assert_eq!(door.status(&reader, "GET", &path, "").await, 200);
-        assert_eq!(door.status(&reader, "DELETE", &path, "").await, 403);
+        assert_eq!(door.send_for_status(&reader, "GET", &path, "").await, 200);
+        assert_eq!(door.send_for_status(&reader, "DELETE", &path, "").await, 403);
         for lease_path in [format!("/v1/leases/{lease}"), format!("/v1/leases/{lease}/keepalive")] {
             let method = if lease_path.ends_with("keepalive") { "POST" } else { "DELETE" };
-            assert_eq!(door.status(&reader, method, &lease_path, "").await, 403, "{lease_path}");
+            assert_eq!(door.send_for_status(&reader, method, &lease_path, "").await, 403, "{lease_path}");
         }
-        assert_eq!(door.status(&Who::Nobody, "DELETE", &path, "").await, 401);
+        assert_eq!(door.send_for_status(&Credentials::Anonymous, "DELETE", &path, "").await, 401);
         if kind == "locks" {
-            assert_eq!(door.status(&reader, "DELETE", "/v1/locks/mine", "").await, 403, "breaking it");
+            assert_eq!(door.send_for_status(&reader, "DELETE", "/v1/locks/mine", "").await, 403, "breaking it");
         }
-        assert_eq!(door.status(&root, "DELETE", &path, "").await, 200);
+        assert_eq!(door.send_for_status(&root, "DELETE", &path, "").await, 200);
     }
 }
 
 #[tokio::test]
-async fn compacting_takes_the_right_to_write_every_key_or_a_right_of_its_own() {
-    let (_node, door) = node(&[]).await;
-    let root = door.secured().await;
+async fn compaction_requires_write_on_all_keys_or_the_compact_permission() {
+    let (_node, door) = start_node(&[]).await;
+    let root = door.enable_auth().await;
     for (name, rule, status) in [
         ("all", ("WRITE", "\0", "\0"), 200),
         ("narrow", ("WRITE", "_tenure/compact", ""), 200),
@@ -492,10 +502,14 @@ async fn compacting_takes_the_right_to_write_every_key_or_a_right_of_its_own() {
     ] {
         door.add_role(&root, name, &[rule]).await;
         door.add_user(&root, name, "pw", Some(name)).await;
-        door.call(&root, "kv/put", json!({"key": b64("k")})).await;
+        door.call_etcd(&root, "kv/put", json!({"key": b64("k")})).await;
         // The second request has nothing to compact, and never reaches the log.
         for target in ["/v1/compact?keep_revisions=0", "/v1/compact?keep_revisions=1000"] {
-            assert_eq!(door.status(&Who::Basic(name, "pw"), "POST", target, "").await, status, "{name}: {target}");
+            assert_eq!(
+                door.send_for_status(&Credentials::Basic(name, "pw"), "POST", target, "").await,
+                status,
+                "{name}: {target}"
+            );
         }
     }
 }

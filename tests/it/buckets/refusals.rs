@@ -1,7 +1,7 @@
 //! How the backup reacts when the object store refuses requests.
 
-use super::server::{CHECKSUM, Call, delay, refuse};
-use super::{LONG, PROMISED, Rig, assert_says, read_alarm, wait_for_alarm, write_key};
+use super::server::{CHECKSUM_HEADER, S3Request, build_error_response, with_delay};
+use super::{BACKUP_DEADLINE, Fixture, LONG_TIMEOUT, assert_contains, read_backup_alarm, wait_for_alarm, write_key};
 use crate::support::members::Client;
 use crate::support::{Node, eventually};
 use bytes::Bytes;
@@ -9,210 +9,226 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Returns a valid log part with no entries.
-fn build_empty_part() -> Bytes {
+fn build_empty_log_part() -> Bytes {
     let magic = b"TENLOG\x00\x01";
     [&magic[..], &crc32c::crc32c(magic).to_le_bytes()].concat().into()
 }
 
 /// Adds parts that each claim one index. `index` gets the part's number and the last index of the real log.
-fn add_parts(rig: &Rig, count: u64, index: impl Fn(u64, u64) -> u64) {
+fn add_empty_log_parts(rig: &Fixture, count: u64, index: impl Fn(u64, u64) -> u64) {
     let newest = rig.server.find_keys("/log/").pop().unwrap();
     let (folder, name) = newest.rsplit_once('/').unwrap();
     let last = name.split('-').nth(1).unwrap().parse().unwrap();
     let name = |number| format!("{folder}/{0:020}-{0:020}-0000000001-{number:014}.log", index(number, last));
-    rig.server.state().objects.extend((1..=count).map(|number| (name(number), build_empty_part())));
+    rig.server.lock_state().objects.extend((1..=count).map(|number| (name(number), build_empty_log_part())));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_conflict_counts_as_stored_only_if_the_same_entries_are_there() {
-    let mut rig = Rig::new().await;
-    rig.set_key("a passphrase");
+async fn upload_conflict_counts_as_success_only_if_stored_entries_match() {
+    let mut rig = Fixture::new().await;
+    rig.set_backup_key("a passphrase");
     let mut seen = BTreeSet::new();
     rig.server.set_rule(move |call, _| {
-        (call.writes("") && seen.insert(call.key.clone())).then(|| refuse(409, "ConditionalRequestConflict"))
+        (call.is_put_to("") && seen.insert(call.key.clone()))
+            .then(|| build_error_response(409, "ConditionalRequestConflict"))
     });
-    let node = rig.start().await;
-    rig.check_backup(&node, PROMISED).await;
+    let node = rig.start_node().await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
 
     // The write succeeds, but the member gets an error. It then encrypts the same entries again.
     rig.server.set_rule(|call, objects| {
-        (call.writes("/log/") && !objects.contains_key(&call.key)).then(|| {
+        (call.is_put_to("/log/") && !objects.contains_key(&call.key)).then(|| {
             objects.insert(call.key.clone(), call.body.clone());
-            refuse(403, "AccessDenied")
+            build_error_response(403, "AccessDenied")
         })
     });
-    rig.check_backup(&node, PROMISED).await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
     assert!(!node.log().concat().contains("other entries"));
 
     let foreign = rig.server.find_keys("/log/").remove(0);
     rig.server.set_rule(move |call, objects| {
-        if call.writes("/log/") {
+        if call.is_put_to("/log/") {
             objects.insert(call.key.clone(), objects[&foreign].clone());
         }
         None
     });
     write_key(&node).await;
-    eventually("the difference is noticed", PROMISED, async || node.log().concat().contains("other entries")).await;
+    eventually("the difference is noticed", BACKUP_DEADLINE, async || node.log().concat().contains("other entries"))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_requires_checksums_and_lacks_conditional_writes_is_detected_once() {
-    let rig = Rig::new().await;
-    rig.server.set_rule(|call, _| match call.has("if-none-match") {
-        true => Some(refuse(501, "NotImplemented")),
-        false => (call.writes("") && !call.has(CHECKSUM)).then(|| refuse(400, "InvalidRequest")),
+async fn required_checksums_and_missing_conditional_puts_are_detected_once() {
+    let rig = Fixture::new().await;
+    rig.server.set_rule(|call, _| match call.has_header_or_param("if-none-match") {
+        true => Some(build_error_response(501, "NotImplemented")),
+        false => (call.is_put_to("") && !call.has_header_or_param(CHECKSUM_HEADER))
+            .then(|| build_error_response(400, "InvalidRequest")),
     });
-    let node = rig.start().await;
-    rig.check_backup(&node, PROMISED).await;
-    rig.server.state().calls.clear();
-    rig.check_backup(&node, PROMISED).await;
-    assert_eq!(rig.server.count_calls(|call| call.has("if-none-match")), 0);
+    let node = rig.start_node().await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
+    rig.server.lock_state().requests.clear();
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
+    assert_eq!(rig.server.count_requests(|call| call.has_header_or_param("if-none-match")), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_store_that_refuses_checksums_gets_none() {
+async fn backup_omits_checksums_if_the_store_rejects_them() {
     for only_on_parts in [false, true] {
-        let rig = Rig::new().await;
+        let rig = Fixture::new().await;
         rig.server.set_rule(move |call, _| {
-            (call.has(CHECKSUM) && (call.has("partNumber") || !only_on_parts)).then(|| refuse(400, "InvalidArgument"))
+            (call.has_header_or_param(CHECKSUM_HEADER) && (call.has_header_or_param("partNumber") || !only_on_parts))
+                .then(|| build_error_response(400, "InvalidArgument"))
         });
-        rig.check_backup(&rig.start().await, PROMISED).await;
-        assert!(rig.server.state().uploads.is_empty(), "the refused upload is aborted");
+        rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;
+        assert!(rig.server.lock_state().uploads.is_empty(), "the refused upload is aborted");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_next_leader_aborts_an_interrupted_upload() {
-    let rig = Rig::new().await;
-    rig.server.set_rule(|call, _| call.has("partNumber").then(|| refuse(503, "SlowDown")));
-    let mut node = rig.start().await;
-    eventually("a part is sent", PROMISED, async || rig.server.count_calls(|call| call.has("partNumber")) > 0).await;
+async fn interrupted_multipart_upload_is_aborted_after_restart() {
+    let rig = Fixture::new().await;
+    rig.server
+        .set_rule(|call, _| call.has_header_or_param("partNumber").then(|| build_error_response(503, "SlowDown")));
+    let mut node = rig.start_node().await;
+    eventually("a part is sent", BACKUP_DEADLINE, async || {
+        rig.server.count_requests(|call| call.has_header_or_param("partNumber")) > 0
+    })
+    .await;
     node.kill();
-    assert_eq!(rig.server.state().uploads.len(), 1);
+    assert_eq!(rig.server.lock_state().uploads.len(), 1);
     rig.server.set_rule(|_, _| None);
-    rig.check_backup(&rig.start().await, PROMISED).await;
-    assert!(rig.server.state().uploads.is_empty());
+    rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;
+    assert!(rig.server.lock_state().uploads.is_empty());
     assert!(rig.server.find_keys(".upload").is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn objects_under_retention_are_no_failure_and_go_later() {
-    let rig = Rig::new().await;
+async fn retention_locked_objects_raise_no_alarm_and_are_deleted_later() {
+    let rig = Fixture::new().await;
     rig.server.set_rule(|call, _| {
-        (call.method == "DELETE" && !call.has("uploadId")).then(|| refuse(403, "RetentionPolicyNotMet"))
+        (call.method == "DELETE" && !call.has_header_or_param("uploadId"))
+            .then(|| build_error_response(403, "RetentionPolicyNotMet"))
     });
-    rig.check_backup(&rig.start().await, PROMISED).await;
-    add_parts(&rig, 1_200, |_, _| 0);
-    let mut node = rig.start().await;
-    let count_deletes = || rig.server.count_calls(|call| call.method == "DELETE" && call.key.contains("/log/"));
-    eventually("a delete is tried", PROMISED, async || count_deletes() > 0).await;
-    rig.check_backup(&node, PROMISED).await;
+    rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;
+    add_empty_log_parts(&rig, 1_200, |_, _| 0);
+    let mut node = rig.start_node().await;
+    let count_deletes = || rig.server.count_requests(|call| call.method == "DELETE" && call.key.contains("/log/"));
+    eventually("a delete is tried", BACKUP_DEADLINE, async || count_deletes() > 0).await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
     assert!(count_deletes() < 100, "refusals end the attempt");
-    assert!(!node.log().concat().contains("does not go on") && read_alarm(&node).await.is_none());
+    assert!(!node.log().concat().contains("does not go on") && read_backup_alarm(&node).await.is_none());
     node.kill();
     rig.server.set_rule(|_, _| None);
-    let node = rig.start().await;
-    eventually("the parts are deleted", LONG, async || rig.server.find_keys("/log/").len() < 20).await;
-    rig.check_backup(&node, PROMISED).await;
+    let node = rig.start_node().await;
+    eventually("the parts are deleted", LONG_TIMEOUT, async || rig.server.find_keys("/log/").len() < 20).await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_hole_in_the_log_is_reported_and_mended_by_an_image() {
-    let rig = Rig::new().await;
-    let mut node = rig.start().await;
-    rig.check_backup(&node, PROMISED).await;
-    rig.check_backup(&node, PROMISED).await;
+async fn missing_log_part_is_reported_and_repaired_by_a_new_image() {
+    let rig = Fixture::new().await;
+    let mut node = rig.start_node().await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
     let lost = rig.server.find_keys("/log/").pop().unwrap();
-    rig.check_backup(&node, PROMISED).await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
     node.kill();
-    rig.server.state().objects.remove(&lost);
-    assert_says(&rig.restore().await.exits(0).error, "a part of the log is missing");
-    rig.check_backup(&rig.start().await, PROMISED).await;
+    rig.server.lock_state().objects.remove(&lost);
+    assert_contains(&rig.run_restore().await.assert_exit_code(0).stderr, "a part of the log is missing");
+    rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn a_large_encrypted_image_has_equal_parts_and_a_slow_failed_part_is_repeated_alone() {
-    let mut rig = Rig::new().await;
-    rig.set_key("a passphrase");
+async fn large_image_uploads_in_equal_parts_and_retries_only_the_failed_one() {
+    let mut rig = Fixture::new().await;
+    rig.set_backup_key("a passphrase");
     let mut node = Node::start_with(&rig.data, &[]).await;
     for key in 0..22 {
-        Client::of(&node.url()).put(&format!("k{key}"), &"v".repeat(500_000)).await;
+        Client::new(&node.url()).put(&format!("k{key}"), &"v".repeat(500_000)).await;
     }
     node.stop().await;
-    let mut refusal = Some(delay(refuse(503, "SlowDown"), Duration::from_secs(6)));
-    rig.server.set_rule(move |call, _| refusal.take_if(|_| call.get("partNumber") == "2"));
-    let node = rig.start().await;
-    eventually("the image is read back", LONG, async || !rig.server.find_keys(".proof").is_empty()).await;
-    rig.check_backup(&node, LONG).await;
-    assert_eq!(["1", "2", "3"].map(|part| rig.server.count_calls(|call| call.get("partNumber") == part)), [1, 2, 1]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "slow: scripts/test-long.sh runs it"]
-async fn a_lasting_refusal_becomes_an_alarm_with_host_and_cause() {
-    let check = async |applies: fn(&Call) -> bool, status: u16, code: &'static str| {
-        let rig = Rig::new().await;
-        rig.server.set_rule(move |call, _| applies(call).then(|| refuse(status, code)));
-        let node = rig.start().await;
-        let cause = format!("{} answered {status} {code}", rig.server.address);
-        wait_for_alarm(&node, &cause).await;
-        assert_says(&node.log().concat(), &cause);
-        assert_says(&rig.run(&["--endpoints", &node.url(), "doctor", "-o", "json"]).await.out, &cause);
-    };
-    tokio::join!(
-        check(|_| true, 404, "NoSuchBucket"),
-        check(|call| call.writes("/log/"), 409, "ConditionalRequestConflict"),
-        check(|call| call.has("partNumber"), 503, "SlowDown"),
-        check(|call| call.has("uploads"), 403, "AccessDenied"),
+    let mut refusal = Some(with_delay(build_error_response(503, "SlowDown"), Duration::from_secs(6)));
+    rig.server.set_rule(move |call, _| refusal.take_if(|_| call.header_or_param("partNumber") == "2"));
+    let node = rig.start_node().await;
+    eventually("the image is read back", LONG_TIMEOUT, async || !rig.server.find_keys(".proof").is_empty()).await;
+    rig.write_and_verify_backup(&node, LONG_TIMEOUT).await;
+    assert_eq!(
+        ["1", "2", "3"].map(|part| rig.server.count_requests(|call| call.header_or_param("partNumber") == part)),
+        [1, 2, 1]
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn a_hundred_thousand_parts_hold_up_neither_shipping_nor_a_restore() {
-    let rig = Rig::new().await;
-    let mut node = rig.start().await;
-    for _ in 0..300 {
-        write_key(&node).await;
-    }
-    rig.check_backup(&node, PROMISED).await;
-    node.kill();
-    let real = rig.server.state().objects.clone();
-
-    add_parts(&rig, 100_000, |number, last| last + number);
-    rig.server.state().page_time = Duration::from_millis(100);
-    rig.server.state().calls.clear();
-    let has_begun = async || rig.server.count_calls(|call| call.key.contains("/log/")) > 2_000;
-    tokio::select! {
-    ended = rig.restore() => panic!("the restore ended early: {}", ended.error),
-    () = eventually("the restore applies the log", Duration::from_secs(60), has_begun) => {}
-    }
-
-    rig.server.state().objects = real;
-    add_parts(&rig, 100_000, |_, _| 0);
-    rig.server.state().page_time = Duration::from_secs(1);
-    let _node = rig.start().await;
-    eventually("shipping resumes", PROMISED, async || rig.server.count_calls(|call| call.writes("/log/")) > 0).await;
+async fn persistent_store_error_raises_an_alarm_with_host_and_cause() {
+    let check = async |applies: fn(&S3Request) -> bool, status: u16, code: &'static str| {
+        let rig = Fixture::new().await;
+        rig.server.set_rule(move |call, _| applies(call).then(|| build_error_response(status, code)));
+        let node = rig.start_node().await;
+        let cause = format!("{} answered {status} {code}", rig.server.address);
+        wait_for_alarm(&node, &cause).await;
+        assert_contains(&node.log().concat(), &cause);
+        assert_contains(&rig.run_cli(&["--endpoints", &node.url(), "doctor", "-o", "json"]).await.stdout, &cause);
+    };
+    tokio::join!(
+        check(|_| true, 404, "NoSuchBucket"),
+        check(|call| call.is_put_to("/log/"), 409, "ConditionalRequestConflict"),
+        check(|call| call.has_header_or_param("partNumber"), 503, "SlowDown"),
+        check(|call| call.has_header_or_param("uploads"), 403, "AccessDenied"),
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn small_parts_are_merged_though_none_can_be_deleted() {
-    let rig = Rig::new().await;
-    let mut node = rig.start().await;
-    rig.check_backup(&node, PROMISED).await;
-    rig.server.set_rule(|call, _| (call.method == "DELETE").then(|| refuse(403, "RetentionPolicyNotMet")));
+async fn hundred_thousand_log_parts_delay_neither_uploads_nor_restore() {
+    let rig = Fixture::new().await;
+    let mut node = rig.start_node().await;
+    for _ in 0..300 {
+        write_key(&node).await;
+    }
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
+    node.kill();
+    let real = rig.server.lock_state().objects.clone();
+
+    add_empty_log_parts(&rig, 100_000, |number, last| last + number);
+    rig.server.lock_state().list_page_delay = Duration::from_millis(100);
+    rig.server.lock_state().requests.clear();
+    let has_begun = async || rig.server.count_requests(|call| call.key.contains("/log/")) > 2_000;
+    tokio::select! {
+    ended = rig.run_restore() => panic!("the restore ended early: {}", ended.stderr),
+    () = eventually("the restore applies the log", Duration::from_secs(60), has_begun) => {}
+    }
+
+    rig.server.lock_state().objects = real;
+    add_empty_log_parts(&rig, 100_000, |_, _| 0);
+    rig.server.lock_state().list_page_delay = Duration::from_secs(1);
+    let _node = rig.start_node().await;
+    eventually("shipping resumes", BACKUP_DEADLINE, async || {
+        rig.server.count_requests(|call| call.is_put_to("/log/")) > 0
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+async fn small_log_parts_are_merged_even_if_deletes_are_rejected() {
+    let rig = Fixture::new().await;
+    let mut node = rig.start_node().await;
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
+    rig.server
+        .set_rule(|call, _| (call.method == "DELETE").then(|| build_error_response(403, "RetentionPolicyNotMet")));
     let enough = rig.server.find_keys("/log/").len() + 60;
     while rig.server.find_keys("/log/").len() < enough {
         write_key(&node).await;
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     node.kill();
-    let node = rig.start().await;
-    let count = |method: &str| rig.server.count_calls(|call| call.method == method && call.key.contains("/log/"));
-    eventually("the parts are merged", PROMISED, async || count("DELETE") > 0).await;
-    rig.server.state().calls.clear();
-    rig.check_backup(&node, PROMISED).await;
+    let node = rig.start_node().await;
+    let count = |method: &str| rig.server.count_requests(|call| call.method == method && call.key.contains("/log/"));
+    eventually("the parts are merged", BACKUP_DEADLINE, async || count("DELETE") > 0).await;
+    rig.server.lock_state().requests.clear();
+    rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
     assert!(count("GET") < 50, "a restore reads the merged part");
 }

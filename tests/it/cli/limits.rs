@@ -1,19 +1,19 @@
 //! A refusal at a limit names the limit that was hit, the real size, and a remedy that works.
 
 use super::Shell;
-use crate::support::server;
+use crate::support::start_server;
 
 #[track_caller]
-fn assert_refused(shell: &Shell, script: &str, parts: &[&str]) -> String {
-    let ran = shell.script(script);
+fn assert_rejected(shell: &Shell, script: &str, parts: &[&str]) -> String {
+    let ran = shell.run_script(script);
     assert!(ran.code != 0 && parts.iter().all(|part| ran.stderr.contains(part)), "{script}: {}", ran.stderr);
     ran.stderr
 }
 
 #[test]
-fn the_command_in_a_namespaces_refusal_lifts_the_limit() {
-    let node = server();
-    let shell = Shell::on(&node.url());
+fn command_suggested_by_a_namespace_limit_error_raises_the_limit() {
+    let node = start_server();
+    let shell = Shell::new(&node.url());
     for (name, limit, script, detail) in [
         ("keys", 1, "$TENURE put a 1; $TENURE put b 1", "limit of 1 for keys is reached: there are 1"),
         (
@@ -30,30 +30,30 @@ fn the_command_in_a_namespaces_refusal_lifts_the_limit() {
         ),
         ("requests", 1, "for i in $(seq 10); do $TENURE ls || exit; done", "limit of 1 requests a second"),
     ] {
-        shell.script(&format!("$TENURE namespace create {name} --max-{name} {limit}")).ok();
+        shell.run_script(&format!("$TENURE namespace create {name} --max-{name} {limit}")).assert_success();
         let script = format!("export TENURE_NAMESPACE={name}; {script}");
-        let refusal = assert_refused(&shell, &script, &[detail]);
+        let refusal = assert_rejected(&shell, &script, &[detail]);
         let remedy = refusal.split('`').nth(1).unwrap().replace(" N", " 1000000").replace("tenure", "$TENURE");
-        shell.script(&remedy).ok();
-        shell.script(&script).ok();
+        shell.run_script(&remedy).assert_success();
+        shell.run_script(&script).assert_success();
     }
 }
 
 #[test]
-fn sizes_and_limits_are_the_real_ones() {
-    let node = server();
-    let shell = Shell::on(&node.url());
-    std::fs::File::create(shell.path("huge.yaml")).unwrap().set_len(300_000_000).unwrap();
+fn size_limit_errors_report_the_actual_size_and_limit() {
+    let node = start_server();
+    let shell = Shell::new(&node.url());
+    std::fs::File::create(shell.file_path("huge.yaml")).unwrap().set_len(300_000_000).unwrap();
     for command in ["config check", "discover web --template", "watch k --checkpoint"] {
-        assert_refused(&shell, &format!("$TENURE {command} huge.yaml"), &["300000000 bytes", "1 MiB"]);
+        assert_rejected(&shell, &format!("$TENURE {command} huge.yaml"), &["300000000 bytes", "1 MiB"]);
     }
-    assert_refused(&shell, "$TENURE config check /dev/zero", &["1 MiB"]);
-    assert_refused(&shell, "$TENURE import huge.yaml", &["300000000 bytes", "256 MiB"]);
-    assert_refused(&shell, "head -c 2000000 /dev/zero | $TENURE put a", &["2000000", "1572864", "max-request-bytes"]);
-    std::fs::write(shell.path("big.env"), format!("\n\nA={}", "x".repeat(2_000_000))).unwrap();
-    assert_refused(&shell, "$TENURE import big.env", &["value", "2000000", "line 3", "max-request-bytes"]);
-    shell.script("seq 12345 | sed 's/$/=/' | $TENURE import --from env --prefix r/").ok();
-    assert_refused(
+    assert_rejected(&shell, "$TENURE config check /dev/zero", &["1 MiB"]);
+    assert_rejected(&shell, "$TENURE import huge.yaml", &["300000000 bytes", "256 MiB"]);
+    assert_rejected(&shell, "head -c 2000000 /dev/zero | $TENURE put a", &["2000000", "1572864", "max-request-bytes"]);
+    std::fs::write(shell.file_path("big.env"), format!("\n\nA={}", "x".repeat(2_000_000))).unwrap();
+    assert_rejected(&shell, "$TENURE import big.env", &["value", "2000000", "line 3", "max-request-bytes"]);
+    shell.run_script("seq 12345 | sed 's/$/=/' | $TENURE import --from env --prefix r/").assert_success();
+    assert_rejected(
         &shell,
         "$TENURE revert r/ --to 1 --yes --timeout 60s",
         &["revert would change 12345 keys", "10000"],

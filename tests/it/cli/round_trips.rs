@@ -1,9 +1,9 @@
 //! Users' bytes survive printed files and `--curl` lines, and never reach a terminal as control characters.
 
 use super::Shell;
-use crate::support::server;
-use crate::support::settings::{seed, short_or_long};
+use crate::support::settings::{choose_seed, short_or_long};
 use crate::support::skip::is_skipped_without;
+use crate::support::start_server;
 use base64::prelude::*;
 use rand::prelude::*;
 use serde_json::json;
@@ -12,31 +12,32 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use tenure_cli::client::Entry;
 
-type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
+type KeyValues = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Returns two to five random fragments that are special to shells, URLs or file formats.
-fn random_bytes(rng: &mut StdRng) -> Vec<u8> {
+fn random_special_bytes(rng: &mut StdRng) -> Vec<u8> {
     let pieces = b"---|-v|\r\n|\n|\t| |'|\"|\\|%s|%2F|$a|`|#|?|&|+|/|..|[1-2]|{a,b}|5432|\x1b|\xc3\xbc|\xc2\x85|\xff";
     let pieces: Vec<&[u8]> = pieces.split(|byte| *byte == b'|').collect();
     (0..rng.random_range(2..6)).flat_map(|_| pieces.choose(rng).unwrap().to_vec()).collect()
 }
 
-fn read_pairs(shell: &Shell, prefix: &str) -> Pairs {
-    let export = shell.run(&["export", prefix]).ok();
-    let entries = export.text().lines().map(|line| serde_json::from_str::<Entry>(line).unwrap());
+fn export_key_values(shell: &Shell, prefix: &str) -> KeyValues {
+    let export = shell.run(&["export", prefix]).assert_success();
+    let entries = export.stdout_text().lines().map(|line| serde_json::from_str::<Entry>(line).unwrap());
     entries.map(|entry| (entry.key_bytes()[prefix.len()..].to_vec(), entry.value_bytes())).collect()
 }
 
 #[test]
-fn every_printed_json_format_is_recognised_and_comes_back() {
-    let (node, mut rng) = (server(), StdRng::seed_from_u64(seed("printed formats")));
-    let shell = Shell::on(&node.url());
-    let mut pairs: Pairs = (0..300).map(|_| (random_bytes(&mut rng), random_bytes(&mut rng))).collect();
+fn import_detects_and_round_trips_every_json_output_format() {
+    let (node, mut rng) = (start_server(), StdRng::seed_from_u64(choose_seed("printed formats")));
+    let shell = Shell::new(&node.url());
+    let mut pairs: KeyValues =
+        (0..300).map(|_| (random_special_bytes(&mut rng), random_special_bytes(&mut rng))).collect();
     // The first line is longer than what an import reads at once.
     pairs.insert(vec![0], vec![b'x'; 200_000]);
     let entry = |(key, value)| json!({"key_base64": BASE64_STANDARD.encode(key), "value_base64": BASE64_STANDARD.encode(value)});
     let array = serde_json::to_vec_pretty(&pairs.iter().map(entry).collect::<Vec<_>>()).unwrap();
-    shell.fed(&array, &["import", "--prefix", "a/"]).ok();
+    shell.run_with_stdin(&array, &["import", "--prefix", "a/"]).assert_success();
     let formats = [
         ("export a/", "ndjson"),
         ("get --prefix a/ -o ndjson", "ndjson"),
@@ -44,14 +45,15 @@ fn every_printed_json_format_is_recognised_and_comes_back() {
         ("ls a/ --recursive -o json", "entries"),
     ];
     for (at, (printing, format)) in formats.into_iter().enumerate() {
-        let imported = shell.script(&format!("$TENURE {printing} | $TENURE import --prefix {at}/")).ok();
+        let imported =
+            shell.run_script(&format!("$TENURE {printing} | $TENURE import --prefix {at}/")).assert_success();
         assert_eq!(imported.stderr, format!("standard input was read as {format}\n"));
-        assert!(read_pairs(&shell, &format!("{at}/a/")) == pairs, "{printing}");
+        assert!(export_key_values(&shell, &format!("{at}/a/")) == pairs, "{printing}");
     }
-    shell.run(&["put", "one", "5432", "--ttl", "1h", "--content-type", "text/csv"]).ok();
+    shell.run(&["put", "one", "5432", "--ttl", "1h", "--content-type", "text/csv"]).assert_success();
     for printing in ["get one", "get --prefix one"] {
-        shell.script(&format!("$TENURE {printing} -o json | $TENURE import --prefix copy/")).ok();
-        let copy = shell.run(&["get", "copy/one", "-o", "json"]).ok().json();
+        shell.run_script(&format!("$TENURE {printing} -o json | $TENURE import --prefix copy/")).assert_success();
+        let copy = shell.run(&["get", "copy/one", "-o", "json"]).assert_success().stdout_json();
         assert_eq!(
             json!([copy["value"], copy["ttl_ms"], copy["content_type"]]),
             json!(["5432", 3_600_000, "text/csv"])
@@ -60,23 +62,23 @@ fn every_printed_json_format_is_recognised_and_comes_back() {
 }
 
 #[test]
-fn a_curl_line_stores_what_the_command_would() {
+fn printed_curl_lines_store_special_bytes_unchanged() {
     if is_skipped_without("curl", "printed curl lines") || is_skipped_without("bash", "printed curl lines") {
         return;
     }
-    let (node, mut rng) = (server(), StdRng::seed_from_u64(seed("curl lines")));
-    let shell = Shell::on(&node.url());
-    let mut pairs: Pairs =
-        (0..short_or_long(40, 200)).map(|_| (random_bytes(&mut rng), random_bytes(&mut rng))).collect();
+    let (node, mut rng) = (start_server(), StdRng::seed_from_u64(choose_seed("curl lines")));
+    let shell = Shell::new(&node.url());
+    let mut pairs: KeyValues =
+        (0..short_or_long(40, 200)).map(|_| (random_special_bytes(&mut rng), random_special_bytes(&mut rng))).collect();
     pairs.insert(b"conf".to_vec(), b"---\r\nworkers: 4".to_vec());
     let print = |(key, value): (&Vec<u8>, &Vec<u8>)| {
-        shell.run(&[&b"put"[..], b"--curl", b"--", key, value].map(OsStr::from_bytes)).ok().stdout
+        shell.run(&[&b"put"[..], b"--curl", b"--", key, value].map(OsStr::from_bytes)).assert_success().stdout
     };
-    std::fs::write(shell.path("lines"), pairs.iter().flat_map(print).collect::<Vec<u8>>()).unwrap();
+    std::fs::write(shell.file_path("lines"), pairs.iter().flat_map(print).collect::<Vec<u8>>()).unwrap();
     for program in ["sh", "bash"] {
-        shell.script(&format!("{program} -e lines")).ok();
-        assert_eq!(read_pairs(&shell, ""), pairs, "{program}");
-        shell.run(&["del", "--all", "--yes"]).ok();
+        shell.run_script(&format!("{program} -e lines")).assert_success();
+        assert_eq!(export_key_values(&shell, ""), pairs, "{program}");
+        shell.run(&["del", "--all", "--yes"]).assert_success();
     }
 }
 
@@ -85,13 +87,13 @@ fn no_command_shows_control_characters_on_a_terminal() {
     if is_skipped_without("script", "output on a terminal") || is_skipped_without("curl", "output on a terminal") {
         return;
     }
-    let node = server();
-    let shell = Shell::on(&node.url());
+    let node = start_server();
+    let shell = Shell::new(&node.url());
     let (text, encoded) = ("a\x1b[2J\u{9b}\x07MARK", "a%1B%5B2J%C2%9B%07MARK");
     shell.put("services/web/1", &json!({"address": "h:1", "meta": {text: text}}).to_string());
-    shell.script(&format!("curl -fX POST '{}/v1/elections/e?ttl=1h&value={encoded}'", node.url())).ok();
+    shell.run_script(&format!("curl -fX POST '{}/v1/elections/e?ttl=1h&value={encoded}'", node.url())).assert_success();
     shell.put(text, text);
-    shell.run(&["role", "set", "r", "--read", text]).ok();
+    shell.run(&["role", "set", "r", "--read", text]).assert_success();
     for command in [
         "get $T",
         "get $T --meta",
@@ -112,12 +114,12 @@ fn no_command_shows_control_characters_on_a_terminal() {
         "elect e --leader",
         "discover web",
     ] {
-        let ran = shell.script(&format!("T='{text}' NO_COLOR=1 script -qc '$TENURE {command}' /dev/null"));
+        let ran = shell.run_script(&format!("T='{text}' NO_COLOR=1 script -qc '$TENURE {command}' /dev/null"));
         assert!(
-            ran.text().contains("MARK") && !ran.text().contains(['\x1b', '\u{9b}', '\x07']),
+            ran.stdout_text().contains("MARK") && !ran.stdout_text().contains(['\x1b', '\u{9b}', '\x07']),
             "{command}: {:?}",
-            ran.text()
+            ran.stdout_text()
         );
     }
-    shell.run(&["elect", "e", "--leader"]).prints(&format!("{text}\n"));
+    shell.run(&["elect", "e", "--leader"]).assert_stdout(&format!("{text}\n"));
 }

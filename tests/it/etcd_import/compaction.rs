@@ -1,8 +1,8 @@
 //! The source compacts its history while it is being copied or followed. The import must copy again, and must not keep
 //! keys that were deleted in the meantime.
 
-use super::{Import, PATIENCE, content, real_etcd};
-use crate::support::grpc::{Etcd, delete_op, etcd, put_op};
+use super::{ImportProcess, TIMEOUT, read_all_keys, start_real_etcd};
+use crate::support::grpc::{EtcdClient, delete_op, etcd, put_op};
 use crate::support::{Node, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use std::sync::Arc;
@@ -14,20 +14,20 @@ use tokio::sync::watch;
 /// Enough keys for a copy to take several pages. The page size starts at 100 keys and doubles.
 const KEYS: usize = 12_800;
 /// More changes than fit into the connection, the watch's buffers and the in-memory history together.
-const MISSED: usize = 1_000;
-const MISSED_BYTES: usize = 60_000;
+const MISSED_WRITES: usize = 1_000;
+const MISSED_VALUE_BYTES: usize = 60_000;
 /// The bytes that the proxy forwards before it stalls: a few pages of the copy, but far from all.
-const LET_THROUGH: usize = 64 << 10;
+const BYTES_BEFORE_STALL: usize = 64 << 10;
 
 /// A TCP proxy in front of the target. It stalls in the middle of a copy until the test resumes it.
-struct Gate {
+struct StallingProxy {
     url: String,
-    is_shut: watch::Receiver<bool>,
-    open: watch::Sender<bool>,
+    is_stalled: watch::Receiver<bool>,
+    resume: watch::Sender<bool>,
 }
 
-impl Gate {
-    async fn before(target: &Node) -> Self {
+impl StallingProxy {
+    async fn start(target: &Node) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let ((shut, is_shut), (open, opened)) = (watch::channel(false), watch::channel(false));
@@ -42,7 +42,7 @@ impl Gate {
                 tokio::spawn(async move {
                     let mut bytes = vec![0; 16 << 10];
                     while let Ok(count @ 1..) = from.read(&mut bytes).await {
-                        if sent.fetch_add(count, Ordering::SeqCst) > LET_THROUGH {
+                        if sent.fetch_add(count, Ordering::SeqCst) > BYTES_BEFORE_STALL {
                             shut.send_replace(true);
                             opened.wait_for(|open| *open).await.ok();
                         }
@@ -53,16 +53,16 @@ impl Gate {
                 });
             }
         });
-        Self { url, is_shut, open }
+        Self { url, is_stalled: is_shut, resume: open }
     }
 
-    async fn shuts(&mut self) {
-        let shut = tokio::time::timeout(PATIENCE, self.is_shut.wait_for(|shut| *shut)).await;
+    async fn wait_until_stalled(&mut self) {
+        let shut = tokio::time::timeout(TIMEOUT, self.is_stalled.wait_for(|shut| *shut)).await;
         shut.expect("nothing is copied").unwrap();
     }
 }
 
-async fn many(from: &Etcd) {
+async fn put_many_keys(from: &EtcdClient) {
     for chunk in 0..KEYS / 128 {
         let puts = (0..128).map(|n| put_op(&format!("many/{:06}", chunk * 128 + n), "before", 0));
         from.txn(etcd::TxnRequest { success: puts.collect(), ..Default::default() }).await.unwrap();
@@ -70,7 +70,7 @@ async fn many(from: &Etcd) {
 }
 
 /// Writes and deletes keys, then compacts all earlier history.
-async fn churn(from: &Etcd, value: &str, times: usize) {
+async fn write_delete_and_compact(from: &EtcdClient, value: &str, times: usize) {
     let mut revision = 0;
     for n in 0..times {
         revision = from.put(&format!("churned/{n:06}"), value).await;
@@ -80,68 +80,68 @@ async fn churn(from: &Etcd, value: &str, times: usize) {
     from.compact(revision + 1).await.unwrap();
 }
 
-async fn is_the_same(from: &Etcd, to: &Etcd) {
-    eventually("the copy has caught up", PATIENCE, async || content(to).await == content(from).await).await;
+async fn wait_until_contents_match(from: &EtcdClient, to: &EtcdClient) {
+    eventually("the copy has caught up", TIMEOUT, async || read_all_keys(to).await == read_all_keys(from).await).await;
 }
 
-async fn while_it_is_copied(address: &str) {
+async fn check_compaction_during_copy(address: &str) {
     let target = Node::start().await;
-    let (from, to) = (Etcd::at(address).await, Etcd::at(target.address()).await);
-    many(&from).await;
-    let mut gate = Gate::before(&target).await;
-    let mut import = Import::start(address, &gate.url);
+    let (from, to) = (EtcdClient::connect(address).await, EtcdClient::connect(target.address()).await);
+    put_many_keys(&from).await;
+    let mut gate = StallingProxy::start(&target).await;
+    let mut import = ImportProcess::start(address, &gate.url);
     // The import blocks on its write, and does not read the next page until that completes.
-    gate.shuts().await;
-    churn(&from, "1", 20).await;
-    gate.open.send_replace(true);
-    import.says("compacted what was to be read next: copying again").await;
-    import.says("synced at revision").await;
+    gate.wait_until_stalled().await;
+    write_delete_and_compact(&from, "1", 20).await;
+    gate.resume.send_replace(true);
+    import.wait_for_stderr_line("compacted what was to be read next: copying again").await;
+    import.wait_for_stderr_line("synced at revision").await;
     from.put("after", "1").await;
-    is_the_same(&from, &to).await;
+    wait_until_contents_match(&from, &to).await;
     let out = import.cut_over().await;
-    assert_eq!(content(&to).await, content(&from).await, "{out}");
+    assert_eq!(read_all_keys(&to).await, read_all_keys(&from).await, "{out}");
 }
 
-async fn while_it_is_followed(address: &str) {
+async fn check_compaction_during_follow(address: &str) {
     let target = Node::start().await;
-    let (from, to) = (Etcd::at(address).await, Etcd::at(target.address()).await);
-    many(&from).await;
-    let mut import = Import::start(address, &target.url());
-    import.says("synced at revision").await;
+    let (from, to) = (EtcdClient::connect(address).await, EtcdClient::connect(target.address()).await);
+    put_many_keys(&from).await;
+    let mut import = ImportProcess::start(address, &target.url());
+    import.wait_for_stderr_line("synced at revision").await;
     let id = Pid::from_raw(i32::try_from(import.child.id().unwrap()).unwrap()).unwrap();
     kill_process(id, Signal::STOP).unwrap();
-    churn(&from, &"x".repeat(MISSED_BYTES), MISSED).await;
+    write_delete_and_compact(&from, &"x".repeat(MISSED_VALUE_BYTES), MISSED_WRITES).await;
     kill_process(id, Signal::CONT).unwrap();
-    import.says("compacted what was to be read next: copying again").await;
-    import.says("synced at revision").await;
+    import.wait_for_stderr_line("compacted what was to be read next: copying again").await;
+    import.wait_for_stderr_line("synced at revision").await;
     from.put("after", "1").await;
-    is_the_same(&from, &to).await;
+    wait_until_contents_match(&from, &to).await;
     let out = import.cut_over().await;
-    assert_eq!(content(&to).await, content(&from).await, "{out}");
+    assert_eq!(read_all_keys(&to).await, read_all_keys(&from).await, "{out}");
 }
 
 #[tokio::test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn a_copy_begins_again_when_its_revision_is_compacted() {
+async fn import_recopies_if_the_source_compacts_during_the_copy() {
     let source = Node::start().await;
-    while_it_is_copied(source.address()).await;
+    check_compaction_during_copy(source.address()).await;
 }
 
 #[tokio::test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn following_begins_again_when_what_comes_next_is_compacted() {
+async fn import_recopies_if_the_source_compacts_while_it_follows() {
     let source = Node::start().await;
-    while_it_is_followed(source.address()).await;
+    check_compaction_during_follow(source.address()).await;
 }
 
 #[tokio::test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
-async fn a_real_etcd_compacts_meanwhile() {
+async fn import_recopies_if_a_real_etcd_compacts() {
     for case in 0..2 {
-        let Some((_etcd, _data, address)) = real_etcd().await else { return };
+        let Some((_etcd, _data, address)) = start_real_etcd().await else { return };
         match case {
-            0 => while_it_is_copied(&address).await,
-            _ => while_it_is_followed(&address).await,
+            0 => check_compaction_during_copy(&address).await,
+            _ => check_compaction_during_follow(&address).await,
         }
     }
 }

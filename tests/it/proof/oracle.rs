@@ -9,19 +9,19 @@
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// The keys that are written: `GROUPS` prefixes with `KEYS` keys each.
+/// The keys that are written: `GROUPS` prefixes with `KEYS_PER_GROUP` keys each.
 pub(super) const GROUPS: usize = 40;
-pub(super) const KEYS: usize = 5;
-pub(super) const ALL_KEYS: usize = GROUPS * KEYS;
+pub(super) const KEYS_PER_GROUP: usize = 5;
+pub(super) const KEY_COUNT: usize = GROUPS * KEYS_PER_GROUP;
 
 pub(super) fn key_name(key: usize) -> String {
-    format!("g{:02}/k{}", key / KEYS, key % KEYS)
+    format!("g{:02}/k{}", key / KEYS_PER_GROUP, key % KEYS_PER_GROUP)
 }
 
-fn key_of(name: &str) -> Option<usize> {
+fn parse_key_index(name: &str) -> Option<usize> {
     let (group, key) = name.strip_prefix('g')?.split_once("/k")?;
     let (group, key): (usize, usize) = (group.parse().ok()?, key.parse().ok()?);
-    (group < GROUPS && key < KEYS).then_some(group * KEYS + key)
+    (group < GROUPS && key < KEYS_PER_GROUP).then_some(group * KEYS_PER_GROUP + key)
 }
 
 /// A line of a stream.
@@ -54,66 +54,70 @@ pub(super) struct Former {
 }
 
 /// One key's state after a change; `None` if it is gone.
-type State = Option<Former>;
+type KeyState = Option<Former>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Event {
     pub(super) key: usize,
-    pub(super) after: State,
+    pub(super) after: KeyState,
     /// The reason for a delete.
     pub(super) reason: String,
 }
 
 /// All changes, by revision, without a gap.
 #[derive(Debug, Default)]
-pub(super) struct Record {
-    first: i64,
+pub(super) struct ChangeRecord {
+    base_revision: i64,
     revisions: Vec<Vec<Event>>,
-    states: BTreeMap<usize, Vec<(i64, State)>>,
+    states: BTreeMap<usize, Vec<(i64, KeyState)>>,
     /// The revision up to which history may have been compacted.
-    pub(super) compacted: i64,
+    pub(super) compacted_revision: i64,
 }
 
-impl Record {
+impl ChangeRecord {
     /// Creates an empty record that starts after revision `first`.
-    pub(super) fn after(first: i64) -> Self {
-        Self { first, ..Self::default() }
+    pub(super) fn starting_after(first: i64) -> Self {
+        Self { base_revision: first, ..Self::default() }
     }
 
-    pub(super) fn last(&self) -> i64 {
-        self.first + i64::try_from(self.revisions.len()).unwrap()
+    pub(super) fn last_revision(&self) -> i64 {
+        self.base_revision + i64::try_from(self.revisions.len()).unwrap()
     }
 
-    pub(super) fn at(&self, revision: i64) -> &[Event] {
-        let at = usize::try_from(revision - self.first - 1).ok().and_then(|at| self.revisions.get(at));
+    pub(super) fn events_at(&self, revision: i64) -> &[Event] {
+        let at = usize::try_from(revision - self.base_revision - 1).ok().and_then(|at| self.revisions.get(at));
         at.map_or(&[], Vec::as_slice)
     }
 
-    fn state(&self, key: usize, at: i64) -> Option<&Former> {
+    fn key_state_at(&self, key: usize, at: i64) -> Option<&Former> {
         let states = self.states.get(&key)?;
         let upto = states.partition_point(|(revision, _)| *revision <= at);
         states[..upto].last().and_then(|(_, state)| state.as_ref())
     }
 
     /// Adds one revision from a stream that watches all keys. If the revision is already recorded, it must match.
-    pub(super) fn append(&mut self, lines: &[Line]) -> Result<(), String> {
+    pub(super) fn append_revision(&mut self, lines: &[Line]) -> Result<(), String> {
         let Some(revision) = lines.first().map(|line| line.revision) else { return Ok(()) };
-        let events: Vec<Event> = lines.iter().map(event).collect::<Result<_, _>>()?;
-        if revision <= self.last() {
-            let known = self.at(revision);
+        let events: Vec<Event> = lines.iter().map(parse_event).collect::<Result<_, _>>()?;
+        if revision <= self.last_revision() {
+            let known = self.events_at(revision);
             return if known == events {
                 Ok(())
             } else {
                 Err(format!("{revision} is {events:?} here, {known:?} there"))
             };
         }
-        if revision != self.last() + 1 {
-            return Err(format!("{} is missing, {revision} follows {}", self.last() + 1, self.last()));
+        if revision != self.last_revision() + 1 {
+            return Err(format!(
+                "{} is missing, {revision} follows {}",
+                self.last_revision() + 1,
+                self.last_revision()
+            ));
         }
         for (event, line) in events.iter().zip(lines) {
-            let before = self.state(event.key, revision - 1).cloned();
-            follows(revision, event, before.as_ref()).map_err(|wrong| format!("{wrong}: {line:?}"))?;
-            former(self, event.key, line)?;
+            let before = self.key_state_at(event.key, revision - 1).cloned();
+            check_version_sequence(revision, event, before.as_ref()).map_err(|wrong| format!("{wrong}: {line:?}"))?;
+            check_previous_value(self, event.key, line)?;
             if let Some(states) = self.states.get(&event.key)
                 && states.last().is_some_and(|(last, _)| *last == revision)
             {
@@ -126,8 +130,8 @@ impl Record {
     }
 }
 
-fn event(line: &Line) -> Result<Event, String> {
-    let key = key_of(&line.key).ok_or_else(|| format!("a key that nobody writes: {line:?}"))?;
+fn parse_event(line: &Line) -> Result<Event, String> {
+    let key = parse_key_index(&line.key).ok_or_else(|| format!("a key that nobody writes: {line:?}"))?;
     let after = match line.kind.as_str() {
         "put" if line.created == (line.version == 1) => Some(Former {
             value: line.value.clone(),
@@ -142,7 +146,7 @@ fn event(line: &Line) -> Result<Event, String> {
 }
 
 /// Checks that an event is a valid successor of the state `before`.
-fn follows(revision: i64, event: &Event, before: Option<&Former>) -> Result<(), &'static str> {
+fn check_version_sequence(revision: i64, event: &Event, before: Option<&Former>) -> Result<(), &'static str> {
     match (before, &event.after) {
         (None, None) => Err("deletes what is not there"),
         (None, Some(after)) if (after.version, after.create_revision) != (1, revision) => Err("is no creation"),
@@ -156,11 +160,11 @@ fn follows(revision: i64, event: &Event, before: Option<&Former>) -> Result<(), 
 }
 
 /// Checks that the previous value is exact, or is missing only because of compaction.
-fn former(record: &Record, key: usize, line: &Line) -> Result<(), String> {
-    let before = record.state(key, line.revision - 1);
+fn check_previous_value(record: &ChangeRecord, key: usize, line: &Line) -> Result<(), String> {
+    let before = record.key_state_at(key, line.revision - 1);
     match (&line.previous, before) {
         (None, None) => Ok(()),
-        (None, Some(before)) if before.mod_revision < record.compacted => Ok(()),
+        (None, Some(before)) if before.mod_revision < record.compacted_revision => Ok(()),
         (Some(told), Some(before)) if told == before => Ok(()),
         (told, before) => Err(format!("previous {told:?} instead of {before:?}: {line:?}")),
     }
@@ -168,32 +172,32 @@ fn former(record: &Record, key: usize, line: &Line) -> Result<(), String> {
 
 /// The checker for one stream: what the stream watches, and the revision up to which it has delivered everything.
 #[derive(Debug, Clone)]
-pub(super) struct Follower {
-    pub(super) wanted: Vec<bool>,
-    pub(super) puts: bool,
-    pub(super) deletes: bool,
+pub(super) struct StreamChecker {
+    pub(super) watched_keys: Vec<bool>,
+    pub(super) wants_puts: bool,
+    pub(super) wants_deletes: bool,
     /// Whether the stream requested previous values.
-    pub(super) prev: bool,
+    pub(super) wants_previous: bool,
     pub(super) position: i64,
     /// The events of a revision whose last event has not arrived yet.
-    partial: Vec<Line>,
+    partial_revision: Vec<Line>,
     /// The initial state received so far, while a listing is in progress.
-    listing: Option<BTreeMap<usize, Former>>,
+    initial_state: Option<BTreeMap<usize, Former>>,
     pub(super) events: u64,
     pub(super) bookmarks: u64,
     pub(super) gaps: u64,
 }
 
-impl Follower {
+impl StreamChecker {
     pub(super) fn new(wanted: Vec<bool>, position: i64) -> Self {
         Self {
-            wanted,
-            puts: true,
-            deletes: true,
-            prev: false,
+            watched_keys: wanted,
+            wants_puts: true,
+            wants_deletes: true,
+            wants_previous: false,
             position,
-            partial: Vec::new(),
-            listing: None,
+            partial_revision: Vec::new(),
+            initial_state: None,
             events: 0,
             bookmarks: 0,
             gaps: 0,
@@ -201,32 +205,33 @@ impl Follower {
     }
 
     /// Starts a new connection, and discards a partly received revision. With `listing`, the initial state comes first.
-    pub(super) fn connected(&mut self, listing: bool) {
-        self.partial.clear();
-        self.listing = listing.then(BTreeMap::new);
+    pub(super) fn start_connection(&mut self, listing: bool) {
+        self.partial_revision.clear();
+        self.initial_state = listing.then(BTreeMap::new);
     }
 
-    fn wants(&self, event: &Event) -> bool {
-        self.wanted[event.key] && if event.after.is_some() { self.puts } else { self.deletes }
+    fn should_deliver(&self, event: &Event) -> bool {
+        self.watched_keys[event.key] && if event.after.is_some() { self.wants_puts } else { self.wants_deletes }
     }
 
     /// Returns the next revision that the stream must deliver, up to `upto`, with its events.
-    fn due<'a>(&self, record: &'a Record, upto: i64) -> Option<(i64, Vec<&'a Event>)> {
-        (self.position + 1..=upto.min(record.last())).find_map(|revision| {
-            let events: Vec<&Event> = record.at(revision).iter().filter(|event| self.wants(event)).collect();
+    fn next_expected_revision<'a>(&self, record: &'a ChangeRecord, upto: i64) -> Option<(i64, Vec<&'a Event>)> {
+        (self.position + 1..=upto.min(record.last_revision())).find_map(|revision| {
+            let events: Vec<&Event> =
+                record.events_at(revision).iter().filter(|event| self.should_deliver(event)).collect();
             (!events.is_empty()).then_some((revision, events))
         })
     }
 
     /// Checks that the stream has really delivered everything up to `revision`, and advances the position.
-    fn reach(&mut self, record: &Record, revision: i64) -> Result<(), String> {
+    fn advance_to(&mut self, record: &ChangeRecord, revision: i64) -> Result<(), String> {
         if revision < self.position {
             return Err(format!("back from {} to {revision}", self.position));
         }
-        if !self.partial.is_empty() {
+        if !self.partial_revision.is_empty() {
             return Err(format!("{revision} in the middle of a revision"));
         }
-        if let Some((due, events)) = self.due(record, revision) {
+        if let Some((due, events)) = self.next_expected_revision(record, revision) {
             return Err(format!("{revision} was reached without {due}: {events:?}"));
         }
         self.position = revision;
@@ -234,41 +239,45 @@ impl Follower {
     }
 
     /// Checks the stream's next line. The record must already include the line's revision.
-    pub(super) fn told(&mut self, record: &Record, line: Line) -> Result<(), String> {
+    pub(super) fn check_line(&mut self, record: &ChangeRecord, line: Line) -> Result<(), String> {
         match line.kind.as_str() {
-            "put" if line.initial => self.listed(&line),
-            "put" | "delete" => self.changed(record, line),
-            "bookmark" if self.listing.is_some() => Err("a bookmark in a listing".to_owned()),
+            "put" if line.initial => self.check_initial_entry(&line),
+            "put" | "delete" => self.check_change_event(record, line),
+            "bookmark" if self.initial_state.is_some() => Err("a bookmark in a listing".to_owned()),
             "bookmark" => {
                 self.bookmarks += 1;
-                self.reach(record, line.revision)
+                self.advance_to(record, line.revision)
             }
-            "synced" => self.synced(record, line.revision),
-            "reset" if record.compacted > self.position && line.revision >= record.compacted.min(self.position) => {
+            "synced" => self.check_initial_state(record, line.revision),
+            "reset"
+                if record.compacted_revision > self.position
+                    && line.revision >= record.compacted_revision.min(self.position) =>
+            {
                 self.gaps += 1;
-                self.connected(true);
+                self.start_connection(true);
                 Ok(())
             }
-            "problem" if line.code == "compacted" => self.compacted(record, line.compacted_revision),
+            "problem" if line.code == "compacted" => self.check_compaction_gap(record, line.compacted_revision),
             _ => Err(format!("what is this: {line:?}")),
         }
     }
 
     /// Checks that events which the stream reports as compacted really were, and skips them.
-    pub(super) fn compacted(&mut self, record: &Record, compacted: i64) -> Result<(), String> {
-        if compacted <= self.position || compacted > record.compacted {
-            return Err(format!("compacted at {compacted}, at {} of {}", self.position, record.compacted));
+    pub(super) fn check_compaction_gap(&mut self, record: &ChangeRecord, compacted: i64) -> Result<(), String> {
+        if compacted <= self.position || compacted > record.compacted_revision {
+            return Err(format!("compacted at {compacted}, at {} of {}", self.position, record.compacted_revision));
         }
         self.gaps += 1;
-        self.partial.clear();
+        self.partial_revision.clear();
         self.position = compacted;
         Ok(())
     }
 
-    fn listed(&mut self, line: &Line) -> Result<(), String> {
-        let key =
-            key_of(&line.key).filter(|key| self.wanted[*key]).ok_or_else(|| format!("not asked for: {line:?}"))?;
-        let Some(listing) = &mut self.listing else { return Err(format!("listed outside a listing: {line:?}")) };
+    fn check_initial_entry(&mut self, line: &Line) -> Result<(), String> {
+        let key = parse_key_index(&line.key)
+            .filter(|key| self.watched_keys[*key])
+            .ok_or_else(|| format!("not asked for: {line:?}"))?;
+        let Some(listing) = &mut self.initial_state else { return Err(format!("listed outside a listing: {line:?}")) };
         let (value, mod_revision) = (line.value.clone(), line.revision);
         let (version, create_revision) = (line.version, line.create_revision);
         match listing.insert(key, Former { value, mod_revision, version, create_revision }) {
@@ -277,14 +286,14 @@ impl Follower {
         }
     }
 
-    fn synced(&mut self, record: &Record, revision: i64) -> Result<(), String> {
-        let Some(listing) = self.listing.take() else { return Err("synced without a listing".to_owned()) };
+    fn check_initial_state(&mut self, record: &ChangeRecord, revision: i64) -> Result<(), String> {
+        let Some(listing) = self.initial_state.take() else { return Err("synced without a listing".to_owned()) };
         if revision < self.position {
             return Err(format!("listed at {revision}, after {}", self.position));
         }
-        let keys = (0..ALL_KEYS).filter(|key| self.wanted[*key]);
+        let keys = (0..KEY_COUNT).filter(|key| self.watched_keys[*key]);
         let state: BTreeMap<usize, Former> =
-            keys.filter_map(|key| Some((key, record.state(key, revision)?.clone()))).collect();
+            keys.filter_map(|key| Some((key, record.key_state_at(key, revision)?.clone()))).collect();
         if listing != state {
             return Err(format!("at {revision} the state is {state:?}, told was {listing:?}"));
         }
@@ -292,29 +301,29 @@ impl Follower {
         Ok(())
     }
 
-    fn changed(&mut self, record: &Record, line: Line) -> Result<(), String> {
-        if self.listing.is_some() {
+    fn check_change_event(&mut self, record: &ChangeRecord, line: Line) -> Result<(), String> {
+        if self.initial_state.is_some() {
             return Err(format!("a change in a listing: {line:?}"));
         }
         if line.revision <= self.position {
             return Err(format!("told after {}: {line:?}", self.position));
         }
-        if self.partial.last().is_some_and(|last| last.revision != line.revision) {
+        if self.partial_revision.last().is_some_and(|last| last.revision != line.revision) {
             return Err(format!("in the middle of another revision: {line:?}"));
         }
         let (partial, revision) = (line.partial, line.revision);
-        self.partial.push(line);
+        self.partial_revision.push(line);
         if partial {
             return Ok(());
         }
-        let lines = std::mem::take(&mut self.partial);
-        let told: Vec<Event> = lines.iter().map(event).collect::<Result<_, _>>()?;
-        match self.due(record, revision) {
+        let lines = std::mem::take(&mut self.partial_revision);
+        let told: Vec<Event> = lines.iter().map(parse_event).collect::<Result<_, _>>()?;
+        match self.next_expected_revision(record, revision) {
             Some((due, events)) if due == revision && events.iter().copied().eq(&told) => {}
             due => return Err(format!("{revision} is told as {told:?}, due is {due:?}")),
         }
-        if self.prev {
-            lines.iter().zip(&told).try_for_each(|(line, event)| former(record, event.key, line))?;
+        if self.wants_previous {
+            lines.iter().zip(&told).try_for_each(|(line, event)| check_previous_value(record, event.key, line))?;
         } else if lines.iter().any(|line| line.previous.is_some()) {
             return Err(format!("a former value that nobody asked for: {lines:?}"));
         }
@@ -328,117 +337,128 @@ impl Follower {
 mod self_test {
     use super::*;
 
-    fn put(revision: i64, key: usize, version: i64, create_revision: i64) -> Line {
+    fn put_line(revision: i64, key: usize, version: i64, create_revision: i64) -> Line {
         let created = version == 1;
         let (key, value) = (key_name(key), format!("v{revision}"));
         let kind = "put".to_owned();
         Line { kind, revision, key, value, version, create_revision, created, ..Line::default() }
     }
 
-    fn delete(revision: i64, key: usize) -> Line {
+    fn delete_line(revision: i64, key: usize) -> Line {
         let (kind, reason) = ("delete".to_owned(), "deleted".to_owned());
         Line { kind, revision, key: key_name(key), reason, ..Line::default() }
     }
 
-    fn mark(kind: &str, revision: i64) -> Line {
+    fn marker_line(kind: &str, revision: i64) -> Line {
         Line { kind: kind.to_owned(), revision, ..Line::default() }
     }
 
-    fn previous(line: Line, revision: i64, version: i64, create_revision: i64) -> Line {
+    fn with_previous(line: Line, revision: i64, version: i64, create_revision: i64) -> Line {
         let former = Former { value: format!("v{revision}"), mod_revision: revision, version, create_revision };
         Line { previous: Some(former), ..line }
     }
 
-    fn partial(line: Line) -> Line {
+    fn mark_partial(line: Line) -> Line {
         Line { partial: true, ..line }
     }
 
     /// Returns a valid stream. Revision 2 puts key 0, 3 puts keys 0 and 7, 4 deletes key 0, and 5 puts key 9.
-    fn good() -> Vec<Line> {
+    fn valid_stream() -> Vec<Line> {
         vec![
-            put(2, 0, 1, 2),
-            partial(previous(put(3, 0, 2, 2), 2, 1, 2)),
-            put(3, 7, 1, 3),
-            previous(delete(4, 0), 3, 2, 2),
-            put(5, 9, 1, 5),
-            mark("bookmark", 5),
+            put_line(2, 0, 1, 2),
+            mark_partial(with_previous(put_line(3, 0, 2, 2), 2, 1, 2)),
+            put_line(3, 7, 1, 3),
+            with_previous(delete_line(4, 0), 3, 2, 2),
+            put_line(5, 9, 1, 5),
+            marker_line("bookmark", 5),
         ]
     }
 
-    fn record() -> Record {
-        let lines = good();
-        let mut record = Record::after(1);
+    fn sample_record() -> ChangeRecord {
+        let lines = valid_stream();
+        let mut record = ChangeRecord::starting_after(1);
         for lines in [&lines[..1], &lines[1..3], &lines[3..4], &lines[4..5]] {
-            record.append(lines).unwrap();
+            record.append_revision(lines).unwrap();
         }
         record
     }
 
-    fn judge(wanted: &[usize], lines: Vec<Line>) -> Result<(), String> {
-        let (record, wanted) = (record(), (0..ALL_KEYS).map(|key| wanted.contains(&key)).collect());
-        let mut follower = Follower { prev: true, ..Follower::new(wanted, 1) };
-        lines.into_iter().try_for_each(|line| follower.told(&record, line))
+    fn check_stream(wanted: &[usize], lines: Vec<Line>) -> Result<(), String> {
+        let (record, wanted) = (sample_record(), (0..KEY_COUNT).map(|key| wanted.contains(&key)).collect());
+        let mut follower = StreamChecker { wants_previous: true, ..StreamChecker::new(wanted, 1) };
+        lines.into_iter().try_for_each(|line| follower.check_line(&record, line))
     }
 
     #[test]
-    fn a_good_stream_is_accepted_and_each_broken_one_refused() {
+    fn checker_accepts_a_valid_stream_and_rejects_each_broken_one() {
         const ALL: &[usize] = &[0, 7, 9];
-        judge(ALL, good()).unwrap();
-        judge(&[7], vec![put(3, 7, 1, 3), mark("bookmark", 4), mark("bookmark", 5)]).unwrap();
+        check_stream(ALL, valid_stream()).unwrap();
+        check_stream(&[7], vec![put_line(3, 7, 1, 3), marker_line("bookmark", 4), marker_line("bookmark", 5)]).unwrap();
         let mut broken: Vec<(&str, Vec<Line>)> = Vec::new();
         let mut with = |what, change: &dyn Fn(&mut Vec<Line>)| {
-            let mut lines = good();
+            let mut lines = valid_stream();
             change(&mut lines);
             broken.push((what, lines));
         };
         with("a gap", &|lines| drop(lines.remove(3)));
         with("a gap at the end", &|lines| drop(lines.remove(4)));
-        with("a duplicate", &|lines| lines.insert(1, put(2, 0, 1, 2)));
+        with("a duplicate", &|lines| lines.insert(1, put_line(2, 0, 1, 2)));
         with("out of order", &|lines| lines.swap(3, 4));
         with("half a revision", &|lines| drop(lines.remove(2)));
         with("a revision in two pieces", &|lines| lines[1].partial = false);
         with("a revision that never ends", &|lines| lines[2].partial = true);
-        with("an early bookmark", &|lines| lines.insert(3, mark("bookmark", 4)));
-        with("a bookmark inside a revision", &|lines| lines.insert(2, mark("bookmark", 2)));
-        with("a bookmark that goes back", &|lines| lines.push(mark("bookmark", 4)));
-        with("an event after its bookmark", &|lines| lines.push(put(5, 9, 1, 5)));
+        with("an early bookmark", &|lines| lines.insert(3, marker_line("bookmark", 4)));
+        with("a bookmark inside a revision", &|lines| lines.insert(2, marker_line("bookmark", 2)));
+        with("a bookmark that goes back", &|lines| lines.push(marker_line("bookmark", 4)));
+        with("an event after its bookmark", &|lines| lines.push(put_line(5, 9, 1, 5)));
         with("another value", &|lines| lines[2].value = "x".to_owned());
         with("no creation", &|lines| lines[2].created = false);
         with("another former value", &|lines| lines[3].previous.as_mut().unwrap().value = "x".to_owned());
         with("no former value", &|lines| lines[3].previous = None);
         with("another reason", &|lines| lines[3].reason = "expired".to_owned());
-        with("a phantom", &|lines| lines.push(put(6, 9, 2, 5)));
+        with("a phantom", &|lines| lines.push(put_line(6, 9, 2, 5)));
         with("a gap that nobody made", &|lines| {
-            lines.insert(1, Line { code: "compacted".to_owned(), compacted_revision: 3, ..mark("problem", 5) });
+            lines.insert(1, Line { code: "compacted".to_owned(), compacted_revision: 3, ..marker_line("problem", 5) });
         });
         for (what, lines) in broken {
-            assert!(judge(ALL, lines).is_err(), "{what} was accepted");
+            assert!(check_stream(ALL, lines).is_err(), "{what} was accepted");
         }
-        assert!(judge(&[7], vec![put(2, 0, 1, 2)]).is_err(), "what was not asked for was accepted");
-        assert!(judge(&[0], vec![put(2, 0, 1, 2), mark("bookmark", 3)]).is_err(), "an early bookmark was accepted");
+        assert!(check_stream(&[7], vec![put_line(2, 0, 1, 2)]).is_err(), "what was not asked for was accepted");
+        assert!(
+            check_stream(&[0], vec![put_line(2, 0, 1, 2), marker_line("bookmark", 3)]).is_err(),
+            "an early bookmark was accepted"
+        );
     }
 
     #[test]
-    fn a_record_with_a_hole_or_two_tellings_is_refused() {
-        assert!(record().append(&[put(7, 0, 1, 7)]).is_err(), "a hole");
-        assert!(record().append(&[put(6, 0, 2, 2)]).is_err(), "a version that does not follow");
-        assert!(record().append(&[delete(6, 0)]).is_err(), "a delete of nothing");
-        assert!(record().append(&[put(5, 8, 1, 5)]).is_err(), "members that differ");
-        record().append(&[put(5, 9, 1, 5)]).unwrap();
+    fn record_rejects_gaps_and_conflicting_revisions() {
+        assert!(sample_record().append_revision(&[put_line(7, 0, 1, 7)]).is_err(), "a hole");
+        assert!(sample_record().append_revision(&[put_line(6, 0, 2, 2)]).is_err(), "a version that does not follow");
+        assert!(sample_record().append_revision(&[delete_line(6, 0)]).is_err(), "a delete of nothing");
+        assert!(sample_record().append_revision(&[put_line(5, 8, 1, 5)]).is_err(), "members that differ");
+        sample_record().append_revision(&[put_line(5, 9, 1, 5)]).unwrap();
     }
 
     #[test]
-    fn a_listing_is_the_state_at_its_revision() {
-        let (record, wanted) = (record(), vec![true; ALL_KEYS]);
+    fn initial_listing_must_match_the_state_at_its_revision() {
+        let (record, wanted) = (sample_record(), vec![true; KEY_COUNT]);
         let listed = |lines: Vec<Line>| {
-            let mut follower = Follower::new(wanted.clone(), 1);
-            follower.connected(true);
-            lines.into_iter().try_for_each(|line| follower.told(&record, line))
+            let mut follower = StreamChecker::new(wanted.clone(), 1);
+            follower.start_connection(true);
+            lines.into_iter().try_for_each(|line| follower.check_line(&record, line))
         };
         let initial = |line| Line { initial: true, ..line };
-        listed(vec![initial(put(3, 7, 1, 3)), initial(put(3, 0, 2, 2)), mark("synced", 3)]).unwrap();
-        assert!(listed(vec![initial(put(3, 7, 1, 3)), mark("synced", 3)]).is_err(), "an entry is missing");
-        assert!(listed(vec![initial(put(3, 7, 1, 3)), initial(put(2, 0, 1, 2)), mark("synced", 3)]).is_err(), "stale");
-        assert!(listed(vec![initial(put(3, 7, 1, 3)), initial(put(3, 0, 2, 2)), mark("synced", 4)]).is_err(), "late");
+        listed(vec![initial(put_line(3, 7, 1, 3)), initial(put_line(3, 0, 2, 2)), marker_line("synced", 3)]).unwrap();
+        assert!(listed(vec![initial(put_line(3, 7, 1, 3)), marker_line("synced", 3)]).is_err(), "an entry is missing");
+        assert!(
+            listed(vec![initial(put_line(3, 7, 1, 3)), initial(put_line(2, 0, 1, 2)), marker_line("synced", 3)])
+                .is_err(),
+            "stale"
+        );
+        assert!(
+            listed(vec![initial(put_line(3, 7, 1, 3)), initial(put_line(3, 0, 2, 2)), marker_line("synced", 4)])
+                .is_err(),
+            "late"
+        );
     }
 }

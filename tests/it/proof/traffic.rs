@@ -1,6 +1,6 @@
 //! Writers that write unique values and record the outcome of each write.
 
-use super::oracle::{ALL_KEYS, Event, Record, key_name};
+use super::oracle::{ChangeRecord, Event, KEY_COUNT, key_name};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
@@ -10,48 +10,48 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// A request that takes longer has an unknown outcome.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two writes of one writer.
-const PAUSE: Duration = Duration::from_millis(15);
+const WRITE_INTERVAL: Duration = Duration::from_millis(15);
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Became {
+pub(super) enum WriteOutcome {
     /// The write succeeded at this revision. `None` means that it changed nothing.
-    Done(Option<i64>),
-    NotDone,
+    Applied(Option<i64>),
+    NotApplied,
     Unknown,
 }
 
 #[derive(Debug)]
-pub(super) struct Write {
+pub(super) struct WriteAttempt {
     puts: Vec<(usize, String)>,
     deletes: Vec<usize>,
-    pub(super) became: Became,
+    pub(super) outcome: WriteOutcome,
 }
 
 /// Returns a unique value, which is occasionally long.
-fn value(rng: &mut StdRng, writer: usize, at: usize) -> String {
+fn unique_value(rng: &mut StdRng, writer: usize, at: usize) -> String {
     let filler = if rng.random_bool(0.1) { 4000 } else { rng.random_range(0..100) };
     format!("{writer}-{at}-{}", ".".repeat(filler))
 }
 
-fn write(rng: &mut StdRng, writer: usize, at: usize) -> (Write, reqwest::Method, String, String) {
+fn build_random_write(rng: &mut StdRng, writer: usize, at: usize) -> (WriteAttempt, reqwest::Method, String, String) {
     use reqwest::Method;
-    let key = rng.random_range(0..ALL_KEYS);
+    let key = rng.random_range(0..KEY_COUNT);
     let path = format!("/v1/kv/{}", key_name(key));
-    let none = |puts, deletes| Write { puts, deletes, became: Became::Unknown };
+    let none = |puts, deletes| WriteAttempt { puts, deletes, outcome: WriteOutcome::Unknown };
     match rng.random_range(0..100) {
         0..60 => {
-            let value = value(rng, writer, at);
+            let value = unique_value(rng, writer, at);
             (none(vec![(key, value.clone())], vec![]), Method::PUT, path, value)
         }
         60..65 => {
-            let value = value(rng, writer, at);
+            let value = unique_value(rng, writer, at);
             (none(vec![(key, value.clone())], vec![]), Method::PUT, format!("{path}?ttl=1s"), value)
         }
         65..85 => (none(vec![], vec![key]), Method::DELETE, path, String::new()),
         _ => {
-            let keys: BTreeSet<usize> = (0..rng.random_range(2..6)).map(|_| rng.random_range(0..ALL_KEYS)).collect();
+            let keys: BTreeSet<usize> = (0..rng.random_range(2..6)).map(|_| rng.random_range(0..KEY_COUNT)).collect();
             let mut all = none(vec![], vec![]);
             let mut then = Vec::new();
             for (sub, key) in keys.into_iter().enumerate() {
@@ -59,7 +59,7 @@ fn write(rng: &mut StdRng, writer: usize, at: usize) -> (Write, reqwest::Method,
                     all.deletes.push(key);
                     then.push(json!({"delete": {"key": key_name(key)}}));
                 } else {
-                    let value = format!("{sub}:{}", value(rng, writer, at));
+                    let value = format!("{sub}:{}", unique_value(rng, writer, at));
                     then.push(json!({"put": {"key": key_name(key), "value": value}}));
                     all.puts.push((key, value));
                 }
@@ -70,45 +70,50 @@ fn write(rng: &mut StdRng, writer: usize, at: usize) -> (Write, reqwest::Method,
 }
 
 /// Writes through randomly chosen members until it is told to stop.
-pub(super) async fn writer(writer: usize, urls: Vec<String>, seed: u64, stop: Arc<AtomicBool>) -> Vec<Write> {
+pub(super) async fn run_writer(
+    writer: usize,
+    urls: Vec<String>,
+    seed: u64,
+    stop: Arc<AtomicBool>,
+) -> Vec<WriteAttempt> {
     let mut rng = StdRng::seed_from_u64(seed);
-    let http = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build().unwrap();
+    let http = reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().unwrap();
     let mut all = Vec::new();
     while !stop.load(Ordering::SeqCst) {
-        let (mut write, method, target, body) = write(&mut rng, writer, all.len());
+        let (mut write, method, target, body) = build_random_write(&mut rng, writer, all.len());
         let url = &urls[rng.random_range(0..urls.len())];
         let json = if target == "/v1/txn" { "application/json" } else { "text/plain" };
         let request = http.request(method, format!("{url}{target}")).header("content-type", json).body(body);
-        write.became = match request.send().await {
-            Err(error) if error.is_connect() => Became::NotDone,
-            Err(_) => Became::Unknown,
+        write.outcome = match request.send().await {
+            Err(error) if error.is_connect() => WriteOutcome::NotApplied,
+            Err(_) => WriteOutcome::Unknown,
             Ok(answer) => {
                 let done = answer.status().is_success();
                 match answer.json::<Value>().await {
                     Ok(told) if done => {
                         let nothing = told["deleted"] == json!(0);
-                        Became::Done((!nothing).then(|| told["revision"].as_i64().unwrap()))
+                        WriteOutcome::Applied((!nothing).then(|| told["revision"].as_i64().unwrap()))
                     }
-                    Ok(problem) if problem["applied"] == json!("no") => Became::NotDone,
-                    Ok(_) | Err(_) => Became::Unknown,
+                    Ok(problem) if problem["applied"] == json!("no") => WriteOutcome::NotApplied,
+                    Ok(_) | Err(_) => WriteOutcome::Unknown,
                 }
             }
         };
-        if write.became == Became::NotDone {
-            tokio::time::sleep(PAUSE * 4).await;
+        if write.outcome == WriteOutcome::NotApplied {
+            tokio::time::sleep(WRITE_INTERVAL * 4).await;
         }
         all.push(write);
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(WRITE_INTERVAL).await;
     }
     all
 }
 
 /// Checks that the record holds every acknowledged write as requested, no refused write, and no value that was never
 /// written.
-pub(super) fn judge(record: &Record, after: i64, writes: &[Write]) {
+pub(super) fn assert_writes_match_record(record: &ChangeRecord, after: i64, writes: &[WriteAttempt]) {
     let mut seen: BTreeMap<&str, (i64, usize)> = BTreeMap::new();
-    for revision in after + 1..=record.last() {
-        for event in record.at(revision) {
+    for revision in after + 1..=record.last_revision() {
+        for event in record.events_at(revision) {
             if let Some(put) = &event.after {
                 let twice = seen.insert(&put.value, (revision, event.key));
                 assert!(twice.is_none(), "{:?} was written at {twice:?} and at {revision}", put.value);
@@ -120,15 +125,19 @@ pub(super) fn judge(record: &Record, after: i64, writes: &[Write]) {
         for (key, value) in &write.puts {
             let found = seen.get(value.as_str()).copied();
             written += usize::from(found.is_some());
-            match &write.became {
-                Became::Done(revision) => assert_eq!(found, revision.map(|revision| (revision, *key)), "{write:?}"),
-                Became::NotDone => assert_eq!(found, None, "refused, and done: {write:?}"),
-                Became::Unknown => {}
+            match &write.outcome {
+                WriteOutcome::Applied(revision) => {
+                    assert_eq!(found, revision.map(|revision| (revision, *key)), "{write:?}")
+                }
+                WriteOutcome::NotApplied => assert_eq!(found, None, "refused, and done: {write:?}"),
+                WriteOutcome::Unknown => {}
             }
         }
-        if let (Became::Done(Some(revision)), [key], []) = (&write.became, &write.deletes[..], &write.puts[..]) {
+        if let (WriteOutcome::Applied(Some(revision)), [key], []) =
+            (&write.outcome, &write.deletes[..], &write.puts[..])
+        {
             let gone = Event { key: *key, after: None, reason: "deleted".to_owned() };
-            assert_eq!(record.at(*revision), [gone], "{write:?}");
+            assert_eq!(record.events_at(*revision), [gone], "{write:?}");
         }
     }
     assert_eq!(written, seen.len(), "values that nobody wrote");

@@ -1,6 +1,6 @@
 //! Ends every wrapper in every way. No process of an interrupted command may outlive the claim or the wrapper.
 
-use super::{Bench, SOON, has_lines, lines, signal};
+use super::{Fixture, TIMEOUT, read_lines, send_signal, wait_for_line_count};
 use crate::support::eventually;
 use futures_util::future::join_all;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process};
@@ -9,13 +9,14 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 /// A step that records its process id, and that only SIGKILL or the end of the test stops.
-const STEP: &str = "trap '' TERM INT HUP QUIT USR1 USR2; echo $$ >>steps; while [ -e steps ]; do sleep 0.5; done";
+const STEP_SCRIPT: &str =
+    "trap '' TERM INT HUP QUIT USR1 USR2; echo $$ >>steps; while [ -e steps ]; do sleep 0.5; done";
 /// A job with three steps: two in a pipeline, and an orphan in its own session.
-const JOB: &str = r#"ulimit -c 0; echo $$ >job; (setsid sh -c "$STEP" &); sh -c "$STEP" | sh -c "$STEP" & wait"#;
-const STEPS: usize = 3;
+const JOB_SCRIPT: &str = r#"ulimit -c 0; echo $$ >job; (setsid sh -c "$STEP" &); sh -c "$STEP" | sh -c "$STEP" & wait"#;
+const STEP_COUNT: usize = 3;
 
 #[derive(Debug, Clone, Copy)]
-enum Ending {
+enum Interruption {
     Wrapper(Signal),
     /// The whole process group gets the signal, as from a terminal or a service manager.
     Group(Signal),
@@ -24,30 +25,30 @@ enum Ending {
     Job(Signal),
 }
 
-const ENDINGS: [Ending; 12] = [
-    Ending::Wrapper(Signal::TERM),
-    Ending::Wrapper(Signal::INT),
-    Ending::Wrapper(Signal::HUP),
-    Ending::Wrapper(Signal::QUIT),
-    Ending::Wrapper(Signal::USR1),
-    Ending::Wrapper(Signal::USR2),
-    Ending::Wrapper(Signal::KILL),
-    Ending::Group(Signal::TERM),
-    Ending::Group(Signal::INT),
-    Ending::Caught(Signal::INT),
-    Ending::Job(Signal::TERM),
-    Ending::Job(Signal::KILL),
+const INTERRUPTIONS: [Interruption; 12] = [
+    Interruption::Wrapper(Signal::TERM),
+    Interruption::Wrapper(Signal::INT),
+    Interruption::Wrapper(Signal::HUP),
+    Interruption::Wrapper(Signal::QUIT),
+    Interruption::Wrapper(Signal::USR1),
+    Interruption::Wrapper(Signal::USR2),
+    Interruption::Wrapper(Signal::KILL),
+    Interruption::Group(Signal::TERM),
+    Interruption::Group(Signal::INT),
+    Interruption::Caught(Signal::INT),
+    Interruption::Job(Signal::TERM),
+    Interruption::Job(Signal::KILL),
 ];
 
-fn start(bench: &Bench, folder: &Path, wrapper: &str, job: &str) -> Child {
+fn spawn_wrapper(bench: &Fixture, folder: &Path, wrapper: &str, job: &str) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
     command.args(["--endpoints", bench.node.address()]).args(wrapper.split(' '));
-    command.args(["--grace", "500ms", "--", "sh", "-c", job]).env("STEP", STEP).current_dir(folder);
+    command.args(["--grace", "500ms", "--", "sh", "-c", job]).env("STEP", STEP_SCRIPT).current_dir(folder);
     command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
 }
 
 fn read_pids(file: &Path) -> Vec<Pid> {
-    lines(file).iter().map(|line| Pid::from_raw(line.parse().unwrap()).unwrap()).collect()
+    read_lines(file).iter().map(|line| Pid::from_raw(line.parse().unwrap()).unwrap()).collect()
 }
 
 fn is_any_running(pids: &[Pid]) -> bool {
@@ -55,23 +56,31 @@ fn is_any_running(pids: &[Pid]) -> bool {
 }
 
 /// `claim` is the prefix of the keys that must outlive the steps.
-async fn check_ending(bench: &Bench, wrapper: String, claim: Option<String>, ending: Ending) {
+async fn assert_interruption_stops_all_steps(
+    bench: &Fixture,
+    wrapper: String,
+    claim: Option<String>,
+    ending: Interruption,
+) {
     let (folder, case) = (tempfile::tempdir().unwrap(), format!("{wrapper}: {ending:?}"));
-    let trap = if matches!(ending, Ending::Caught(_)) { "trap 'exit 0' INT;" } else { "" };
-    let mut child = start(bench, folder.path(), &wrapper, &format!("{trap} {JOB}"));
-    has_lines(&folder.path().join("steps"), STEPS).await;
+    let trap = if matches!(ending, Interruption::Caught(_)) { "trap 'exit 0' INT;" } else { "" };
+    let mut child = spawn_wrapper(bench, folder.path(), &wrapper, &format!("{trap} {JOB_SCRIPT}"));
+    wait_for_line_count(&folder.path().join("steps"), STEP_COUNT).await;
     let steps = read_pids(&folder.path().join("steps"));
     match ending {
-        Ending::Wrapper(sent) => signal(&child, sent),
-        Ending::Group(sent) | Ending::Caught(sent) => kill_process_group(Pid::from_child(&child), sent).unwrap(),
-        Ending::Job(sent) => kill_process(read_pids(&folder.path().join("job"))[0], sent).unwrap(),
+        Interruption::Wrapper(sent) => send_signal(&child, sent),
+        Interruption::Group(sent) | Interruption::Caught(sent) => {
+            kill_process_group(Pid::from_child(&child), sent).unwrap()
+        }
+        Interruption::Job(sent) => kill_process(read_pids(&folder.path().join("job"))[0], sent).unwrap(),
     }
     // A lease that is held by a connection ends with the wrapper's process.
-    let claim = claim.filter(|_| !(wrapper.starts_with("lease") && matches!(ending, Ending::Wrapper(Signal::KILL))));
-    eventually(&case, SOON, async || {
+    let claim =
+        claim.filter(|_| !(wrapper.starts_with("lease") && matches!(ending, Interruption::Wrapper(Signal::KILL))));
+    eventually(&case, TIMEOUT, async || {
         let has_exited = child.try_wait().unwrap().is_some_and(|status| status.code().is_some());
         let is_released = match &claim {
-            Some(prefix) => bench.get(&format!("/v1/kv?prefix={prefix}&count_only")).await["count"] == 0,
+            Some(prefix) => bench.get_json(&format!("/v1/kv?prefix={prefix}&count_only")).await["count"] == 0,
             None => false,
         };
         let is_running = is_any_running(&steps);
@@ -83,15 +92,15 @@ async fn check_ending(bench: &Bench, wrapper: String, claim: Option<String>, end
     child.wait().unwrap();
 }
 
-async fn put_watched_key(bench: &Bench) {
+async fn put_watched_key(bench: &Fixture) {
     bench.http.put(format!("{}/v1/kv/k", bench.node.url())).send().await.unwrap().error_for_status().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_interrupted_command_ends_with_all_its_processes() {
+async fn interrupting_a_command_stops_its_whole_process_tree() {
     // With a handler here, children do not inherit an ignored SIGHUP from `nohup cargo test`.
     let _hangups = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
-    let bench = Bench::start().await;
+    let bench = Fixture::start().await;
     put_watched_key(&bench).await;
     for (wrapper, claim) in [
         ("lock NAME", Some("_tenure/locks/NAME/")),
@@ -104,33 +113,33 @@ async fn an_interrupted_command_ends_with_all_its_processes() {
         ("watch k --initial --mode each", None),
         ("watch k --mode signal=HUP", None),
     ] {
-        let cases = ENDINGS.into_iter().enumerate().map(|(at, ending)| {
+        let cases = INTERRUPTIONS.into_iter().enumerate().map(|(at, ending)| {
             let named = |text: &str| text.replace("NAME", &format!("n{at}"));
-            check_ending(&bench, named(wrapper), claim.map(named), ending)
+            assert_interruption_stops_all_steps(&bench, named(wrapper), claim.map(named), ending)
         });
         join_all(cases).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restart_waits_for_all_processes_of_the_run_before() {
-    let bench = Bench::start().await;
+async fn watch_restart_waits_for_all_processes_of_the_previous_run() {
+    let bench = Fixture::start().await;
     put_watched_key(&bench).await;
-    let mut watch = start(&bench, bench.folder.path(), "watch k --initial --mode restart", JOB);
-    has_lines(&bench.file("steps"), STEPS).await;
-    let first = read_pids(&bench.file("steps"));
+    let mut watch = spawn_wrapper(&bench, bench.dir.path(), "watch k --initial --mode restart", JOB_SCRIPT);
+    wait_for_line_count(&bench.file_path("steps"), STEP_COUNT).await;
+    let first = read_pids(&bench.file_path("steps"));
     put_watched_key(&bench).await;
-    has_lines(&bench.file("steps"), STEPS + 1).await;
+    wait_for_line_count(&bench.file_path("steps"), STEP_COUNT + 1).await;
     assert!(!is_any_running(&first));
-    signal(&watch, Signal::TERM);
+    send_signal(&watch, Signal::TERM);
     assert_eq!(watch.wait().unwrap().code(), Some(143));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_that_is_not_interrupted_may_leave_a_daemon() {
-    let bench = Bench::start().await;
-    let mut holder = start(&bench, bench.folder.path(), "lock deploy", r#"sh -c "$STEP" & exit 3"#);
+    let bench = Fixture::start().await;
+    let mut holder = spawn_wrapper(&bench, bench.dir.path(), "lock deploy", r#"sh -c "$STEP" & exit 3"#);
     assert_eq!(holder.wait().unwrap().code(), Some(3));
-    has_lines(&bench.file("steps"), 1).await;
-    assert!(is_any_running(&read_pids(&bench.file("steps"))));
+    wait_for_line_count(&bench.file_path("steps"), 1).await;
+    assert!(is_any_running(&read_pids(&bench.file_path("steps"))));
 }

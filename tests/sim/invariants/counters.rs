@@ -2,19 +2,20 @@
 //! number of acknowledged increments, plus at most those with an unknown outcome.
 
 use super::replay::Replay;
-use crate::ledger::Book;
+use crate::ledger::Records;
 use std::collections::BTreeSet;
 
-pub(crate) fn check(book: &Book, replay: &Replay) -> Vec<String> {
+pub(crate) fn check(book: &Records, replay: &Replay) -> Vec<String> {
     let mut found = Vec::new();
     for (key, counter) in &book.counters {
-        let text = replay.at(key, replay.newest()).map(|kv| String::from_utf8_lossy(&kv.value).into_owned());
+        let text =
+            replay.version_at(key, replay.newest_revision()).map(|kv| String::from_utf8_lossy(&kv.value).into_owned());
         let value: u64 = text.and_then(|text| text.parse().ok()).unwrap_or(0);
         let acked = counter.acked.len() as u64;
-        if value < acked || value > acked + counter.unsettled {
+        if value < acked || value > acked + counter.unknown_outcomes {
             found.push(format!(
                 "exactly once: {key:?} is {value} after {acked} acknowledged and {} unsettled additions",
-                counter.unsettled
+                counter.unknown_outcomes
             ));
         }
         let distinct: BTreeSet<i64> = counter.acked.iter().copied().collect();

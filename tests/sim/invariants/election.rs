@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use tenure::model::LogPosition;
 
 #[derive(Debug, Default)]
-pub(crate) struct Election {
-    committed: BTreeMap<u64, u64>,
+pub(crate) struct ElectionSafety {
+    leader_by_term: BTreeMap<u64, u64>,
 }
 
-impl Election {
-    pub(crate) fn committed(&mut self, at: LogPosition) -> Option<String> {
-        let first = *self.committed.entry(at.term).or_insert(at.node);
+impl ElectionSafety {
+    pub(crate) fn check_commit(&mut self, at: LogPosition) -> Option<String> {
+        let first = *self.leader_by_term.entry(at.term).or_insert(at.node);
         let LogPosition { term, node, index } = at;
         (first != node)
             .then(|| format!("election: members {first} and {node} both committed in term {term} (entry {index})"))
     }
 
-    pub(crate) fn terms(&self) -> usize {
-        self.committed.len()
+    pub(crate) fn term_count(&self) -> usize {
+        self.leader_by_term.len()
     }
 }

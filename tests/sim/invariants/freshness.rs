@@ -2,19 +2,19 @@
 //! the state at the revision that it names. Writes are ordered after everything acknowledged before them.
 
 use super::replay::Replay;
-use crate::ledger::{Book, Fate, Read, Write};
+use crate::ledger::{Read, Records, Write, WriteOutcome};
 
-pub(crate) fn check(book: &Book, replay: &Replay) -> Vec<String> {
-    let reads = book.reads.iter().filter_map(|read| judge(read, replay));
-    reads.chain(book.writes.iter().filter_map(later)).collect()
+pub(crate) fn check(book: &Records, replay: &Replay) -> Vec<String> {
+    let reads = book.reads.iter().filter_map(|read| check_read(read, replay));
+    reads.chain(book.writes.iter().filter_map(check_write_order)).collect()
 }
 
-fn judge(read: &Read, replay: &Replay) -> Option<String> {
+fn check_read(read: &Read, replay: &Replay) -> Option<String> {
     let Read { who, linearizable, floor, revision, at, range, seen } = read;
     if *linearizable && revision < floor {
         return Some(format!("freshness: {who} was answered as of {revision}, after {floor} had been acknowledged"));
     }
-    if *revision > replay.newest().max(1) {
+    if *revision > replay.newest_revision().max(1) {
         return Some(format!("freshness: {who} was answered as of {revision}, which never was"));
     }
     let wanted = replay.range_at(range, *at);
@@ -31,8 +31,8 @@ fn judge(read: &Read, replay: &Replay) -> Option<String> {
     })
 }
 
-fn later(write: &Write) -> Option<String> {
-    let Fate::Acked { revision, succeeded } = write.fate else { return None };
+fn check_write_order(write: &Write) -> Option<String> {
+    let WriteOutcome::Acked { revision, succeeded } = write.outcome else { return None };
     let branch = if succeeded { &write.success } else { &write.failure };
     let wrote = !branch.puts.is_empty();
     let late = if wrote { revision <= write.floor } else { revision < write.floor };

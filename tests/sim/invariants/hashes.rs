@@ -4,7 +4,7 @@ use tenure::machine::View;
 use tenure::raft::MemberId;
 
 /// Describes the difference if these members are not all in the same state.
-pub(crate) fn unequal(views: &[(MemberId, View)]) -> Option<String> {
+pub(crate) fn find_state_mismatch(views: &[(MemberId, View)]) -> Option<String> {
     let state = |view: &View| (view.applied().map(|at| at.index), view.revision(), view.state_hash());
     let (_, first) = views.first()?;
     let differs = views.iter().find(|(_, view)| state(view) != state(first));

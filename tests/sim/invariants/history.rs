@@ -2,31 +2,31 @@
 //! the clocks do.
 
 use super::replay::Replay;
-use crate::ledger::{Book, Look};
+use crate::ledger::{HistoryQuery, Records};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use tenure::model::{KeyRange, Revision};
 
-pub(crate) fn check(book: &Book, replay: &Replay) -> Vec<String> {
-    let times = book.told.iter().map(|(revision, told)| (*revision, told.events.stamp.at_ms));
+pub(crate) fn check(book: &Records, replay: &Replay) -> Vec<String> {
+    let times = book.revisions.iter().map(|(revision, told)| (*revision, told.events.stamp.at_ms));
     let times: Vec<(Revision, u64)> = times.collect();
     let back = times.windows(2).filter(|pair| pair[1].1 < pair[0].1);
     let mut found: Vec<String> = back.map(|pair| format!("history: log time went back: {pair:?}")).collect();
-    found.extend(book.looks.iter().filter_map(|look| judge(look, &times, replay)));
+    found.extend(book.history_queries.iter().filter_map(|look| check_query(look, &times, replay)));
     found
 }
 
-fn judge(look: &Look, times: &[(Revision, u64)], replay: &Replay) -> Option<String> {
+fn check_query(look: &HistoryQuery, times: &[(Revision, u64)], replay: &Replay) -> Option<String> {
     match look {
-        Look::Diff { who, range, from, to, seen } => {
-            let wanted = differences(replay, range, *from, *to);
+        HistoryQuery::Diff { who, range, from, to, seen } => {
+            let wanted = expected_diff(replay, range, *from, *to);
             (wanted != *seen).then(|| format!("history: {who}, {from} to {to}, and saw {seen:?} instead of {wanted:?}"))
         }
-        Look::Revert { who, range, to, revision } => {
-            let left = differences(replay, range, *to, *revision);
+        HistoryQuery::Revert { who, range, to, revision } => {
+            let left = expected_diff(replay, range, *to, *revision);
             (!left.is_empty()).then(|| format!("history: {who} {range:?} to {to} at {revision}, and {left:?} differs"))
         }
-        Look::Find { who, at_ms, found, floor, compacted } => {
+        HistoryQuery::Find { who, at_ms, found, floor, compacted } => {
             let by_then = |(_, time): &&(Revision, u64)| *time <= *at_ms;
             let time = times.iter().find(|(revision, _)| revision == found).map_or(0, |(_, time)| *time);
             // Revisions in the format of earlier releases have no timestamp, so lookups among them are approximate.
@@ -42,10 +42,15 @@ fn judge(look: &Look, times: &[(Revision, u64)], replay: &Replay) -> Option<Stri
     }
 }
 
-fn differences(replay: &Replay, range: &KeyRange, from: Revision, to: Revision) -> Vec<super::super::ledger::Differs> {
+fn expected_diff(
+    replay: &Replay,
+    range: &KeyRange,
+    from: Revision,
+    to: Revision,
+) -> Vec<super::super::ledger::KeyDiff> {
     let both = [from, to].map(|at| replay.range_at(range, at));
     let keys: BTreeSet<_> = both.iter().flatten().map(|kv| kv.key.clone()).collect();
-    let state = |key: &Bytes, at| replay.at(key, at).map(|kv| kv.value.clone());
+    let state = |key: &Bytes, at| replay.version_at(key, at).map(|kv| kv.value.clone());
     let states = keys.into_iter().map(|key| (state(&key, from), state(&key, to), key));
     states.filter(|(before, after, _)| before != after).map(|(before, after, key)| (key, before, after)).collect()
 }

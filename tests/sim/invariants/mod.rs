@@ -15,21 +15,21 @@ mod state_machine;
 mod watch;
 mod writes;
 
-pub(crate) use election::Election;
-pub(crate) use hashes::unequal;
-pub(crate) use locks::GUARDED;
+pub(crate) use election::ElectionSafety;
+pub(crate) use hashes::find_state_mismatch;
+pub(crate) use locks::FENCED_PREFIX;
 pub(crate) use log_matching::LogMatching;
 pub(crate) use revisions::MemberRevisions;
-pub(crate) use state_machine::StateMachine;
+pub(crate) use state_machine::StateMachineSafety;
 
-use super::ledger::Book;
+use super::ledger::Records;
 use replay::Replay;
 
 /// Checks a finished run, and returns its violations.
-pub(crate) fn judge(book: &Book) -> Vec<String> {
-    let replay = Replay::of(book);
+pub(crate) fn check_finished_run(book: &Records) -> Vec<String> {
+    let replay = Replay::from_records(book);
     let mut found = Vec::new();
-    found.extend(replay.holes());
+    found.extend(replay.find_revision_gaps());
     found.extend(writes::check(book, &replay));
     found.extend(counters::check(book, &replay));
     found.extend(freshness::check(book, &replay));

@@ -6,12 +6,12 @@ use tenure::raft::MemberId;
 
 #[derive(Debug, Default)]
 pub(crate) struct MemberRevisions {
-    shown: BTreeMap<MemberId, Revision>,
+    highest_reported: BTreeMap<MemberId, Revision>,
 }
 
 impl MemberRevisions {
-    pub(crate) fn shows(&mut self, member: MemberId, revision: Revision) -> Option<String> {
-        let shown = self.shown.entry(member).or_insert(revision);
+    pub(crate) fn check_monotonic(&mut self, member: MemberId, revision: Revision) -> Option<String> {
+        let shown = self.highest_reported.entry(member).or_insert(revision);
         let before = std::mem::replace(shown, revision.max(*shown));
         (revision < before).then(|| format!("revisions: member {member} showed {before} and then {revision}"))
     }

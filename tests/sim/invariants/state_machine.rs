@@ -1,22 +1,22 @@
 //! State machine safety: no two members apply different entries at one log index, or publish different events for one
 //! revision, regardless of restarts and snapshots.
 
-use super::replay::same_event;
+use super::replay::is_same_event;
 use std::collections::BTreeMap;
 use tenure::machine::View;
 use tenure::model::{LogPosition, RevisionEvents};
 use tenure::raft::MemberId;
 
 #[derive(Debug, Default)]
-pub(crate) struct StateMachine {
+pub(crate) struct StateMachineSafety {
     states: BTreeMap<u64, (LogPosition, u128, MemberId)>,
 }
 
-impl StateMachine {
-    pub(crate) fn same_events(member: MemberId, known: &RevisionEvents, told: &RevisionEvents) -> Option<String> {
+impl StateMachineSafety {
+    pub(crate) fn check_same_events(member: MemberId, known: &RevisionEvents, told: &RevisionEvents) -> Option<String> {
         let same = known.stamp == told.stamp
             && known.events.len() == told.events.len()
-            && known.events.iter().zip(told.events.iter()).all(|(one, other)| same_event(one, other));
+            && known.events.iter().zip(told.events.iter()).all(|(one, other)| is_same_event(one, other));
         (!same).then(|| {
             let brief = |events: &RevisionEvents| {
                 let each = events
@@ -34,7 +34,7 @@ impl StateMachine {
         })
     }
 
-    pub(crate) fn applied(&mut self, member: MemberId, view: &View) -> Option<String> {
+    pub(crate) fn check_applied_state(&mut self, member: MemberId, view: &View) -> Option<String> {
         let at = view.applied()?;
         let hash = view.state_hash();
         let (first, known, by) = *self.states.entry(at.index).or_insert((at, hash, member));
@@ -45,7 +45,7 @@ impl StateMachine {
             .then(|| format!("state machine safety: members {by} and {member} differ after entry {}", at.index))
     }
 
-    pub(crate) fn compared(&self) -> usize {
+    pub(crate) fn compared_state_count(&self) -> usize {
         self.states.len()
     }
 }

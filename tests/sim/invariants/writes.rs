@@ -2,17 +2,17 @@
 //! happen atomically and at most once. Every reported compare result is correct.
 
 use super::replay::Replay;
-use crate::ledger::{Book, Branch, Fate, Write};
+use crate::ledger::{Branch, Records, Write, WriteOutcome};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use tenure::model::{EventKind, Revision};
 
 /// Where each value was written.
-type Places = BTreeMap<Bytes, Vec<(Revision, Bytes)>>;
+type PutsByValue = BTreeMap<Bytes, Vec<(Revision, Bytes)>>;
 
-fn places(book: &Book) -> Places {
-    let mut places = Places::new();
-    for (revision, told) in &book.told {
+fn index_puts_by_value(book: &Records) -> PutsByValue {
+    let mut places = PutsByValue::new();
+    for (revision, told) in &book.revisions {
         for event in told.events.events.iter().filter(|event| event.kind == EventKind::Put) {
             places.entry(event.kv.value.clone()).or_default().push((*revision, event.kv.key.clone()));
         }
@@ -21,7 +21,7 @@ fn places(book: &Book) -> Places {
 }
 
 /// The revisions in which a branch's values were written.
-fn happened(branch: &Branch, places: &Places) -> Vec<Vec<Revision>> {
+fn find_put_revisions(branch: &Branch, places: &PutsByValue) -> Vec<Vec<Revision>> {
     let of = |(key, value): &(Bytes, Bytes)| {
         let found = places.get(value).into_iter().flatten().filter(|(_, at)| at == key);
         found.map(|(revision, _)| *revision).collect()
@@ -29,19 +29,19 @@ fn happened(branch: &Branch, places: &Places) -> Vec<Vec<Revision>> {
     branch.puts.iter().map(of).collect()
 }
 
-pub(crate) fn check(book: &Book, replay: &Replay) -> Vec<String> {
-    let places = places(book);
-    book.writes.iter().filter_map(|write| judge(write, &places, replay)).collect()
+pub(crate) fn check(book: &Records, replay: &Replay) -> Vec<String> {
+    let places = index_puts_by_value(book);
+    book.writes.iter().filter_map(|write| check_write(write, &places, replay)).collect()
 }
 
-fn judge(write: &Write, places: &Places, replay: &Replay) -> Option<String> {
+fn check_write(write: &Write, places: &PutsByValue, replay: &Replay) -> Option<String> {
     let who = &write.who;
-    let (success, failure) = (happened(&write.success, places), happened(&write.failure, places));
+    let (success, failure) = (find_put_revisions(&write.success, places), find_put_revisions(&write.failure, places));
     let never = |found: &[Vec<Revision>]| found.iter().all(Vec::is_empty);
-    match write.fate {
-        Fate::No => (!never(&success) || !never(&failure))
+    match write.outcome {
+        WriteOutcome::NotApplied => (!never(&success) || !never(&failure))
             .then(|| format!("writes: {who} was told that it did not happen, and it did, at {success:?} {failure:?}")),
-        Fate::Unknown => {
+        WriteOutcome::Unknown => {
             let once = |found: &[Vec<Revision>]| {
                 let first = found.first().cloned().unwrap_or_default();
                 first.len() <= 1 && found.iter().all(|at| *at == first)
@@ -50,7 +50,7 @@ fn judge(write: &Write, places: &Places, replay: &Replay) -> Option<String> {
             (!once(&success) || !once(&failure) || both)
                 .then(|| format!("writes: {who} is unknown, and happened in part or twice: {success:?} {failure:?}"))
         }
-        Fate::Acked { revision, succeeded } => {
+        WriteOutcome::Acked { revision, succeeded } => {
             let (done, not_done) = if succeeded { (&success, &failure) } else { (&failure, &success) };
             if done.iter().any(|at| at != &[revision]) {
                 return Some(format!("writes: {who} was acknowledged at {revision}, and happened at {done:?}"));
@@ -59,15 +59,21 @@ fn judge(write: &Write, places: &Places, replay: &Replay) -> Option<String> {
                 return Some(format!("writes: {who} ran the branch that it was told did not run, at {not_done:?}"));
             }
             let branch = if succeeded { &write.success } else { &write.failure };
-            if let Some(key) = branch.deletes.iter().find(|key| replay.at(key, revision).is_some()) {
+            if let Some(key) = branch.deletes.iter().find(|key| replay.version_at(key, revision).is_some()) {
                 return Some(format!("writes: {who} deleted {key:?} at {revision}, and it is there"));
             }
-            compared(write, branch, revision, succeeded, replay)
+            check_compare_result(write, branch, revision, succeeded, replay)
         }
     }
 }
 
-fn compared(write: &Write, branch: &Branch, revision: Revision, succeeded: bool, replay: &Replay) -> Option<String> {
+fn check_compare_result(
+    write: &Write,
+    branch: &Branch,
+    revision: Revision,
+    succeeded: bool,
+    replay: &Replay,
+) -> Option<String> {
     if write.expected.is_empty() {
         return None;
     }
@@ -76,7 +82,7 @@ fn compared(write: &Write, branch: &Branch, revision: Revision, succeeded: bool,
     let held = write
         .expected
         .iter()
-        .all(|(key, expected)| replay.at(key, before).map_or(0, |kv| kv.mod_revision) == *expected);
+        .all(|(key, expected)| replay.version_at(key, before).map_or(0, |kv| kv.mod_revision) == *expected);
     (held != succeeded)
         .then(|| format!("writes: {} was told {succeeded} of its compares at {revision}, which is {held}", write.who))
 }

@@ -6,75 +6,75 @@ use crate::api::status::Code;
 use crate::model::ClaimKind;
 use crate::service::claims::{Claim, ClaimQueue};
 
-pub(super) fn claim(json: &mut Writer, claim: &Claim) {
-    json.open();
-    json.text("name", &claim.of.name);
-    json.text("kind", claim.of.kind.singular());
-    json.text("state", if claim.held { "held" } else { "waiting" });
-    json.count("position", claim.position);
-    json.int("token", claim.token);
-    json.text("lease", &format!("{:016x}", claim.lease));
+pub(super) fn write_claim(json: &mut Writer, claim: &Claim) {
+    json.begin_object();
+    json.write_string("name", &claim.of.name);
+    json.write_string("kind", claim.of.kind.singular());
+    json.write_string("state", if claim.held { "held" } else { "waiting" });
+    json.write_u64("position", claim.position);
+    json.write_i64("token", claim.token);
+    json.write_string("lease", &format!("{:016x}", claim.lease));
     if let Some(owner) = &claim.label.name {
-        json.text("owner", owner);
+        json.write_string("owner", owner);
     }
     match claim.of.kind {
         ClaimKind::Lock => {}
-        ClaimKind::Semaphore => json.count("permits", claim.permits),
-        ClaimKind::Election => json.bytes("value", "value_base64", &claim.value),
+        ClaimKind::Semaphore => json.write_u64("permits", claim.permits),
+        ClaimKind::Election => json.write_utf8_or_base64("value", "value_base64", &claim.value),
     }
     if let Some(metadata) = &claim.label.metadata {
-        json.raw("metadata", metadata);
+        json.write_raw_json("metadata", metadata);
     }
-    json.count("ttl_ms", claim.ttl_ms);
+    json.write_u64("ttl_ms", claim.ttl_ms);
     if let Some(remaining_ms) = claim.remaining_ms {
-        json.count("remaining_ms", remaining_ms);
+        json.write_u64("remaining_ms", remaining_ms);
     }
-    json.close();
+    json.end_object();
 }
 
-fn claims<'a>(json: &mut Writer, name: &str, all: impl Iterator<Item = &'a Claim>) {
-    json.name(name);
-    json.open_list();
-    all.for_each(|one| claim(json, one));
-    json.close_list();
+fn write_claim_list<'a>(json: &mut Writer, name: &str, all: impl Iterator<Item = &'a Claim>) {
+    json.write_field_name(name);
+    json.begin_array();
+    all.for_each(|one| write_claim(json, one));
+    json.end_array();
 }
 
-pub(super) fn queue(json: &mut Writer, queue: &ClaimQueue) {
-    json.open();
-    json.text("name", &queue.of.name);
+pub(super) fn write_queue(json: &mut Writer, queue: &ClaimQueue) {
+    json.begin_object();
+    json.write_string("name", &queue.of.name);
     match queue.of.kind {
         ClaimKind::Lock => {
             let holder = queue.holders().next();
-            json.bool("held", holder.is_some());
+            json.write_bool("held", holder.is_some());
             if let Some(holder) = holder {
-                json.name("holder");
-                claim(json, holder);
+                json.write_field_name("holder");
+                write_claim(json, holder);
             }
-            claims(json, "waiters", queue.waiters());
+            write_claim_list(json, "waiters", queue.waiters());
         }
         ClaimKind::Semaphore => {
             if let Some(limit) = queue.limit {
-                json.count("limit", limit);
+                json.write_u64("limit", limit);
             }
-            json.count("used", queue.holders().map(|holder| holder.permits).sum());
-            claims(json, "holders", queue.holders());
-            claims(json, "waiters", queue.waiters());
+            json.write_u64("used", queue.holders().map(|holder| holder.permits).sum());
+            write_claim_list(json, "holders", queue.holders());
+            write_claim_list(json, "waiters", queue.waiters());
         }
         ClaimKind::Election => {
-            json.name("leader");
+            json.write_field_name("leader");
             match queue.holders().next() {
-                Some(leader) => claim(json, leader),
-                None => json.item_raw(b"null"),
+                Some(leader) => write_claim(json, leader),
+                None => json.write_raw_item(b"null"),
             }
-            claims(json, "candidates", queue.waiters());
+            write_claim_list(json, "candidates", queue.waiters());
         }
     }
-    json.int("revision", queue.revision);
-    json.close();
+    json.write_i64("revision", queue.revision);
+    json.end_object();
 }
 
 /// Builds the error for a claim that could not be acquired. It names the holder and the number of waiters.
-pub(super) fn refusal(kind: ClaimKind, holder: Option<&Claim>, waiting: u64, waited_ms: u64) -> Problem {
+pub(super) fn not_acquired_error(kind: ClaimKind, holder: Option<&Claim>, waiting: u64, waited_ms: u64) -> Problem {
     let code = if kind == ClaimKind::Election { Code::LeaderExists } else { Code::LockHeld };
     let detail = match holder {
         Some(holder) => {
@@ -86,12 +86,12 @@ pub(super) fn refusal(kind: ClaimKind, holder: Option<&Claim>, waiting: u64, wai
         None => format!("not held in time; {waiting} waiting"),
     };
     let mut members = Writer::default();
-    members.name("holder");
+    members.write_field_name("holder");
     match holder {
-        Some(holder) => claim(&mut members, holder),
-        None => members.item_raw(b"null"),
+        Some(holder) => write_claim(&mut members, holder),
+        None => members.write_raw_item(b"null"),
     }
-    members.count("waiting", waiting);
-    members.count("waited_ms", waited_ms);
-    Problem::new(code, detail).members(&members)
+    members.write_u64("waiting", waiting);
+    members.write_u64("waited_ms", waited_ms);
+    Problem::new(code, detail).with_fields(&members)
 }

@@ -1,36 +1,37 @@
 //! Tests of JSON transactions: the documented example, each form of compare, and invalid input.
 
 use super::*;
-use crate::api::problem::Around;
+use crate::api::problem::ProblemContext;
 use crate::model::RangeReply;
 
-const TIMES: Times<'static> = Times { ttl_ms: &|_| None, expires_at: &|_| None };
+const NO_LEASE_TIMES: LeaseTimeLookup<'static> = LeaseTimeLookup { ttl_ms: &|_| None, expires_at: &|_| None };
 
-fn decoded(text: &str) -> Request {
-    decode(text.as_bytes(), &|| 77).unwrap_or_else(|problem| panic!("{text}: {}", json(&problem)))
+fn parse_or_panic(text: &str) -> TxnRequest {
+    parse_txn_request(text.as_bytes(), &|| 77).unwrap_or_else(|problem| panic!("{text}: {}", problem_to_json(&problem)))
 }
 
-fn json(problem: &Problem) -> String {
-    String::from_utf8(problem.to_json(Around { mutates: true, revision: None, request_id: "", pretty: false })).unwrap()
+fn problem_to_json(problem: &Problem) -> String {
+    String::from_utf8(problem.to_json(ProblemContext { is_write: true, revision: None, request_id: "", pretty: false }))
+        .unwrap()
 }
 
-fn refusal(text: &str) -> String {
-    match decode(text.as_bytes(), &|| 77) {
+fn rejection_json(text: &str) -> String {
+    match parse_txn_request(text.as_bytes(), &|| 77) {
         Ok(request) => panic!("{text} was accepted: {request:?}"),
-        Err(problem) => json(&problem),
+        Err(problem) => problem_to_json(&problem),
     }
 }
 
-fn one_compare(text: &str) -> (CompareOp, CompareTarget) {
-    let mut request = decoded(&format!(r#"{{"if":[{{"key":"a",{text}}}]}}"#));
+fn parse_single_compare(text: &str) -> (CompareOp, CompareTarget) {
+    let mut request = parse_or_panic(&format!(r#"{{"if":[{{"key":"a",{text}}}]}}"#));
     let compare = request.txn.compares.remove(0);
     assert_eq!(compare.range, KeyRange::key("a"));
     (compare.op, compare.target)
 }
 
 #[test]
-fn the_documented_transaction_is_understood() {
-    let request = decoded(
+fn documented_example_transaction_parses() {
+    let request = parse_or_panic(
         r#"{
         "if": [{"key":"stock/42","revision":17},{"key":"orders/9","exists":false},{"key":"flags/open","value":"yes"},
                {"key":"stock/42","version":{"gte":3}},{"prefix":"carts/7/","exists":true}],
@@ -46,11 +47,14 @@ fn the_documented_transaction_is_understood() {
     assert!(matches!(&request.txn.success[2], Op::Add { by: 1, max: Some(1000), min: None, clamp: false, .. }));
     let Op::Range(list) = &request.txn.failure[1] else { panic!("a list") };
     assert_eq!((list.limit, list.keys_only), (10, true));
-    assert_eq!(request.failure, [Shape::Get, Shape::List { values: Values::Omitted, count_only: false }]);
+    assert_eq!(
+        request.failure,
+        [ResultShape::Get, ResultShape::List { values: ValueDisplay::Omitted, count_only: false }]
+    );
 }
 
 #[test]
-fn each_compare_has_its_target_and_operator() {
+fn each_compare_parses_to_its_target_and_operator() {
     use CompareOp::*;
     use CompareTarget as T;
     let table = [
@@ -67,12 +71,12 @@ fn each_compare_has_its_target_and_operator() {
         (r#""version":{"eq":7}"#, (Equal, T::Version(7))),
     ];
     for (text, expected) in table {
-        assert_eq!(one_compare(text), expected, "{text}");
+        assert_eq!(parse_single_compare(text), expected, "{text}");
     }
 }
 
 #[test]
-fn what_is_wrong_is_refused_with_its_place() {
+fn invalid_transactions_are_rejected_with_the_field_path() {
     let table = [
         (r#"{"iff":[]}"#, r#""suggestion":"if""#),
         (r#"{"if":{}}"#, "`if` is not an array"),
@@ -105,15 +109,15 @@ fn what_is_wrong_is_refused_with_its_place() {
         ("", "unexpected end"),
     ];
     for (text, expected) in table {
-        let problem = refusal(text);
+        let problem = rejection_json(text);
         assert!(problem.contains(expected), "{text}: {problem}");
     }
     let many = format!(r#"{{"then":[{}]}}"#, vec![r#"{"get":{"key":"a"}}"#; 129].join(","));
-    assert!(refusal(&many).contains("the limit is 128"));
+    assert!(rejection_json(&many).contains("the limit is 128"));
 }
 
 #[test]
-fn results_read_as_documented() {
+fn result_json_matches_the_documented_format() {
     let kv = KeyValue {
         key: "a".into(),
         value: "1".into(),
@@ -133,15 +137,21 @@ fn results_read_as_documented() {
         OpReply::Add { key: "n".into(), value: 2, previous: 1, existed: true, clamped: false, version: 2, lease: 0 },
     ];
     let shapes = [
-        Shape::Put,
-        Shape::Delete { prev: true },
-        Shape::Get,
-        Shape::List { values: Values::Omitted, count_only: false },
-        Shape::Add,
+        ResultShape::Put,
+        ResultShape::Delete { prev: true },
+        ResultShape::Get,
+        ResultShape::List { values: ValueDisplay::Omitted, count_only: false },
+        ResultShape::Add,
     ];
     let reply = TxnReply { succeeded: true, failed_if: vec![], revision: 43, results };
     let mut members = Writer::default();
-    encode(&mut members, &reply, &shapes, Extent { revision: true, outcome_only: false, times: TIMES }).unwrap();
+    encode_txn_reply(
+        &mut members,
+        &reply,
+        &shapes,
+        ResponseOptions { include_revision: true, outcome_only: false, times: NO_LEASE_TIMES },
+    )
+    .unwrap();
     let expected = concat!(
         r#""revision":43,"results":[{"put":{"key":"a","revision":43,"version":1,"created":true}},"#,
         r#"{"delete":{"deleted":1,"revision":43,"previous":[{"key":"a","value":"1","create_revision":2,"mod_revision":2,"version":1}]}},"#,
@@ -153,7 +163,7 @@ fn results_read_as_documented() {
 }
 
 #[test]
-fn results_say_how_long_their_keys_stay() {
+fn results_include_ttl_and_expiry_of_leased_keys() {
     let kv = KeyValue {
         key: "a".into(),
         value: "1".into(),
@@ -169,31 +179,41 @@ fn results_say_how_long_their_keys_stay() {
         OpReply::Range(RangeReply { kvs: vec![kv], more: false, count: 1 }),
     ];
     let reply = TxnReply { succeeded: true, failed_if: vec![], revision: 43, results };
-    let times = Times {
+    let times = LeaseTimeLookup {
         ttl_ms: &|lease| (lease == 7).then_some(5000),
         expires_at: &|lease| (lease == 7).then(|| "then".to_owned()),
     };
     let mut members = Writer::default();
-    encode(&mut members, &reply, &[Shape::Put, Shape::Get], Extent { revision: true, outcome_only: false, times })
-        .unwrap();
+    encode_txn_reply(
+        &mut members,
+        &reply,
+        &[ResultShape::Put, ResultShape::Get],
+        ResponseOptions { include_revision: true, outcome_only: false, times },
+    )
+    .unwrap();
     let told = String::from_utf8(members.into_bytes()).unwrap();
     assert!(told.contains(r#""lease":"0000000000000007","expires_at":"then""#), "{told}");
     assert!(told.contains(r#""lease":"0000000000000007","ttl_ms":5000"#), "{told}");
 }
 
 #[test]
-fn a_reply_that_does_not_fit_is_a_fault_and_not_a_guess() {
+fn reply_with_wrong_result_count_is_an_error() {
     let reply = TxnReply { succeeded: true, failed_if: vec![], revision: 1, results: vec![] };
     let encoded = |outcome_only| {
-        encode(&mut Writer::default(), &reply, &[Shape::Put], Extent { revision: true, outcome_only, times: TIMES })
+        encode_txn_reply(
+            &mut Writer::default(),
+            &reply,
+            &[ResultShape::Put],
+            ResponseOptions { include_revision: true, outcome_only, times: NO_LEASE_TIMES },
+        )
     };
     assert!(encoded(false).is_err());
     assert!(encoded(true).is_ok());
 }
 
 #[test]
-fn puts_and_adds_say_what_becomes_of_the_lease() {
-    let lease = |operation: &str| match decoded(&format!(r#"{{"then":[{operation}]}}"#)).txn.success.remove(0) {
+fn put_and_add_parse_their_lease_options() {
+    let lease = |operation: &str| match parse_or_panic(&format!(r#"{{"then":[{operation}]}}"#)).txn.success.remove(0) {
         Op::Put(put) => put.lease,
         Op::Add { lease, .. } => lease,
         other => panic!("{other:?}"),

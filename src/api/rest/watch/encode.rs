@@ -3,7 +3,7 @@
 //! Invariant: every line but the last of a revision is marked `partial`. A line has an event id only if the stream can
 //! be resumed after it.
 
-use super::super::dto::{self, Values};
+use super::super::dto::{self, ValueDisplay};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::model::{Event, EventKind, KeyValue, Revision};
@@ -17,19 +17,19 @@ pub(super) enum Format {
 
 /// Selects which parts of an event are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Shape {
+pub(super) struct EventOptions {
     pub(super) values: bool,
     pub(super) prev: bool,
 }
 
 /// Writes lines of one format.
 #[derive(Debug)]
-pub(super) struct Lines {
+pub(super) struct EventWriter {
     json: Writer,
     format: Format,
 }
 
-impl Lines {
+impl EventWriter {
     pub(super) fn new(format: Format, bytes: usize) -> Self {
         Self { json: Writer::with_capacity(bytes), format }
     }
@@ -38,127 +38,133 @@ impl Lines {
         self.json.into_bytes()
     }
 
-    fn line(&mut self, kind: &str, id: Option<Revision>, write: impl FnOnce(&mut Writer)) {
+    fn write_line(&mut self, kind: &str, id: Option<Revision>, write: impl FnOnce(&mut Writer)) {
         let json = &mut self.json;
         if self.format == Format::Sse {
-            json.plain(b"event: ");
-            json.plain(kind.as_bytes());
+            json.append_raw_bytes(b"event: ");
+            json.append_raw_bytes(kind.as_bytes());
             if let Some(id) = id {
-                json.plain(b"\nid: ");
-                json.plain(id.to_string().as_bytes());
+                json.append_raw_bytes(b"\nid: ");
+                json.append_raw_bytes(id.to_string().as_bytes());
             }
-            json.plain(b"\ndata: ");
+            json.append_raw_bytes(b"\ndata: ");
         }
-        json.open();
-        json.text("type", kind);
+        json.begin_object();
+        json.write_string("type", kind);
         write(json);
-        json.close();
-        json.newline();
+        json.end_object();
+        json.end_line();
         if self.format == Format::Sse {
-            json.plain(b"\n");
+            json.append_raw_bytes(b"\n");
         }
     }
 
     /// Writes a marker line. A client can resume at `bookmark` and `synced`, but not at `reset`, whose listing is still
     /// to come.
-    pub(super) fn mark(&mut self, kind: &str, revision: Revision) {
+    pub(super) fn write_marker(&mut self, kind: &str, revision: Revision) {
         let id = (kind != "reset").then_some(revision);
-        self.line(kind, id, |json| json.int("revision", revision));
+        self.write_line(kind, id, |json| json.write_i64("revision", revision));
     }
 
-    pub(super) fn listed(&mut self, kv: &KeyValue, shape: Shape) {
-        self.line("put", None, |json| initial_members(json, kv, shape));
+    pub(super) fn write_initial_entry(&mut self, kv: &KeyValue, shape: EventOptions) {
+        self.write_line("put", None, |json| write_initial_fields(json, kv, shape));
     }
 
-    pub(super) fn change(&mut self, change: &Change, shape: Shape) {
+    pub(super) fn write_change(&mut self, change: &Change, shape: EventOptions) {
         let revision = change.events.revision;
         let count = change.events.events.len();
         for (at, event) in change.events.events.iter().enumerate() {
             let partial = at + 1 < count;
             let previous = change.previous.get(at).and_then(Option::as_ref);
-            self.line(kind(event), (!partial).then_some(revision), |json| {
-                event_members(json, change, event, previous, shape);
+            self.write_line(event_type_name(event), (!partial).then_some(revision), |json| {
+                write_event_fields(json, change, event, previous, shape);
                 if partial {
-                    json.bool("partial", true);
+                    json.write_bool("partial", true);
                 }
             });
         }
     }
 
-    pub(super) fn problem(&mut self, problem: &Problem, revision: Revision, request_id: &str) {
-        self.line("problem", None, |json| {
+    pub(super) fn write_problem(&mut self, problem: &Problem, revision: Revision, request_id: &str) {
+        self.write_line("problem", None, |json| {
             problem.write_summary(json);
-            json.int("revision", revision);
-            json.text("request_id", request_id);
+            json.write_i64("revision", revision);
+            json.write_string("request_id", request_id);
         });
     }
 }
 
 /// Writes an entry of the initial listing as an array item.
-pub(super) fn initial(json: &mut Writer, kv: &KeyValue, shape: Shape) {
-    json.open();
-    json.text("type", "put");
-    initial_members(json, kv, shape);
-    json.close();
+pub(super) fn write_initial_item(json: &mut Writer, kv: &KeyValue, shape: EventOptions) {
+    json.begin_object();
+    json.write_string("type", "put");
+    write_initial_fields(json, kv, shape);
+    json.end_object();
 }
 
 /// Writes the events of one revision as array items.
-pub(super) fn items(json: &mut Writer, change: &Change, shape: Shape) {
+pub(super) fn write_change_items(json: &mut Writer, change: &Change, shape: EventOptions) {
     let count = change.events.events.len();
     for (at, event) in change.events.events.iter().enumerate() {
-        json.open();
-        json.text("type", kind(event));
-        event_members(json, change, event, change.previous.get(at).and_then(Option::as_ref), shape);
+        json.begin_object();
+        json.write_string("type", event_type_name(event));
+        write_event_fields(json, change, event, change.previous.get(at).and_then(Option::as_ref), shape);
         if at + 1 < count {
-            json.bool("partial", true);
+            json.write_bool("partial", true);
         }
-        json.close();
+        json.end_object();
     }
 }
 
-fn kind(event: &Event) -> &'static str {
+fn event_type_name(event: &Event) -> &'static str {
     match event.kind {
         EventKind::Put => "put",
         EventKind::Delete(_) => "delete",
     }
 }
 
-fn event_members(json: &mut Writer, change: &Change, event: &Event, previous: Option<&KeyValue>, shape: Shape) {
+fn write_event_fields(
+    json: &mut Writer,
+    change: &Change,
+    event: &Event,
+    previous: Option<&KeyValue>,
+    shape: EventOptions,
+) {
     match event.kind {
-        EventKind::Put => put_members(json, &event.kv, shape),
+        EventKind::Put => write_put_fields(json, &event.kv, shape),
         EventKind::Delete(reason) => {
-            json.int("revision", change.events.revision);
-            json.key(&event.kv.key);
-            json.text("reason", dto::reason(reason));
+            json.write_i64("revision", change.events.revision);
+            json.write_store_key(&event.kv.key);
+            json.write_string("reason", dto::delete_reason_name(reason));
         }
     }
-    dto::stamp(json, &change.events.stamp);
+    dto::write_time_and_author(json, &change.events.stamp);
     if let Some(previous) = previous.filter(|_| shape.prev) {
-        json.name("previous");
-        dto::entry(json, previous, Values::unless(!shape.values));
+        json.write_field_name("previous");
+        dto::write_entry(json, previous, ValueDisplay::from_keys_only(!shape.values));
     }
 }
 
-fn initial_members(json: &mut Writer, kv: &KeyValue, shape: Shape) {
-    put_members(json, kv, shape);
-    json.bool("initial", true);
+fn write_initial_fields(json: &mut Writer, kv: &KeyValue, shape: EventOptions) {
+    write_put_fields(json, kv, shape);
+    json.write_bool("initial", true);
 }
 
-fn put_members(json: &mut Writer, kv: &KeyValue, shape: Shape) {
-    json.int("revision", kv.mod_revision);
-    json.key(&kv.key);
+fn write_put_fields(json: &mut Writer, kv: &KeyValue, shape: EventOptions) {
+    json.write_i64("revision", kv.mod_revision);
+    json.write_store_key(&kv.key);
     if shape.values {
-        json.bytes("value", "value_base64", &kv.value);
+        json.write_utf8_or_base64("value", "value_base64", &kv.value);
     } else {
-        json.count("size", kv.value_size);
+        json.write_u64("size", kv.value_size);
     }
     if let Some(content_type) = &kv.content_type {
-        json.text("content_type", content_type);
+        json.write_string("content_type", content_type);
     }
-    json.int("version", kv.version);
-    json.int("create_revision", kv.create_revision);
-    json.bool("created", kv.version == 1);
-    dto::lease(json, kv.lease);
+    json.write_i64("version", kv.version);
+    json.write_i64("create_revision", kv.create_revision);
+    json.write_bool("created", kv.version == 1);
+    dto::write_lease_id(json, kv.lease);
 }
 
 #[cfg(test)]
@@ -166,9 +172,9 @@ mod tests {
     use super::*;
     use crate::model::{DeleteReason, Failure, Rejection, RevisionEvents, Stamp};
 
-    const ALL: Shape = Shape { values: true, prev: true };
+    const ALL: EventOptions = EventOptions { values: true, prev: true };
 
-    fn kv(key: &'static str, value: &'static [u8], revision: Revision, version: i64) -> KeyValue {
+    fn sample_key_value(key: &'static str, value: &'static [u8], revision: Revision, version: i64) -> KeyValue {
         KeyValue {
             key: key.into(),
             value: value.into(),
@@ -181,29 +187,33 @@ mod tests {
         }
     }
 
-    fn change() -> Change {
-        let put = Event { kind: EventKind::Put, kv: kv("a", b"\xff", 44, 2), prev: None };
-        let delete = Event { kind: EventKind::Delete(DeleteReason::LeaseRevoked), kv: kv("b", b"", 44, 0), prev: None };
+    fn sample_change() -> Change {
+        let put = Event { kind: EventKind::Put, kv: sample_key_value("a", b"\xff", 44, 2), prev: None };
+        let delete = Event {
+            kind: EventKind::Delete(DeleteReason::LeaseRevoked),
+            kv: sample_key_value("b", b"", 44, 0),
+            prev: None,
+        };
         Change {
             events: RevisionEvents {
                 revision: 44,
                 stamp: Stamp { at_ms: 1000, author: Some("ann".into()) },
                 events: [put, delete].into(),
             },
-            previous: vec![Some(kv("a", b"1", 7, 1)), None],
+            previous: vec![Some(sample_key_value("a", b"1", 7, 1)), None],
         }
     }
 
-    fn text(format: Format, write: impl FnOnce(&mut Lines)) -> String {
-        let mut lines = Lines::new(format, 0);
+    fn encode_to_string(format: Format, write: impl FnOnce(&mut EventWriter)) -> String {
+        let mut lines = EventWriter::new(format, 0);
         write(&mut lines);
         String::from_utf8(lines.into_bytes()).unwrap()
     }
 
     #[test]
-    fn lines_read_as_documented() {
+    fn event_lines_match_the_documented_format() {
         assert_eq!(
-            text(Format::Ndjson, |lines| lines.change(&change(), ALL)),
+            encode_to_string(Format::Ndjson, |lines| lines.write_change(&sample_change(), ALL)),
             concat!(
                 r#"{"type":"put","revision":44,"key":"a","value_base64":"/w==","version":2,"create_revision":7,"#,
                 r#""created":false,"at":"1970-01-01T00:00:01.000Z","by":"ann","previous":{"key":"a","value":"1","create_revision":7,"mod_revision":7,"version":1},"#,
@@ -213,9 +223,10 @@ mod tests {
                 "\n"
             )
         );
-        let shape = Shape { values: false, prev: false };
+        let shape = EventOptions { values: false, prev: false };
         assert_eq!(
-            text(Format::Ndjson, |lines| lines.listed(&kv("a", b"123", 9, 1), shape)),
+            encode_to_string(Format::Ndjson, |lines| lines
+                .write_initial_entry(&sample_key_value("a", b"123", 9, 1), shape)),
             concat!(
                 r#"{"type":"put","revision":9,"key":"a","size":3,"version":1,"create_revision":7,"created":true,"#,
                 r#""initial":true}"#,
@@ -225,25 +236,29 @@ mod tests {
     }
 
     #[test]
-    fn only_lines_to_resume_after_have_an_id() {
+    fn only_resumable_events_have_an_id() {
         let ids = |text: String| text.matches("\nid: ").count();
-        let sse = text(Format::Sse, |lines| lines.change(&change(), ALL));
+        let sse = encode_to_string(Format::Sse, |lines| lines.write_change(&sample_change(), ALL));
         assert!(sse.starts_with("event: put\ndata: {"), "{sse}");
         assert!(sse.contains("}\n\nevent: delete\nid: 44\ndata: {"), "{sse}");
         assert!(sse.ends_with("}\n\n") && ids(sse.clone()) == 1, "{sse}");
-        assert_eq!(ids(text(Format::Sse, |lines| lines.listed(&kv("a", b"", 9, 1), ALL))), 0);
-        assert_eq!(ids(text(Format::Sse, |lines| lines.mark("reset", 9))), 0);
         assert_eq!(
-            text(Format::Sse, |lines| lines.mark("synced", 9)),
+            ids(encode_to_string(Format::Sse, |lines| lines
+                .write_initial_entry(&sample_key_value("a", b"", 9, 1), ALL))),
+            0
+        );
+        assert_eq!(ids(encode_to_string(Format::Sse, |lines| lines.write_marker("reset", 9))), 0);
+        assert_eq!(
+            encode_to_string(Format::Sse, |lines| lines.write_marker("synced", 9)),
             "event: synced\nid: 9\ndata: {\"type\":\"synced\",\"revision\":9}\n\n"
         );
     }
 
     #[test]
-    fn a_problem_is_a_flat_line() {
+    fn problem_is_encoded_as_a_flat_json_line() {
         let compacted = Rejection::Compacted { requested: 3, compacted: 88, current: 90 };
         let problem = Problem::from(Failure::from(compacted));
-        let line = text(Format::Ndjson, |lines| lines.problem(&problem, 90, "01K"));
+        let line = encode_to_string(Format::Ndjson, |lines| lines.write_problem(&problem, 90, "01K"));
         let line: serde_json::Value = serde_json::from_str(&line).unwrap();
         assert_eq!((&line["type"], &line["code"]), (&"problem".into(), &"compacted".into()));
         assert_eq!((&line["compacted_revision"], &line["revision"]), (&88.into(), &90.into()));

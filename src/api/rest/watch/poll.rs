@@ -2,7 +2,7 @@
 //! has the revision to continue from.
 
 use super::super::kv::TENURE_WAIT_MS;
-use super::encode::{Shape, initial, items};
+use super::encode::{EventOptions, write_change_items, write_initial_item};
 use crate::api::call::{Call, Outcome};
 use crate::api::json::Writer;
 use crate::model::limits::{WAIT_MAX_MS, WATCH_POLL_BYTES_MAX};
@@ -12,29 +12,29 @@ use hyper::StatusCode;
 use std::time::Duration;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Bounds {
+pub(super) struct PollLimits {
     pub(super) wait: Duration,
     /// The maximum number of events. Revisions are never split, so the last one may exceed it.
     pub(super) limit: u64,
 }
 
-struct Gathered {
+struct CollectedEvents {
     json: Writer,
     events: u64,
     revision: Option<Revision>,
     more: bool,
 }
 
-pub(super) async fn answer(
+pub(super) async fn serve_long_poll(
     call: &mut Call,
     context: &Context,
     request: WatchRequest,
-    shape: Shape,
-    bounds: Bounds,
+    shape: EventOptions,
+    bounds: PollLimits,
 ) -> Outcome {
     let answer = call.service.watches().open(context, request).await?;
     let (mut header, mut stream) = (answer.header, answer.body);
-    let mut gathered = Gathered { json: Writer::with_capacity(512), events: 0, revision: None, more: false };
+    let mut gathered = CollectedEvents { json: Writer::with_capacity(512), events: 0, revision: None, more: false };
     let first = tokio::time::timeout(bounds.wait, stream.next()).await;
     let first = match first {
         Ok(first) => Some(first),
@@ -47,39 +47,39 @@ pub(super) async fn answer(
         }
     };
     if let Some(first) = first {
-        gather(&mut stream, first, &mut gathered, shape, bounds.limit).await?;
+        collect_available_events(&mut stream, first, &mut gathered, shape, bounds.limit).await?;
     }
-    let revision = gathered.revision.or(stream.progress()).unwrap_or(stream.start());
+    let revision = gathered.revision.or(stream.progress()).unwrap_or(stream.start_revision());
     header.revision = revision;
     let mut json = Writer::with_capacity(gathered.json.len() + 64);
-    json.open();
-    json.int("revision", revision);
-    json.name("events");
-    json.open_list();
+    json.begin_object();
+    json.write_i64("revision", revision);
+    json.write_field_name("events");
+    json.begin_array();
     if gathered.events > 0 {
-        json.members(&gathered.json);
+        json.append_fields(&gathered.json);
     }
-    json.close_list();
-    json.bool("more", gathered.more);
-    json.close();
-    let mut answered = call.json(StatusCode::OK, Some(header), json)?;
+    json.end_array();
+    json.write_bool("more", gathered.more);
+    json.end_object();
+    let mut answered = call.json_response(StatusCode::OK, Some(header), json)?;
     let wait_ms = u64::try_from(bounds.wait.as_millis()).unwrap_or(WAIT_MAX_MS);
     answered.response.headers_mut().insert(TENURE_WAIT_MS, wait_ms.into());
     Ok(answered)
 }
 
-fn too_much() -> Failure {
+fn too_many_entries_error() -> Failure {
     let problem =
         "there are more entries than one answer holds: read them with GET /v1/kv, then poll after its revision";
     Rejection::Invalid { field: "initial".to_owned(), problem: problem.to_owned() }.into()
 }
 
 /// Collects the first changes and any that are available after them, up to the limits.
-async fn gather(
+async fn collect_available_events(
     stream: &mut WatchStream,
     first: Option<WatchStep>,
-    gathered: &mut Gathered,
-    shape: Shape,
+    gathered: &mut CollectedEvents,
+    shape: EventOptions,
     limit: u64,
 ) -> Result<(), Failure> {
     let mut step = first;
@@ -91,7 +91,7 @@ async fn gather(
                         gathered.more = true;
                         return Ok(());
                     }
-                    items(&mut gathered.json, &change, shape);
+                    write_change_items(&mut gathered.json, &change, shape);
                     gathered.events += u64::try_from(change.events.events.len()).unwrap_or(u64::MAX);
                     gathered.revision = Some(change.events.revision);
                 }
@@ -107,9 +107,9 @@ async fn gather(
             None => return Err(Failure::not_proposed(Why::ShuttingDown)),
             Some(WatchStep::Listed(entries)) => {
                 gathered.events += u64::try_from(entries.len()).unwrap_or(u64::MAX);
-                entries.iter().for_each(|kv| initial(&mut gathered.json, kv, shape));
+                entries.iter().for_each(|kv| write_initial_item(&mut gathered.json, kv, shape));
                 if gathered.events > limit || gathered.json.len() > WATCH_POLL_BYTES_MAX {
-                    return Err(too_much());
+                    return Err(too_many_entries_error());
                 }
             }
             // The initial state is a complete response, so do not wait for changes.

@@ -2,10 +2,10 @@
 //! been handed to the connection.
 
 use super::super::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
-use super::encode::{Format, Lines, Shape};
+use super::encode::{EventOptions, EventWriter, Format};
 use crate::api::body::Body;
 use crate::api::call::{Call, Outcome};
-use crate::api::credentials::client;
+use crate::api::credentials::client_ip;
 use crate::api::problem::Problem;
 use crate::model::{Failure, Rejection};
 use crate::service::{Context, WatchRequest, WatchStep, WatchStream};
@@ -17,40 +17,45 @@ use std::time::Duration;
 use tokio::time::Sleep;
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Manner {
+pub(super) struct StreamOptions {
     pub(super) format: Format,
-    pub(super) shape: Shape,
+    pub(super) shape: EventOptions,
     /// The stream ends cleanly after this long.
     pub(super) timeout: Option<Duration>,
 }
 
-pub(super) async fn open(call: &mut Call, context: &Context, request: WatchRequest, manner: Manner) -> Outcome {
+pub(super) async fn serve_stream(
+    call: &mut Call,
+    context: &Context,
+    request: WatchRequest,
+    manner: StreamOptions,
+) -> Outcome {
     let answer = call.service.watches().open(context, request).await?;
-    answer.body.is_read_from(client(&call.parts.extensions));
+    answer.body.record_client_address(client_ip(&call.parts.extensions));
     // Boxed, because the future that owns it would otherwise hold it twice, and there may be very many watches.
-    let lines = Box::new(Open {
+    let lines = Box::new(OpenWatch {
         stream: answer.body,
-        manner,
-        begun: false,
-        over: manner.timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout))),
+        options: manner,
+        has_started: false,
+        deadline: manner.timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout))),
         request_id: call.request_id.clone(),
     });
     let content_type = match manner.format {
         Format::Sse => SSE,
         Format::Ndjson => NDJSON,
     };
-    Ok(reply_with_stream(answer.header, Body::stream(lines.into_stream()), content_type))
+    Ok(reply_with_stream(answer.header, Body::from_stream(lines.into_stream()), content_type))
 }
 
-struct Open {
+struct OpenWatch {
     stream: WatchStream,
-    manner: Manner,
-    begun: bool,
-    over: Option<Pin<Box<Sleep>>>,
+    options: StreamOptions,
+    has_started: bool,
+    deadline: Option<Pin<Box<Sleep>>>,
     request_id: String,
 }
 
-impl Open {
+impl OpenWatch {
     fn into_stream(self: Box<Self>) -> impl Stream<Item = io::Result<Bytes>> + Send {
         stream::unfold(self, |mut open| async move {
             let chunk = open.next_chunk().await?;
@@ -59,11 +64,11 @@ impl Open {
     }
 
     async fn next_chunk(&mut self) -> Option<Bytes> {
-        let format = self.manner.format;
-        if !std::mem::replace(&mut self.begun, true) && format == Format::Sse {
+        let format = self.options.format;
+        if !std::mem::replace(&mut self.has_started, true) && format == Format::Sse {
             return Some(Bytes::from_static(SSE_RETRY));
         }
-        let step = match &mut self.over {
+        let step = match &mut self.deadline {
             None => self.stream.next().await?,
             Some(over) => tokio::select! {
                 biased;
@@ -71,27 +76,27 @@ impl Open {
                 step = self.stream.next() => step?,
             },
         };
-        Some(self.encode(step))
+        Some(self.encode_step(step))
     }
 
-    fn encode(&self, step: WatchStep) -> Bytes {
-        let Manner { format, shape, .. } = self.manner;
-        let mut lines = Lines::new(format, 256);
+    fn encode_step(&self, step: WatchStep) -> Bytes {
+        let StreamOptions { format, shape, .. } = self.options;
+        let mut lines = EventWriter::new(format, 256);
         match step {
-            WatchStep::Listed(entries) => entries.iter().for_each(|kv| lines.listed(kv, shape)),
-            WatchStep::Changes(changes) => changes.iter().for_each(|change| lines.change(change, shape)),
-            WatchStep::Synced(revision) => lines.mark("synced", revision),
-            WatchStep::Progress(revision) => lines.mark("bookmark", revision),
-            WatchStep::Reset(revision) => lines.mark("reset", revision),
+            WatchStep::Listed(entries) => entries.iter().for_each(|kv| lines.write_initial_entry(kv, shape)),
+            WatchStep::Changes(changes) => changes.iter().for_each(|change| lines.write_change(change, shape)),
+            WatchStep::Synced(revision) => lines.write_marker("synced", revision),
+            WatchStep::Progress(revision) => lines.write_marker("bookmark", revision),
+            WatchStep::Reset(revision) => lines.write_marker("reset", revision),
             WatchStep::Failed(failure) => {
                 if let Failure::Fault(fault) = &failure {
                     tracing::error!(request_id = self.request_id, fault, "internal error in a watch");
                 }
                 let revision = match &failure {
                     Failure::Rejected(Rejection::Compacted { current, .. }) => *current,
-                    _ => self.stream.progress().unwrap_or(self.stream.start()),
+                    _ => self.stream.progress().unwrap_or(self.stream.start_revision()),
                 };
-                lines.problem(&Problem::from(failure), revision, &self.request_id);
+                lines.write_problem(&Problem::from(failure), revision, &self.request_id);
             }
         }
         lines.into_bytes().into()

@@ -7,12 +7,12 @@
 //! keeps its place in the queue, whichever member is asked.
 
 use crate::cli::args::HoldArgs;
-use crate::cli::exit::{CliError, WRAPPER_FAILED, code_of};
-use crate::cli::guard::{End, Guarded, told_apart};
-use crate::cli::output::{Mode, Out};
-use crate::cli::session::{Session, note};
-use crate::cli::signals::{Signals, exit_code};
-use crate::client::{Client, Error, Kind as Failed, Method, Request, duration_text};
+use crate::cli::exit::{CliError, WRAPPER_FAILED, status_to_exit_code};
+use crate::cli::guard::{CommandEnd, GuardedCommand, map_to_wrapper_failure};
+use crate::cli::output::{Mode, Printer};
+use crate::cli::session::{Session, print_note};
+use crate::cli::signals::{Signals, signal_exit_code};
+use crate::client::{Client, Error, Kind as Failed, Method, Request, format_api_duration};
 use crate::env::host_time;
 use serde::Deserialize;
 use std::ffi::OsString;
@@ -22,16 +22,16 @@ use std::time::Duration;
 const WAIT_STEP: Duration = Duration::from_secs(60);
 const GRACE: Duration = Duration::from_secs(5);
 /// Time reserved for killing the command before another client may hold the claim.
-const MARGIN: Duration = Duration::from_millis(100);
+const KILL_MARGIN: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum ClaimKind {
     Lock,
     Semaphore,
     Election,
 }
 
-impl Kind {
+impl ClaimKind {
     pub(super) fn plural(self) -> &'static str {
         match self {
             Self::Lock => "locks",
@@ -49,28 +49,28 @@ impl Kind {
     }
 }
 
-pub(super) fn on_name(method: Method, kind: Kind, name: &str, rest: &str) -> Request {
-    Request::on_name(method, &format!("/v1/{}", kind.plural()), name, rest)
+pub(super) fn request_for_name(method: Method, kind: ClaimKind, name: &str, rest: &str) -> Request {
+    Request::for_named_resource(method, &format!("/v1/{}", kind.plural()), name, rest)
 }
 
 /// The kind of claim and its query parameters besides name and TTL. With `again`, a lost claim is acquired again.
 #[derive(Debug)]
-pub(super) struct Asking {
-    pub(super) kind: Kind,
+pub(super) struct ClaimOptions {
+    pub(super) kind: ClaimKind,
     pub(super) query: Vec<(&'static str, String)>,
-    pub(super) again: bool,
+    pub(super) should_reacquire: bool,
 }
 
-struct Plan {
-    asking: Asking,
+struct HoldPlan {
+    options: ClaimOptions,
     name: String,
     ttl: Duration,
     grace: Duration,
     wait: Option<Duration>,
     only_try: bool,
     owner: String,
-    conflict: u8,
-    words: Vec<OsString>,
+    conflict_exit_code: u8,
+    command_line: Vec<OsString>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -82,64 +82,64 @@ struct Claim {
 }
 
 /// A claim and the state of its renewals, which determines how long it is certainly ours.
-struct Held<'c> {
+struct ClaimState<'c> {
     client: &'c Client,
     claim: Claim,
     /// When the last acknowledged renewal was sent, in `host_time`.
-    renewed: Duration,
-    next: Duration,
+    renewed_at: Duration,
+    next_renewal_at: Duration,
 }
 
-enum Ended {
-    Code(u8),
+enum HoldOutcome {
+    Exited(u8),
     Lost,
     /// The guard is gone, and the command may still be running.
-    Unguarded,
+    GuardKilled,
 }
 
-impl From<End> for Ended {
-    fn from(end: End) -> Self {
+impl From<CommandEnd> for HoldOutcome {
+    fn from(end: CommandEnd) -> Self {
         match end {
-            End::Itself(status) => Self::Code(code_of(status)),
-            End::Stopped => Self::Lost,
-            End::Unguarded => Self::Unguarded,
+            CommandEnd::Exited(status) => Self::Exited(status_to_exit_code(status)),
+            CommandEnd::Stopped => Self::Lost,
+            CommandEnd::GuardKilled => Self::GuardKilled,
         }
     }
 }
 
-impl Plan {
-    fn of(asking: Asking, args: HoldArgs) -> Result<Self, CliError> {
+impl HoldPlan {
+    fn from_args(asking: ClaimOptions, args: HoldArgs) -> Result<Self, CliError> {
         let grace = args.grace.unwrap_or_else(|| GRACE.min(args.ttl / 3));
         if grace > args.ttl / 2 {
             return Err(CliError::Usage("--grace is at most half of --ttl".to_owned()));
         }
         Ok(Self {
-            asking,
+            options: asking,
             name: args.name.unwrap_or_default(),
             ttl: args.ttl,
             grace,
             wait: args.wait,
             only_try: args.once_only,
             owner: args.owner.unwrap_or_else(default_owner),
-            conflict: args.conflict_exit_code,
-            words: args.command_line,
+            conflict_exit_code: args.conflict_exit_code,
+            command_line: args.command_line,
         })
     }
 
-    fn what(&self) -> String {
-        format!("{} '{}'", self.asking.kind.singular(), self.name)
+    fn describe_claim(&self) -> String {
+        format!("{} '{}'", self.options.kind.singular(), self.name)
     }
 
-    fn request(&self) -> Request {
-        let request = on_name(Method::Post, self.asking.kind, &self.name, "")
-            .with("ttl", duration_text(self.ttl))
+    fn acquire_request(&self) -> Request {
+        let request = request_for_name(Method::Post, self.options.kind, &self.name, "")
+            .with("ttl", format_api_duration(self.ttl))
             .with("owner", &self.owner)
             .flag("enqueue", !self.only_try);
-        self.asking.query.iter().fold(request, |request, (name, value)| request.with(name, value))
+        self.options.query.iter().fold(request, |request, (name, value)| request.with(name, value))
     }
 
-    fn on_claim(&self, method: Method, claim: &Claim) -> Request {
-        on_name(method, self.asking.kind, &self.name, &format!("/claims/{}", claim.lease))
+    fn request_for_claim(&self, method: Method, claim: &Claim) -> Request {
+        request_for_name(method, self.options.kind, &self.name, &format!("/claims/{}", claim.lease))
     }
 }
 
@@ -157,40 +157,43 @@ pub(in crate::cli::commands) fn host_name() -> String {
     if host.trim().is_empty() { "localhost".to_owned() } else { host.trim().to_owned() }
 }
 
-pub(super) async fn hold(session: &mut Session, asking: Asking, args: HoldArgs) -> Result<(), CliError> {
-    let plan = Plan::of(asking, args)?;
-    session.mode.among(Mode::WITH_VALUE)?;
-    if session.prints_curl(&plan.request())? {
+pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args: HoldArgs) -> Result<(), CliError> {
+    let plan = HoldPlan::from_args(asking, args)?;
+    session.mode.require_one_of(Mode::WITH_VALUE)?;
+    if session.print_if_curl(&plan.acquire_request())? {
         return Ok(());
     }
-    let outcome = had_and_held(session, &plan).await;
-    if plan.words.is_empty() { outcome } else { told_apart(outcome) }
+    let outcome = acquire_and_hold(session, &plan).await;
+    if plan.command_line.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
 }
 
-async fn had_and_held(session: &mut Session, plan: &Plan) -> Result<(), CliError> {
+async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), CliError> {
     let mut signals = Signals::listen()?;
     loop {
         let mut held = acquire(&session.client, plan, &mut signals).await?;
-        let ended = if plan.words.is_empty() {
-            tell(&mut session.out, session.mode, plan, &held.claim)?;
-            idle(plan, &mut held, &mut signals).await
+        let ended = if plan.command_line.is_empty() {
+            print_acquired(&mut session.out, session.mode, plan, &held.claim)?;
+            hold_without_command(plan, &mut held, &mut signals).await
         } else {
-            run(plan, &mut held, &mut signals).await
+            run_command_while_held(plan, &mut held, &mut signals).await
         };
         match ended {
-            Ok(Ended::Lost) if plan.asking.again => note(&format!("{} was lost; standing again", plan.what())),
-            Ok(Ended::Lost) => {
-                let message = format!("{} was lost", plan.what());
+            Ok(HoldOutcome::Lost) if plan.options.should_reacquire => {
+                print_note(&format!("{} was lost; standing again", plan.describe_claim()))
+            }
+            Ok(HoldOutcome::Lost) => {
+                let message = format!("{} was lost", plan.describe_claim());
                 return Err(CliError::new(WRAPPER_FAILED, message));
             }
             // Do not release the claim, so that no other client starts before its TTL expires.
-            Ok(Ended::Unguarded) => {
-                let message = format!("the command's guard was killed: it may run on, and {} is lost", plan.what());
+            Ok(HoldOutcome::GuardKilled) => {
+                let message =
+                    format!("the command's guard was killed: it may run on, and {} is lost", plan.describe_claim());
                 return Err(CliError::new(WRAPPER_FAILED, message));
             }
-            Ok(Ended::Code(code)) => {
+            Ok(HoldOutcome::Exited(code)) => {
                 release(plan, &held).await;
-                return if code == 0 { Ok(()) } else { Err(CliError::Told(code)) };
+                return if code == 0 { Ok(()) } else { Err(CliError::SilentExit(code)) };
             }
             Err(error) => {
                 release(plan, &held).await;
@@ -200,48 +203,51 @@ async fn had_and_held(session: &mut Session, plan: &Plan) -> Result<(), CliError
     }
 }
 
-fn tell(out: &mut Out, mode: Mode, plan: &Plan, claim: &Claim) -> Result<(), CliError> {
+fn print_acquired(out: &mut Printer, mode: Mode, plan: &HoldPlan, claim: &Claim) -> Result<(), CliError> {
     let document = serde_json::json!({"name": plan.name, "token": claim.token, "lease": claim.lease});
     match mode {
-        Mode::Json | Mode::Ndjson => out.json_line(&document)?,
-        Mode::Value => out.line(claim.token.to_string())?,
-        _ => out.line(format!("{} is held, token {}, lease {}", plan.what(), claim.token, claim.lease))?,
+        Mode::Json | Mode::Ndjson => out.print_json_line(&document)?,
+        Mode::Value => out.print_line(claim.token.to_string())?,
+        _ => {
+            out.print_line(format!("{} is held, token {}, lease {}", plan.describe_claim(), claim.token, claim.lease))?
+        }
     }
     out.flush()
 }
 
 /// Joins the queue and waits until the claim is held.
-async fn acquire<'c>(client: &'c Client, plan: &Plan, signals: &mut Signals) -> Result<Held<'c>, CliError> {
+async fn acquire<'c>(client: &'c Client, plan: &HoldPlan, signals: &mut Signals) -> Result<ClaimState<'c>, CliError> {
     let began = host_time();
-    let claim: Claim = match client.send(&plan.request()).await {
+    let claim: Claim = match client.send(&plan.acquire_request()).await {
         Ok(answer) => answer.json()?,
-        Err(error) if error.problem().is_some_and(|problem| is_held(&problem.code)) => {
-            return Err(CliError::new(plan.conflict, error.to_string()));
+        Err(error) if error.problem().is_some_and(|problem| is_conflict_code(&problem.code)) => {
+            return Err(CliError::new(plan.conflict_exit_code, error.to_string()));
         }
         Err(error) => return Err(error.into()),
     };
-    let mut held = Held { client, renewed: began, next: began + plan.ttl / 3, claim };
+    let mut held = ClaimState { client, renewed_at: began, next_renewal_at: began + plan.ttl / 3, claim };
     let until = plan.wait.map(|wait| began + wait);
     while held.claim.state != "held" {
         let left = until.map_or(WAIT_STEP, |until| until.saturating_sub(host_time()));
         if left.is_zero() {
             release(plan, &held).await;
-            let message = format!("{} was not had within {:?}", plan.what(), plan.wait.unwrap_or_default());
-            return Err(CliError::new(plan.conflict, message));
+            let message = format!("{} was not had within {:?}", plan.describe_claim(), plan.wait.unwrap_or_default());
+            return Err(CliError::new(plan.conflict_exit_code, message));
         }
         let step = left.min(WAIT_STEP);
-        let request = plan.on_claim(Method::Get, &held.claim).with("wait", duration_text(step)).waiting(step);
+        let request =
+            plan.request_for_claim(Method::Get, &held.claim).with("wait", format_api_duration(step)).with_wait(step);
         let answer = tokio::select! {
-            answer = held.while_waiting(plan, client.send(&request)) => answer,
+            answer = held.keep_alive_during(plan, client.send(&request)) => answer,
             signal = signals.next() => {
                 release(plan, &held).await;
-                return Err(CliError::Told(exit_code(signal)));
+                return Err(CliError::SilentExit(signal_exit_code(signal)));
             }
         };
         match answer {
             Ok(answer) => held.claim = answer.json()?,
             // The queue survives the loss of a member, so keep retrying until the TTL expires.
-            Err(error) if error.kind() == Failed::Unavailable && !held.is_over(plan) => {
+            Err(error) if error.kind() == Failed::Unavailable && !held.has_expired(plan) => {
                 tokio::time::sleep(plan.ttl / 10).await;
             }
             Err(error) if error.kind() == Failed::Denied => {
@@ -257,34 +263,34 @@ async fn acquire<'c>(client: &'c Client, plan: &Plan, signals: &mut Signals) -> 
     Ok(held)
 }
 
-fn is_held(code: &str) -> bool {
+fn is_conflict_code(code: &str) -> bool {
     code == "lock-held" || code == "leader-exists"
 }
 
-impl Held<'_> {
-    fn safe_until(&self, plan: &Plan) -> Duration {
-        self.renewed + Duration::from_millis(self.claim.ttl_ms).min(plan.ttl)
+impl ClaimState<'_> {
+    fn safe_until(&self, plan: &HoldPlan) -> Duration {
+        self.renewed_at + Duration::from_millis(self.claim.ttl_ms).min(plan.ttl)
     }
 
     /// Returns the time by which a command that depends on the claim must have exited.
-    fn gone_by(&self, plan: &Plan) -> Duration {
-        self.safe_until(plan).saturating_sub(MARGIN)
+    fn command_deadline(&self, plan: &HoldPlan) -> Duration {
+        self.safe_until(plan).saturating_sub(KILL_MARGIN)
     }
 
-    fn is_over(&self, plan: &Plan) -> bool {
+    fn has_expired(&self, plan: &HoldPlan) -> bool {
         host_time() >= self.safe_until(plan)
     }
 
     /// Renews the lease for a full TTL.
-    async fn renew(&mut self, plan: &Plan) -> Result<(), Error> {
+    async fn renew(&mut self, plan: &HoldPlan) -> Result<(), Error> {
         let sent = host_time();
         let request = Request::new(Method::Post, format!("/v1/leases/{}/keepalive", self.claim.lease));
         let renewal = tokio::time::timeout(plan.ttl / 3, self.client.send(&request)).await;
-        self.next = host_time() + plan.ttl / 10;
+        self.next_renewal_at = host_time() + plan.ttl / 10;
         match renewal {
             Ok(Ok(_)) => {
-                self.renewed = sent;
-                self.next = sent + plan.ttl / 3;
+                self.renewed_at = sent;
+                self.next_renewal_at = sent + plan.ttl / 3;
                 Ok(())
             }
             Ok(Err(error)) => Err(error),
@@ -294,53 +300,61 @@ impl Held<'_> {
 
     /// Waits until the next renewal is due and attempts it. Returns false if the lease is gone, which means that the
     /// claim is lost. Cancel safe.
-    async fn goes_on(&mut self, plan: &Plan) -> bool {
-        sleep_until(self.next).await;
+    async fn renew_when_due(&mut self, plan: &HoldPlan) -> bool {
+        sleep_until(self.next_renewal_at).await;
         !matches!(self.renew(plan).await, Err(error) if error.kind() == Failed::NotFound)
     }
 
     /// Keeps renewing, and returns when the claim is lost. Cancel safe.
-    async fn lost(&mut self, plan: &Plan) {
-        while self.goes_on(plan).await {}
+    async fn renew_until_lost(&mut self, plan: &HoldPlan) {
+        while self.renew_when_due(plan).await {}
     }
 
     /// Awaits `wait` while keeping the lease alive.
-    async fn while_waiting<T>(
+    async fn keep_alive_during<T>(
         &mut self,
-        plan: &Plan,
+        plan: &HoldPlan,
         wait: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         tokio::select! {
             answer = wait => answer,
-            () = self.lost(plan) => {
-                Err(Error::Usage(format!("the lease of {} ended while it waited", plan.what())))
+            () = self.renew_until_lost(plan) => {
+                Err(Error::Usage(format!("the lease of {} ended while it waited", plan.describe_claim())))
             }
         }
     }
 }
 
 /// Holds the claim until a signal arrives or the claim is lost.
-async fn idle(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result<Ended, CliError> {
+async fn hold_without_command(
+    plan: &HoldPlan,
+    held: &mut ClaimState<'_>,
+    signals: &mut Signals,
+) -> Result<HoldOutcome, CliError> {
     loop {
         let danger = held.safe_until(plan);
         tokio::select! {
-            signal = signals.next() => return Ok(Ended::Code(exit_code(signal))),
-            () = held.lost(plan) => return Ok(Ended::Lost),
+            signal = signals.next() => return Ok(HoldOutcome::Exited(signal_exit_code(signal))),
+            () = held.renew_until_lost(plan) => return Ok(HoldOutcome::Lost),
             () = sleep_until(danger) => {}
         }
-        if held.is_over(plan) {
-            return Ok(Ended::Lost);
+        if held.has_expired(plan) {
+            return Ok(HoldOutcome::Lost);
         }
     }
 }
 
 /// Runs the command, and stops it before another client can hold the claim.
-async fn run(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result<Ended, CliError> {
+async fn run_command_while_held(
+    plan: &HoldPlan,
+    held: &mut ClaimState<'_>,
+    signals: &mut Signals,
+) -> Result<HoldOutcome, CliError> {
     // The prefix goes before the name in a `Tenure-Fence`.
-    let (prefix, variable) = match plan.asking.kind {
-        Kind::Lock => ("", "TENURE_LOCK_NAME"),
-        Kind::Semaphore => ("sem:", "TENURE_SEMAPHORE_NAME"),
-        Kind::Election => ("election:", "TENURE_ELECTION_NAME"),
+    let (prefix, variable) = match plan.options.kind {
+        ClaimKind::Lock => ("", "TENURE_LOCK_NAME"),
+        ClaimKind::Semaphore => ("sem:", "TENURE_SEMAPHORE_NAME"),
+        ClaimKind::Election => ("election:", "TENURE_ELECTION_NAME"),
     };
     let claim = &held.claim;
     let mut environment = vec![
@@ -351,40 +365,42 @@ async fn run(plan: &Plan, held: &mut Held<'_>, signals: &mut Signals) -> Result<
     ];
     // A fencing token is valid only in its own namespace.
     environment.extend(held.client.namespace().map(|namespace| ("TENURE_NAMESPACE", namespace.to_owned())));
-    let command = Guarded::start(&plan.words, &environment, plan.grace, held.gone_by(plan));
+    let command = GuardedCommand::start(&plan.command_line, &environment, plan.grace, held.command_deadline(plan));
     let mut command = command.map_err(|error| CliError::io("start the command", &error))?;
     loop {
         // The deadline advances with each renewal.
-        let gone_by = held.gone_by(plan);
+        let gone_by = held.command_deadline(plan);
         tokio::select! {
             biased;
-            () = sleep_until(gone_by.saturating_sub(plan.grace)) => return stopped(plan, &mut command).await,
-            end = command.attended(signals) => return end.map(Ended::from),
-            goes_on = held.goes_on(plan) => {
+            () = sleep_until(gone_by.saturating_sub(plan.grace)) => return wait_for_command_stop(plan, &mut command).await,
+            end = command.wait_forwarding_signals(signals) => return end.map(HoldOutcome::from),
+            goes_on = held.renew_when_due(plan) => {
                 if !goes_on {
-                    command.must_be_gone_by(host_time() + plan.grace);
-                    return stopped(plan, &mut command).await;
+                    command.set_deadline(host_time() + plan.grace);
+                    return wait_for_command_stop(plan, &mut command).await;
                 }
-                command.must_be_gone_by(held.gone_by(plan));
+                command.set_deadline(held.command_deadline(plan));
             }
         }
     }
 }
 
 /// Waits for the command to exit. Its guard already has the deadline and stops it.
-async fn stopped(plan: &Plan, command: &mut Guarded) -> Result<Ended, CliError> {
-    note(&format!("{} is lost or in danger: stopping the command", plan.what()));
+async fn wait_for_command_stop(plan: &HoldPlan, command: &mut GuardedCommand) -> Result<HoldOutcome, CliError> {
+    print_note(&format!("{} is lost or in danger: stopping the command", plan.describe_claim()));
     // The command may have just exited on its own.
-    command.ended().await.map(Ended::from)
+    command.wait_for_exit().await.map(HoldOutcome::from)
 }
 
 /// Releases the claim. If no member can be reached, it expires with its TTL.
-async fn release(plan: &Plan, held: &Held<'_>) {
-    let request = plan.on_claim(Method::Delete, &held.claim);
+async fn release(plan: &HoldPlan, held: &ClaimState<'_>) {
+    let request = plan.request_for_claim(Method::Delete, &held.claim);
     match tokio::time::timeout(plan.ttl, held.client.send(&request)).await {
         Ok(Ok(_)) => {}
         Ok(Err(error)) if error.kind() == Failed::NotFound => {}
-        Ok(Err(error)) => note(&format!("{} could not be given up, it ends with its TTL: {error}", plan.what())),
-        Err(_) => note(&format!("{} could not be given up, it ends with its TTL", plan.what())),
+        Ok(Err(error)) => {
+            print_note(&format!("{} could not be given up, it ends with its TTL: {error}", plan.describe_claim()))
+        }
+        Err(_) => print_note(&format!("{} could not be given up, it ends with its TTL", plan.describe_claim())),
     }
 }

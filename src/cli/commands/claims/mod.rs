@@ -1,81 +1,89 @@
-//! `lock`, `sem` and `elect`: showing and releasing claims, and holding one (`holder`) with or without a command.
+//! `run_lock`, `run_semaphore` and `run_election`: showing and releasing claims, and holding one (`holder`) with or without a command.
 
 mod holder;
 
-use super::write::{Summary, written};
+use super::write::{Summary, print_response};
 use crate::cli::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
 use crate::cli::exit::{CliError, NOT_FOUND};
 use crate::cli::output::Mode;
 use crate::cli::session::Session;
 use crate::client::{Body, Lines, Method, Request};
-use holder::{Asking, Kind, on_name};
+use holder::{ClaimKind, ClaimOptions, request_for_name};
 pub(super) use holder::{host_name, sleep_until};
 use serde::Deserialize;
 use serde_json::Value;
 
-fn on_claim(method: Method, kind: Kind, claim: &ClaimLeased) -> Request {
-    on_name(method, kind, &claim.name, &format!("/claims/{}", claim.lease))
+fn request_for_claim(method: Method, kind: ClaimKind, claim: &ClaimLeased) -> Request {
+    request_for_name(method, kind, &claim.name, &format!("/claims/{}", claim.lease))
 }
 
-pub(in crate::cli) async fn lock(session: &mut Session, args: Lock) -> Result<(), CliError> {
+pub(in crate::cli) async fn run_lock(session: &mut Session, args: Lock) -> Result<(), CliError> {
     match args.command {
-        Some(command) => claim_command(session, Kind::Lock, &command).await,
-        None => holder::hold(session, Asking { kind: Kind::Lock, query: Vec::new(), again: false }, args.hold).await,
+        Some(command) => run_claim_subcommand(session, ClaimKind::Lock, &command).await,
+        None => {
+            holder::hold_claim(
+                session,
+                ClaimOptions { kind: ClaimKind::Lock, query: Vec::new(), should_reacquire: false },
+                args.hold,
+            )
+            .await
+        }
     }
 }
 
-pub(in crate::cli) async fn sem(session: &mut Session, args: Sem) -> Result<(), CliError> {
+pub(in crate::cli) async fn run_semaphore(session: &mut Session, args: Sem) -> Result<(), CliError> {
     if let Some(command) = args.command {
-        return claim_command(session, Kind::Semaphore, &command).await;
+        return run_claim_subcommand(session, ClaimKind::Semaphore, &command).await;
     }
     let mut query = vec![("permits", args.permits.to_string())];
     query.extend(args.limit.map(|limit| ("limit", limit.to_string())));
-    holder::hold(session, Asking { kind: Kind::Semaphore, query, again: false }, args.hold).await
+    holder::hold_claim(session, ClaimOptions { kind: ClaimKind::Semaphore, query, should_reacquire: false }, args.hold)
+        .await
 }
 
-pub(in crate::cli) async fn elect(session: &mut Session, args: Elect) -> Result<(), CliError> {
-    let kind = Kind::Election;
+pub(in crate::cli) async fn run_election(session: &mut Session, args: Elect) -> Result<(), CliError> {
+    let kind = ClaimKind::Election;
     match args.command {
-        Some(ElectCommand::Ls(ls)) => return list(session, kind, &ls).await,
-        Some(ElectCommand::Status(named)) => return show(session, kind, &named.name).await,
+        Some(ElectCommand::Ls(ls)) => return list_claims(session, kind, &ls).await,
+        Some(ElectCommand::Status(named)) => return show_queue(session, kind, &named.name).await,
         Some(ElectCommand::Resign(claim)) => return release(session, kind, &claim).await,
         Some(ElectCommand::Proclaim(say)) => {
             let body = Body::Inline(say.value.into_bytes().into());
-            let request = on_claim(Method::Put, kind, &say.claim).body(body);
-            return simple(session, request, "published").await;
+            let request = request_for_claim(Method::Put, kind, &say.claim).body(body);
+            return send_and_print_status(session, request, "published").await;
         }
         None => {}
     }
     let name = args.hold.name.clone().unwrap_or_default();
     if args.observe {
-        return observe(session, &name).await;
+        return observe_election(session, &name).await;
     }
     if args.leader {
-        return leader(session, &name).await;
+        return print_election_leader(session, &name).await;
     }
     let query = vec![("value", args.value)];
-    holder::hold(session, Asking { kind, query, again: !args.once }, args.hold).await
+    holder::hold_claim(session, ClaimOptions { kind, query, should_reacquire: !args.once }, args.hold).await
 }
 
-async fn claim_command(session: &mut Session, kind: Kind, command: &ClaimCommand) -> Result<(), CliError> {
+async fn run_claim_subcommand(session: &mut Session, kind: ClaimKind, command: &ClaimCommand) -> Result<(), CliError> {
     match command {
-        ClaimCommand::Ls(ls) => list(session, kind, ls).await,
-        ClaimCommand::Status(named) => show(session, kind, &named.name).await,
+        ClaimCommand::Ls(ls) => list_claims(session, kind, ls).await,
+        ClaimCommand::Status(named) => show_queue(session, kind, &named.name).await,
         ClaimCommand::Release(claim) => release(session, kind, claim).await,
         ClaimCommand::Break(named) => {
-            simple(session, on_name(Method::Delete, kind, &named.name, ""), "taken away").await
+            send_and_print_status(session, request_for_name(Method::Delete, kind, &named.name, ""), "taken away").await
         }
     }
 }
 
-async fn release(session: &mut Session, kind: Kind, claim: &ClaimLeased) -> Result<(), CliError> {
-    simple(session, on_claim(Method::Delete, kind, claim), "given up").await
+async fn release(session: &mut Session, kind: ClaimKind, claim: &ClaimLeased) -> Result<(), CliError> {
+    send_and_print_status(session, request_for_claim(Method::Delete, kind, claim), "given up").await
 }
 
-async fn simple(session: &mut Session, request: Request, done: &str) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
-    written(session, mode, &answer, |_: Value| Summary::new(done, ""))
+async fn send_and_print_status(session: &mut Session, request: Request, done: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
+    print_response(session, mode, &answer, |_: Value| Summary::new(done, ""))
 }
 
 #[derive(Debug, Deserialize)]
@@ -103,11 +111,11 @@ struct Queue {
 }
 
 impl Queue {
-    fn holding(&self) -> impl Iterator<Item = &Claim> {
+    fn all_holders(&self) -> impl Iterator<Item = &Claim> {
         self.holder.iter().chain(&self.leader).chain(&self.holders)
     }
 
-    fn waiting(&self) -> impl Iterator<Item = &Claim> {
+    fn all_waiters(&self) -> impl Iterator<Item = &Claim> {
         self.waiters.iter().chain(&self.candidates)
     }
 }
@@ -118,18 +126,18 @@ struct Page {
     next: Option<String>,
 }
 
-fn row(state: &str, claim: &Claim) -> Vec<String> {
+fn claim_table_row(state: &str, claim: &Claim) -> Vec<String> {
     let left = claim.remaining_ms.map(|ms| format!("{} s", ms / 1000)).unwrap_or_default();
     let what = claim.value.clone().or_else(|| claim.permits.map(|permits| permits.to_string())).unwrap_or_default();
     let owner = claim.owner.clone().unwrap_or_default();
     vec![state.to_owned(), owner, claim.token.to_string(), left, claim.lease.clone(), what]
 }
 
-async fn list(session: &mut Session, kind: Kind, args: &ClaimLs) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    let mut request =
-        Request::new(Method::Get, format!("/v1/{}", kind.plural())).maybe("prefix", args.prefix.as_deref());
-    if session.prints_curl(&request)? {
+async fn list_claims(session: &mut Session, kind: ClaimKind, args: &ClaimLs) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let mut request = Request::new(Method::Get, format!("/v1/{}", kind.plural()))
+        .with_optional_param("prefix", args.prefix.as_deref());
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     let mut rows = Vec::new();
@@ -137,18 +145,18 @@ async fn list(session: &mut Session, kind: Kind, args: &ClaimLs) -> Result<(), C
         let answer = session.send(&request).await?;
         let page: Page = answer.json()?;
         match mode {
-            Mode::Json => session.out.json_as_sent(&answer.body)?,
+            Mode::Json => session.out.print_raw_json(&answer.body)?,
             Mode::Ndjson => {
                 let raw: Value = answer.json()?;
                 for item in raw["items"].as_array().into_iter().flatten() {
-                    session.out.json_line(item)?;
+                    session.out.print_json_line(item)?;
                 }
             }
-            Mode::Value => page.items.iter().try_for_each(|queue| session.out.value_line(&queue.name))?,
+            Mode::Value => page.items.iter().try_for_each(|queue| session.out.print_value_line(&queue.name))?,
             _ => rows.extend(page.items.iter().map(|queue| {
                 let by: Vec<&str> =
-                    queue.holding().map(|claim| claim.owner.as_deref().unwrap_or(&claim.lease)).collect();
-                vec![queue.name.clone(), by.join(", "), queue.waiting().count().to_string()]
+                    queue.all_holders().map(|claim| claim.owner.as_deref().unwrap_or(&claim.lease)).collect();
+                vec![queue.name.clone(), by.join(", "), queue.all_waiters().count().to_string()]
             })),
         }
         match page.next {
@@ -156,46 +164,46 @@ async fn list(session: &mut Session, kind: Kind, args: &ClaimLs) -> Result<(), C
             None => break,
         }
     }
-    if mode == Mode::Human { session.out.table(&["NAME", "HELD BY", "WAITING"], rows) } else { Ok(()) }
+    if mode == Mode::Human { session.out.print_table(&["NAME", "HELD BY", "WAITING"], rows) } else { Ok(()) }
 }
 
-async fn show(session: &mut Session, kind: Kind, name: &str) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    let request = on_name(Method::Get, kind, name, "");
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
+async fn show_queue(session: &mut Session, kind: ClaimKind, name: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = request_for_name(Method::Get, kind, name, "");
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     if mode == Mode::Human {
         let queue: Queue = answer.json()?;
-        let rows = queue.holding().map(|claim| row("held", claim));
-        let rows = rows.chain(queue.waiting().map(|claim| row("waiting", claim))).collect();
-        return session.out.table(&["STATE", "OWNER", "TOKEN", "LEFT", "LEASE", ""], rows);
+        let rows = queue.all_holders().map(|claim| claim_table_row("held", claim));
+        let rows = rows.chain(queue.all_waiters().map(|claim| claim_table_row("waiting", claim))).collect();
+        return session.out.print_table(&["STATE", "OWNER", "TOKEN", "LEFT", "LEASE", ""], rows);
     }
-    written(session, mode, &answer, |queue: Queue| {
-        let holders: Vec<String> = queue.holding().map(|claim| claim.lease.clone()).collect();
+    print_response(session, mode, &answer, |queue: Queue| {
+        let holders: Vec<String> = queue.all_holders().map(|claim| claim.lease.clone()).collect();
         Summary::new("", holders.join("\n"))
     })
 }
 
-async fn leader(session: &mut Session, name: &str) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    let request = on_name(Method::Get, Kind::Election, name, "");
-    let Some(answer) = session.send_or_print(&request).await? else { return Ok(()) };
+async fn print_election_leader(session: &mut Session, name: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = request_for_name(Method::Get, ClaimKind::Election, name, "");
+    let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     let queue: Queue = answer.json()?;
     let Some(leader) = queue.leader else {
         let message = format!("nobody leads election '{name}'");
         return Err(CliError::new(NOT_FOUND, message));
     };
     match mode {
-        Mode::Json | Mode::Ndjson => session.out.json_as_sent(&answer.body),
-        _ => session.out.value_line(leader.value.unwrap_or_default()),
+        Mode::Json | Mode::Ndjson => session.out.print_raw_json(&answer.body),
+        _ => session.out.print_value_line(leader.value.unwrap_or_default()),
     }
 }
 
 /// Prints leader changes until the stream ends. That is an error, because the observer must learn that it gets no more
 /// updates.
-async fn observe(session: &mut Session, name: &str) -> Result<(), CliError> {
-    let mode = session.mode.among(Mode::WITH_VALUE)?;
-    let request = on_name(Method::Get, Kind::Election, name, "/observe").streaming();
-    if session.prints_curl(&request)? {
+async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    let request = request_for_name(Method::Get, ClaimKind::Election, name, "/observe").streaming();
+    if session.print_if_curl(&request)? {
         return Ok(());
     }
     let mut lines = Lines::new(session.open_stream(&request).await?);
@@ -204,12 +212,12 @@ async fn observe(session: &mut Session, name: &str) -> Result<(), CliError> {
         let kind = said["type"].as_str().unwrap_or_default();
         match mode {
             _ if kind == "bookmark" => continue,
-            Mode::Json | Mode::Ndjson => session.out.json_line(&said)?,
-            Mode::Value => session.out.value_line(said["value"].as_str().unwrap_or_default())?,
-            _ if kind == "vacant" => session.out.line("vacant")?,
+            Mode::Json | Mode::Ndjson => session.out.print_json_line(&said)?,
+            Mode::Value => session.out.print_value_line(said["value"].as_str().unwrap_or_default())?,
+            _ if kind == "vacant" => session.out.print_line("vacant")?,
             _ => {
                 let value = said["value"].as_str().unwrap_or_default();
-                session.out.line(format!("leader {value} (token {})", said["token"]))?;
+                session.out.print_line(format!("leader {value} (token {})", said["token"]))?;
             }
         }
         session.out.flush()?;

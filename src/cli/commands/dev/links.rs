@@ -14,19 +14,19 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Links(Arc<Inner>);
+pub(super) struct PeerProxy(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
     /// The members that are currently partitioned.
-    cut: watch::Sender<BTreeSet<usize>>,
+    partitioned: watch::Sender<BTreeSet<usize>>,
     /// Maps process ids to members.
     processes: Mutex<BTreeMap<u32, usize>>,
 }
 
-impl Links {
-    pub(super) fn cut(&self, member: usize, cut: bool) {
-        self.0.cut.send_modify(|members| {
+impl PeerProxy {
+    pub(super) fn set_partitioned(&self, member: usize, cut: bool) {
+        self.0.partitioned.send_modify(|members| {
             if cut {
                 members.insert(member);
             } else {
@@ -35,14 +35,14 @@ impl Links {
         });
     }
 
-    pub(super) fn note_process(&self, process: u32, member: usize) {
+    pub(super) fn register_process(&self, process: u32, member: usize) {
         let mut processes = self.0.processes.lock();
         processes.retain(|_, known| *known != member);
         processes.insert(process, member);
     }
 
     /// Forwards connections that arrive at `from` to the member's real peer port, `to`.
-    pub(super) fn carry(
+    pub(super) fn start_forwarding(
         &self,
         target: usize,
         from: SocketAddr,
@@ -58,16 +58,16 @@ impl Links {
             // `accept` fails if too many files are open. The peer then reconnects.
             loop {
                 if let Ok((stream, peer)) = listener.accept().await {
-                    pipes.spawn_until_stop("link", links.clone().pipe(target, stream, peer, to));
+                    pipes.spawn_until_stop("link", links.clone().forward_connection(target, stream, peer, to));
                 }
             }
         });
         Ok(())
     }
 
-    async fn pipe(self, target: usize, mut near: TcpStream, peer: SocketAddr, to: SocketAddr) {
-        let source = self.source(peer);
-        let mut cut = self.0.cut.subscribe();
+    async fn forward_connection(self, target: usize, mut near: TcpStream, peer: SocketAddr, to: SocketAddr) {
+        let source = self.find_source_member(peer);
+        let mut cut = self.0.partitioned.subscribe();
         let is_cut = move |members: &BTreeSet<usize>| {
             members.contains(&target) || source.is_some_and(|source| members.contains(&source))
         };
@@ -83,9 +83,9 @@ impl Links {
         }
     }
 
-    fn source(&self, peer: SocketAddr) -> Option<usize> {
+    fn find_source_member(&self, peer: SocketAddr) -> Option<usize> {
         let table = std::fs::read_to_string("/proc/net/tcp").ok()?;
-        let inode = inode_of(&table, peer.port())?;
+        let inode = find_socket_inode(&table, peer.port())?;
         let socket = format!("socket:[{inode}]");
         let processes = self.0.processes.lock();
         let owner = processes.iter().find(|(process, _)| {
@@ -99,7 +99,7 @@ impl Links {
 }
 
 /// Returns the inode of the connected socket with this local port, from the kernel's table of TCP sockets.
-fn inode_of(table: &str, port: u16) -> Option<&str> {
+fn find_socket_inode(table: &str, port: u16) -> Option<&str> {
     table.lines().skip(1).find_map(|line| {
         let columns: Vec<&str> = line.split_whitespace().collect();
         let local = columns.get(1)?.rsplit_once(':')?.1;
@@ -117,7 +117,7 @@ mod tests {
         let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n   \
                      0: 0100007F:094C 00000000:0000 0A 00000000:00000000 00:00000000 00000000  0 0 111 1\n   \
                      1: 0100007F:C350 0100007F:094C 01 00000000:00000000 00:00000000 00000000  0 0 222 1\n";
-        assert_eq!(inode_of(table, 50_000), Some("222"));
-        assert_eq!(inode_of(table, 2380), None, "a listener is no connection");
+        assert_eq!(find_socket_inode(table, 50_000), Some("222"));
+        assert_eq!(find_socket_inode(table, 2380), None, "a listener is no connection");
     }
 }

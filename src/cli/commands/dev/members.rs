@@ -1,9 +1,9 @@
 //! The member processes of `dev`.
 
-use super::links::Links;
+use super::links::PeerProxy;
 use crate::cli::args::Dev;
 use crate::cli::exit::CliError;
-use crate::cli::server_flags::END_WITH;
+use crate::cli::server_flags::END_WITH_FLAG;
 use crate::env::TaskSet;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
@@ -14,35 +14,35 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// How many times to poll for all members to become ready, and for all to shut down cleanly.
-const START_LOOKS: u32 = 300;
-const END_LOOKS: u32 = 200;
-const LOOK: Duration = Duration::from_millis(100);
+const START_POLLS_MAX: u32 = 300;
+const STOP_POLLS_MAX: u32 = 200;
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
 pub(super) struct Members {
     binary: PathBuf,
     root: PathBuf,
     /// Whether `root` is a temporary directory, which is deleted when the members stop.
-    temporary: bool,
-    links: Links,
+    is_temporary: bool,
+    proxy: PeerProxy,
     members: Vec<Member>,
 }
 
 #[derive(Debug)]
 struct Member {
     child: Option<Child>,
-    client: SocketAddr,
+    client_address: SocketAddr,
     /// The proxy address that peers connect to. `peer` is where the member really listens.
-    link: SocketAddr,
-    peer: SocketAddr,
+    proxy_address: SocketAddr,
+    peer_address: SocketAddr,
 }
 
-fn local(port: u16) -> SocketAddr {
+fn loopback_address(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }
 
 impl Members {
-    pub(super) fn prepare(args: &Dev, links: &Links) -> Result<Self, CliError> {
+    pub(super) fn from_args(args: &Dev, links: &PeerProxy) -> Result<Self, CliError> {
         let binary = std::env::current_exe().map_err(|error| CliError::io("this program's own path", &error))?;
         let own = || std::env::temp_dir().join(format!("tenure-dev-{}", std::process::id()));
         let (root, temporary) = args.data_dir.clone().map_or_else(|| (own(), true), |dir| (dir, false));
@@ -51,23 +51,26 @@ impl Members {
             let step = u16::try_from(n * 100).unwrap_or(u16::MAX);
             let port = |base: u16, more: u16| {
                 let port = base.checked_add(step).and_then(|port| port.checked_add(more));
-                port.map(local).ok_or_else(|| CliError::Usage("the ports go beyond 65535".to_owned()))
+                port.map(loopback_address).ok_or_else(|| CliError::Usage("the ports go beyond 65535".to_owned()))
             };
             let (client, link, peer) = (port(args.client_port, 0)?, port(args.peer_port, 0)?, port(args.peer_port, 1)?);
-            members.push(Member { child: None, client, link, peer });
+            members.push(Member { child: None, client_address: client, proxy_address: link, peer_address: peer });
         }
-        Ok(Self { binary, root, temporary, links: links.clone(), members })
+        Ok(Self { binary, root, is_temporary: temporary, proxy: links.clone(), members })
     }
 
     /// Starts to forward peer traffic to each member.
-    pub(super) fn open_links(&self, tasks: &TaskSet) -> Result<(), CliError> {
-        self.members.iter().enumerate().try_for_each(|(n, member)| self.links.carry(n, member.link, member.peer, tasks))
+    pub(super) fn start_peer_proxies(&self, tasks: &TaskSet) -> Result<(), CliError> {
+        self.members.iter().enumerate().try_for_each(|(n, member)| {
+            self.proxy.start_forwarding(n, member.proxy_address, member.peer_address, tasks)
+        })
     }
 
-    pub(super) fn greeting(&self) -> String {
+    pub(super) fn startup_banner(&self) -> String {
         let each = self.members.iter().enumerate();
-        let each: Vec<String> = each.map(|(n, member)| format!("  n{}  http://{}", n + 1, member.client)).collect();
-        let kept = if self.temporary { "deleted at the end" } else { "kept" };
+        let each: Vec<String> =
+            each.map(|(n, member)| format!("  n{}  http://{}", n + 1, member.client_address)).collect();
+        let kept = if self.is_temporary { "deleted at the end" } else { "kept" };
         format!("{} members, data and logs in {} ({kept})\n{}", each.len(), self.root.display(), each.join("\n"))
     }
 
@@ -76,8 +79,12 @@ impl Members {
     }
 
     fn start(&mut self, n: usize) -> Result<(), CliError> {
-        let all: Vec<String> =
-            self.members.iter().enumerate().map(|(n, member)| format!("n{}=http://{}", n + 1, member.link)).collect();
+        let all: Vec<String> = self
+            .members
+            .iter()
+            .enumerate()
+            .map(|(n, member)| format!("n{}=http://{}", n + 1, member.proxy_address))
+            .collect();
         let (name, dir) = (format!("n{}", n + 1), self.root.join(format!("n{}", n + 1)));
         std::fs::create_dir_all(&dir).map_err(|error| CliError::io(&dir.display().to_string(), &error))?;
         let path = dir.join("log");
@@ -86,10 +93,15 @@ impl Members {
         let member = &mut self.members[n];
         let child = Command::new(&self.binary)
             .args(["serve", "--name", &name, "--initial-cluster", &all.join(",")])
-            .args(["--listen-client", &member.client.to_string(), "--listen-peer", &member.peer.to_string()])
+            .args([
+                "--listen-client",
+                &member.client_address.to_string(),
+                "--listen-peer",
+                &member.peer_address.to_string(),
+            ])
             .arg("--data-dir")
             .arg(dir.join("data"))
-            .args([&format!("--{END_WITH}"), &std::process::id().to_string()])
+            .args([&format!("--{END_WITH_FLAG}"), &std::process::id().to_string()])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log)
@@ -97,14 +109,14 @@ impl Members {
             .process_group(0)
             .spawn()
             .map_err(|error| CliError::io("start a member", &error))?;
-        self.links.note_process(child.id(), n);
+        self.proxy.register_process(child.id(), n);
         member.child = Some(child);
         Ok(())
     }
 
-    pub(super) fn wait_ready(&mut self) -> Result<(), CliError> {
-        for _ in 0..START_LOOKS {
-            if self.ask(&["health"]).is_ok() {
+    pub(super) fn wait_until_ready(&mut self) -> Result<(), CliError> {
+        for _ in 0..START_POLLS_MAX {
+            if self.run_cli_command(&["health"]).is_ok() {
                 return Ok(());
             }
             for (n, member) in self.members.iter_mut().enumerate() {
@@ -115,14 +127,14 @@ impl Members {
                     return Err(CliError::other(format!("n{} has ended:\n{}", n + 1, said.trim_end())));
                 }
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Err(CliError::other(format!("the members are not ready; their logs are in {}", self.root.display())))
     }
 
     /// Runs a `tenure` command against all members and returns its output.
-    pub(super) fn ask(&self, arguments: &[&str]) -> Result<String, String> {
-        let endpoints: Vec<String> = self.members.iter().map(|member| member.client.to_string()).collect();
+    pub(super) fn run_cli_command(&self, arguments: &[&str]) -> Result<String, String> {
+        let endpoints: Vec<String> = self.members.iter().map(|member| member.client_address.to_string()).collect();
         let output = Command::new(&self.binary).args(["--endpoints", &endpoints.join(",")]).args(arguments).output();
         let output = output.map_err(|error| error.to_string())?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
@@ -133,12 +145,12 @@ impl Members {
         }
     }
 
-    fn running(&mut self, n: usize) -> Result<&mut Child, String> {
+    fn running_child(&mut self, n: usize) -> Result<&mut Child, String> {
         self.members[n].child.as_mut().ok_or_else(|| format!("n{0} does not run; `restart {0}` starts it", n + 1))
     }
 
     pub(super) fn kill(&mut self, n: usize) -> Result<(), String> {
-        let child = self.running(n)?;
+        let child = self.running_child(n)?;
         let killed = child.kill().and_then(|()| child.wait().map(drop));
         self.members[n].child = None;
         killed.map_err(|error| error.to_string())
@@ -151,14 +163,14 @@ impl Members {
         self.start(n).map_err(|error| error.to_string())
     }
 
-    pub(super) fn pause(&mut self, n: usize, pause: bool) -> Result<(), String> {
-        let child = Pid::from_child(self.running(n)?);
+    pub(super) fn set_paused(&mut self, n: usize, pause: bool) -> Result<(), String> {
+        let child = Pid::from_child(self.running_child(n)?);
         let signal = if pause { Signal::STOP } else { Signal::CONT };
         kill_process(child, signal).map_err(|error| error.to_string())
     }
 
     /// Stops all members, gracefully where possible, and deletes a temporary directory.
-    pub(super) fn end(&mut self) {
+    pub(super) fn stop_all(&mut self) {
         let children: Vec<&mut Child> = self.members.iter_mut().filter_map(|member| member.child.as_mut()).collect();
         for child in &children {
             // A member may already have exited.
@@ -168,17 +180,17 @@ impl Members {
         for child in children {
             let mut looks = 0;
             while matches!(child.try_wait(), Ok(None)) {
-                if looks == END_LOOKS {
+                if looks == STOP_POLLS_MAX {
                     child.kill().ok();
                     child.wait().ok();
                     break;
                 }
                 looks += 1;
-                std::thread::sleep(LOOK);
+                std::thread::sleep(POLL_INTERVAL);
             }
         }
         self.members.iter_mut().for_each(|member| member.child = None);
-        if self.temporary {
+        if self.is_temporary {
             // If this fails, the files are only left in the system's temporary directory.
             std::fs::remove_dir_all(&self.root).ok();
         }

@@ -9,10 +9,10 @@ mod members;
 
 use crate::cli::args::Dev;
 use crate::cli::exit::CliError;
-use crate::cli::output::Out;
-use crate::cli::session::note;
+use crate::cli::output::Printer;
+use crate::cli::session::print_note;
 use crate::env::TaskSet;
-use links::Links;
+use links::PeerProxy;
 use members::Members;
 use parking_lot::Mutex;
 use std::io::{BufRead, IsTerminal};
@@ -27,7 +27,7 @@ leader       who leads        status   how all do        quit (or end of input)"
 
 /// A command typed at the prompt.
 #[derive(Debug, PartialEq, Eq)]
-enum Order {
+enum PromptCommand {
     Kill(usize),
     Restart(usize),
     Pause(usize),
@@ -38,10 +38,10 @@ enum Order {
     Status,
     Help,
     Quit,
-    Nothing,
+    Empty,
 }
 
-fn order(line: &str, members: usize) -> Result<Order, String> {
+fn parse_prompt_command(line: &str, members: usize) -> Result<PromptCommand, String> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let number = |text: &str| {
         let number = text.trim_start_matches('n').parse::<usize>().ok();
@@ -49,17 +49,17 @@ fn order(line: &str, members: usize) -> Result<Order, String> {
         number.map(|number| number - 1).ok_or_else(|| format!("there is no member {text}; they are 1 to {members}"))
     };
     match words.as_slice() {
-        [] => Ok(Order::Nothing),
-        ["kill", n] => number(n).map(Order::Kill),
-        ["restart", n] => number(n).map(Order::Restart),
-        ["pause", n] => number(n).map(Order::Pause),
-        ["resume", n] => number(n).map(Order::Resume),
-        ["partition", n] => number(n).map(Order::Partition),
-        ["heal", n] => number(n).map(Order::Heal),
-        ["leader"] => Ok(Order::Leader),
-        ["status"] => Ok(Order::Status),
-        ["help" | "?"] => Ok(Order::Help),
-        ["quit" | "exit"] => Ok(Order::Quit),
+        [] => Ok(PromptCommand::Empty),
+        ["kill", n] => number(n).map(PromptCommand::Kill),
+        ["restart", n] => number(n).map(PromptCommand::Restart),
+        ["pause", n] => number(n).map(PromptCommand::Pause),
+        ["resume", n] => number(n).map(PromptCommand::Resume),
+        ["partition", n] => number(n).map(PromptCommand::Partition),
+        ["heal", n] => number(n).map(PromptCommand::Heal),
+        ["leader"] => Ok(PromptCommand::Leader),
+        ["status"] => Ok(PromptCommand::Status),
+        ["help" | "?"] => Ok(PromptCommand::Help),
+        ["quit" | "exit"] => Ok(PromptCommand::Quit),
         [verb @ ("kill" | "restart" | "pause" | "resume" | "partition" | "heal"), ..] => {
             Err(format!("which member? for example: {verb} 1"))
         }
@@ -67,24 +67,24 @@ fn order(line: &str, members: usize) -> Result<Order, String> {
     }
 }
 
-pub(in crate::cli) fn run(args: &Dev, out: &mut Out) -> Result<(), CliError> {
+pub(in crate::cli) fn run(args: &Dev, out: &mut Printer) -> Result<(), CliError> {
     // Worker threads forward peer traffic while this thread blocks on user input.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| CliError::io("async runtime", &error))?;
     let _inside = runtime.enter();
-    let (links, tasks) = (Links::default(), TaskSet::new());
-    let members = Arc::new(Mutex::new(Members::prepare(args, &links)?));
-    members.lock().open_links(&tasks)?;
-    end_with_signals(&members, &tasks)?;
-    let result = play(args, out, &members, &links);
-    members.lock().end();
+    let (links, tasks) = (PeerProxy::default(), TaskSet::new());
+    let members = Arc::new(Mutex::new(Members::from_args(args, &links)?));
+    members.lock().start_peer_proxies(&tasks)?;
+    stop_members_on_signal(&members, &tasks)?;
+    let result = start_cluster_and_prompt(args, out, &members, &links);
+    members.lock().stop_all();
     tasks.stopping().cancel();
     result
 }
 
 /// Stops the members and exits on Ctrl-C or SIGTERM.
 #[expect(clippy::disallowed_methods, reason = "the main thread waits for a line, which may never come")]
-fn end_with_signals(members: &Arc<Mutex<Members>>, tasks: &TaskSet) -> Result<(), CliError> {
+fn stop_members_on_signal(members: &Arc<Mutex<Members>>, tasks: &TaskSet) -> Result<(), CliError> {
     let listen = |kind| signal(kind).map_err(|error| CliError::io("signal handlers", &error));
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     let members = members.clone();
@@ -93,60 +93,65 @@ fn end_with_signals(members: &Arc<Mutex<Members>>, tasks: &TaskSet) -> Result<()
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
         }
-        members.lock().end();
+        members.lock().stop_all();
         std::process::exit(0);
     });
     Ok(())
 }
 
-fn play(args: &Dev, out: &mut Out, members: &Mutex<Members>, links: &Links) -> Result<(), CliError> {
+fn start_cluster_and_prompt(
+    args: &Dev,
+    out: &mut Printer,
+    members: &Mutex<Members>,
+    links: &PeerProxy,
+) -> Result<(), CliError> {
     members.lock().start_all()?;
-    members.lock().wait_ready()?;
-    out.lines(members.lock().greeting())?;
-    out.lines(HELP)?;
+    members.lock().wait_until_ready()?;
+    out.print_lines(members.lock().startup_banner())?;
+    out.print_lines(HELP)?;
     out.flush()?;
     let asks = std::io::stdin().is_terminal();
     let mut lines = std::io::stdin().lock().lines();
     loop {
         if asks {
-            out.bytes(b"> ")?;
+            out.write_raw(b"> ")?;
             out.flush()?;
         }
         let Some(line) = lines.next() else { return Ok(()) };
         let line = line.map_err(|error| CliError::io("standard input", &error))?;
-        match order(&line, args.members) {
-            Ok(Order::Quit) => return Ok(()),
-            Ok(order) => match carry_out(&order, &mut members.lock(), links) {
+        match parse_prompt_command(&line, args.members) {
+            Ok(PromptCommand::Quit) => return Ok(()),
+            Ok(order) => match execute_prompt_command(&order, &mut members.lock(), links) {
                 Ok(said) if said.is_empty() => {}
-                Ok(said) => out.lines(said)?,
-                Err(problem) => note(&problem),
+                Ok(said) => out.print_lines(said)?,
+                Err(problem) => print_note(&problem),
             },
-            Err(problem) => note(&problem),
+            Err(problem) => print_note(&problem),
         }
         out.flush()?;
     }
 }
 
 /// Executes a prompt command and returns the text to print.
-fn carry_out(order: &Order, members: &mut Members, links: &Links) -> Result<String, String> {
+fn execute_prompt_command(order: &PromptCommand, members: &mut Members, links: &PeerProxy) -> Result<String, String> {
     let name = |n: &usize| format!("n{}", n + 1);
     match order {
-        Order::Kill(n) => members.kill(*n).map(|()| format!("{} was killed", name(n))),
-        Order::Restart(n) => members.restart(*n).map(|()| format!("{} is started", name(n))),
-        Order::Pause(n) => members.pause(*n, true).map(|()| format!("{} is paused", name(n))),
-        Order::Resume(n) => members.pause(*n, false).map(|()| format!("{} goes on", name(n))),
-        Order::Partition(n) => {
-            links.cut(*n, true);
+        PromptCommand::Kill(n) => members.kill(*n).map(|()| format!("{} was killed", name(n))),
+        PromptCommand::Restart(n) => members.restart(*n).map(|()| format!("{} is started", name(n))),
+        PromptCommand::Pause(n) => members.set_paused(*n, true).map(|()| format!("{} is paused", name(n))),
+        PromptCommand::Resume(n) => members.set_paused(*n, false).map(|()| format!("{} goes on", name(n))),
+        PromptCommand::Partition(n) => {
+            links.set_partitioned(*n, true);
             Ok(format!("{} is cut off from the others; clients still reach it", name(n)))
         }
-        Order::Heal(n) => {
-            links.cut(*n, false);
+        PromptCommand::Heal(n) => {
+            links.set_partitioned(*n, false);
             Ok(format!("{} reaches the others again", name(n)))
         }
-        Order::Leader => members.ask(&["leader"]),
-        Order::Status => members.ask(&["status"]),
-        Order::Help => Ok(HELP.to_owned()),
-        Order::Quit | Order::Nothing => Ok(String::new()),
+        PromptCommand::Leader => members.run_cli_command(&["leader"]),
+        PromptCommand::Status => members.run_cli_command(&["status"]),
+        PromptCommand::Help => Ok(HELP.to_owned()),
+        PromptCommand::Quit | PromptCommand::Empty => Ok(String::new()),
     }
 }
 
@@ -155,14 +160,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_are_read_and_slips_are_told() {
-        assert_eq!(order("kill 2", 3), Ok(Order::Kill(1)));
-        assert_eq!(order("  partition  n3 ", 3), Ok(Order::Partition(2)));
-        assert_eq!(order("", 3), Ok(Order::Nothing));
-        assert_eq!(order("quit", 3), Ok(Order::Quit));
+    fn prompt_commands_are_parsed_and_mistakes_reported() {
+        assert_eq!(parse_prompt_command("kill 2", 3), Ok(PromptCommand::Kill(1)));
+        assert_eq!(parse_prompt_command("  partition  n3 ", 3), Ok(PromptCommand::Partition(2)));
+        assert_eq!(parse_prompt_command("", 3), Ok(PromptCommand::Empty));
+        assert_eq!(parse_prompt_command("quit", 3), Ok(PromptCommand::Quit));
         for (line, part) in [("kill", "which member"), ("kill 4", "1 to 3"), ("kill 0", "1 to 3"), ("boom", "unknown")]
         {
-            let problem = order(line, 3).unwrap_err();
+            let problem = parse_prompt_command(line, 3).unwrap_err();
             assert!(problem.contains(part), "{line}: {problem}");
         }
     }

@@ -3,12 +3,12 @@
 //! Invariant: the file is always complete. If rendering or writing fails, the file stays as it was and the error is
 //! reported.
 
-use super::super::transfer::Target;
-use super::roster::Roster;
+use super::super::transfer::AtomicFile;
+use super::roster::InstanceList;
 use super::template;
 use crate::cli::args::Discover;
 use crate::cli::exit::CliError;
-use crate::cli::session::note;
+use crate::cli::session::print_note;
 use crate::env::host_time;
 use rustix::process::{Pid, kill_process};
 use std::os::unix::fs::MetadataExt as _;
@@ -21,36 +21,38 @@ use tokio::sync::watch;
 /// A burst of changes delays rendering by at most this many debounce intervals.
 const DEBOUNCE_MAX: u32 = 10;
 /// Initial delay before a failed notification is retried.
-const AGAIN: Duration = Duration::from_secs(1);
-const AGAIN_MAX: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
-pub(super) struct Kept<'a> {
+pub(super) struct RenderedFile<'a> {
     pub(super) args: &'a Discover,
     pub(super) template: &'a Path,
     pub(super) file: &'a Path,
 }
 
-impl Kept<'_> {
+impl RenderedFile<'_> {
     /// Re-renders the file after each change and notifies the program. Returns only with an error.
-    pub(super) async fn follow(&self, mut rosters: watch::Receiver<Option<Roster>>) -> CliError {
-        let mut again = AGAIN;
+    pub(super) async fn keep_updated(&self, mut rosters: watch::Receiver<Option<InstanceList>>) -> CliError {
+        let mut again = RETRY_DELAY;
         let mut is_due = false;
         loop {
-            if !self.change(&mut rosters, is_due.then_some(again)).await {
+            if !self.wait_for_debounced_change(&mut rosters, is_due.then_some(again)).await {
                 return CliError::other("nobody tells of changes any more");
             }
             let roster = rosters.borrow_and_update().clone().unwrap_or_default();
-            match self.fill(&roster) {
+            match self.write_if_changed(&roster) {
                 Ok(has_changed) => is_due |= has_changed,
-                Err(error) => note(&format!("discover: {}; {} stays as it is", error.message(), self.file.display())),
+                Err(error) => {
+                    print_note(&format!("discover: {}; {} stays as it is", error.message(), self.file.display()))
+                }
             }
             if is_due {
-                match self.notify().await {
-                    Ok(()) => (is_due, again) = (false, AGAIN),
+                match self.notify_program().await {
+                    Ok(()) => (is_due, again) = (false, RETRY_DELAY),
                     Err(error) => {
-                        note(&format!("discover: {}; trying again", error.message()));
-                        again = (again * 2).min(AGAIN_MAX);
+                        print_note(&format!("discover: {}; trying again", error.message()));
+                        again = (again * 2).min(RETRY_DELAY_MAX);
                     }
                 }
             }
@@ -58,7 +60,11 @@ impl Kept<'_> {
     }
 
     /// Waits until a burst of changes has settled, or until `due` elapses. Returns false if the channel is closed.
-    async fn change(&self, rosters: &mut watch::Receiver<Option<Roster>>, due: Option<Duration>) -> bool {
+    async fn wait_for_debounced_change(
+        &self,
+        rosters: &mut watch::Receiver<Option<InstanceList>>,
+        due: Option<Duration>,
+    ) -> bool {
         let first = match due {
             Some(due) => tokio::time::timeout(due, rosters.changed()).await,
             None => Ok(rosters.changed().await),
@@ -81,14 +87,14 @@ impl Kept<'_> {
     }
 
     /// Renders the file once, and notifies the program if it changed.
-    pub(super) async fn once(&self, roster: &Roster) -> Result<(), CliError> {
-        if self.fill(roster)? { self.notify().await } else { Ok(()) }
+    pub(super) async fn update_once(&self, roster: &InstanceList) -> Result<(), CliError> {
+        if self.write_if_changed(roster)? { self.notify_program().await } else { Ok(()) }
     }
 
     /// Renders the template into the file. Returns whether the file changed.
-    fn fill(&self, roster: &Roster) -> Result<bool, CliError> {
+    fn write_if_changed(&self, roster: &InstanceList) -> Result<bool, CliError> {
         for name in &self.args.services {
-            let count = roster.of(name).count();
+            let count = roster.addressable_instances(name).count();
             if count < self.args.at_least {
                 return Err(CliError::other(format!(
                     "{name} has {count} of at least {} instances",
@@ -96,16 +102,16 @@ impl Kept<'_> {
                 )));
             }
         }
-        let text = template::filled(self.template, &self.args.services, roster)?;
+        let text = template::render_file(self.template, &self.args.services, roster)?;
         // Replace the target of a symlink, not the link itself.
         let file = std::fs::canonicalize(self.file).unwrap_or_else(|_| PathBuf::from(self.file));
         if std::fs::read(&file).is_ok_and(|there| there == text.as_bytes()) {
             return Ok(false);
         }
         let former = std::fs::metadata(&file).ok();
-        let mut target = Target::create(&file)?;
-        target.bytes(text.as_bytes())?;
-        target.publish()?;
+        let mut target = AtomicFile::create(&file)?;
+        target.write_bytes(text.as_bytes())?;
+        target.commit()?;
         if let Some(former) = former {
             // Only root can restore another user's ownership, so a failure is ignored.
             std::os::unix::fs::chown(&file, Some(former.uid()), Some(former.gid())).ok();
@@ -113,7 +119,7 @@ impl Kept<'_> {
         Ok(true)
     }
 
-    async fn notify(&self) -> Result<(), CliError> {
+    async fn notify_program(&self) -> Result<(), CliError> {
         if let (Some(signal), Some(path)) = (self.args.signal, &self.args.pid_file) {
             let shown = path.display().to_string();
             let text = crate::env::read_small_text(path).map_err(|error| CliError::io(&shown, &error))?;
@@ -127,7 +133,7 @@ impl Kept<'_> {
         match command.status().await {
             Ok(status) if status.success() => Ok(()),
             Ok(status) => Err(CliError::other(format!("{} failed: {status}", program.display()))),
-            Err(error) => Err(CliError::not_started(program, &error)),
+            Err(error) => Err(CliError::from_spawn_error(program, &error)),
         }
     }
 }

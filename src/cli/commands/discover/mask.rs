@@ -2,7 +2,7 @@
 //!
 //! Invariant: masked metadata holds only plain words and private-use characters. It must not know templates.
 
-use crate::cli::instance::is_word;
+use crate::cli::instance::is_plain_word;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
@@ -19,8 +19,8 @@ impl Mask {
     pub(super) fn new<'a>(metadata: impl Iterator<Item = &'a Map<String, Value>>) -> Self {
         let mut special = BTreeSet::new();
         for meta in metadata {
-            map_object(meta, &mut |text| {
-                special.extend(text.chars().filter(|c| !is_word(c.encode_utf8(&mut [0; 4]))));
+            map_object_strings(meta, &mut |text| {
+                special.extend(text.chars().filter(|c| !is_plain_word(c.encode_utf8(&mut [0; 4]))));
                 String::new()
             });
         }
@@ -31,7 +31,7 @@ impl Mask {
         self.special.is_empty()
     }
 
-    pub(super) fn applies_to(&self, text: &str) -> bool {
+    pub(super) fn has_special_chars(&self, text: &str) -> bool {
         text.chars().any(|c| self.special.binary_search(&c).is_ok())
     }
 
@@ -40,30 +40,30 @@ impl Mask {
         text.chars().map(|c| self.special.binary_search(&c).map_or(c, |at| stand_in(at).unwrap_or(char::MAX))).collect()
     }
 
-    pub(super) fn remove(&self, text: &str) -> String {
+    pub(super) fn unmask(&self, text: &str) -> String {
         let original = |c: char| self.special.get(u32::from(c).checked_sub(FIRST_STAND_IN)? as usize).copied();
         text.chars().map(|c| original(c).unwrap_or(c)).collect()
     }
 
     pub(super) fn apply_to_meta(&self, meta: &Map<String, Value>) -> Map<String, Value> {
-        map_object(meta, &mut |text| self.apply(text))
+        map_object_strings(meta, &mut |text| self.apply(text))
     }
 
-    pub(super) fn remove_from_json(&self, value: &Value) -> Value {
-        map_texts(value, &mut |text| self.remove(text))
+    pub(super) fn unmask_json(&self, value: &Value) -> Value {
+        map_json_strings(value, &mut |text| self.unmask(text))
     }
 }
 
 /// Applies `change` to every string in `value`, including object keys.
-fn map_texts(value: &Value, change: &mut dyn FnMut(&str) -> String) -> Value {
+fn map_json_strings(value: &Value, change: &mut dyn FnMut(&str) -> String) -> Value {
     match value {
         Value::String(text) => change(text).into(),
-        Value::Array(items) => items.iter().map(|item| map_texts(item, change)).collect(),
-        Value::Object(members) => map_object(members, change).into(),
+        Value::Array(items) => items.iter().map(|item| map_json_strings(item, change)).collect(),
+        Value::Object(members) => map_object_strings(members, change).into(),
         other => other.clone(),
     }
 }
 
-fn map_object(members: &Map<String, Value>, change: &mut dyn FnMut(&str) -> String) -> Map<String, Value> {
-    members.iter().map(|(name, value)| (change(name), map_texts(value, change))).collect()
+fn map_object_strings(members: &Map<String, Value>, change: &mut dyn FnMut(&str) -> String) -> Map<String, Value> {
+    members.iter().map(|(name, value)| (change(name), map_json_strings(value, change))).collect()
 }

@@ -8,7 +8,7 @@
 //! string that the masked one printed too, because then the template wrote it or asked for it.
 
 use super::mask::Mask;
-use super::roster::Roster;
+use super::roster::InstanceList;
 use crate::cli::exit::CliError;
 use crate::cli::instance::Instance;
 use minijinja::syntax::SyntaxConfig;
@@ -20,21 +20,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Renders the template at `path`. The file is read on every call, so it can be edited at any time.
-pub(super) fn filled(path: &Path, names: &[String], roster: &Roster) -> Result<String, CliError> {
+pub(super) fn render_file(path: &Path, names: &[String], roster: &InstanceList) -> Result<String, CliError> {
     let name = path.display().to_string();
     let source = crate::env::read_small_text(path).map_err(|error| CliError::io(&name, &error))?;
-    render(&name, &source, names, roster).map_err(|error| CliError::other(told(&name, &error)))
+    render(&name, &source, names, roster).map_err(|error| CliError::other(format_template_error(&name, &error)))
 }
 
-fn told(name: &str, error: &Error) -> String {
+fn format_template_error(name: &str, error: &Error) -> String {
     let line = error.line().map(|line| format!(":{line}")).unwrap_or_default();
     let detail = error.detail().map_or_else(|| error.kind().to_string(), str::to_owned);
     format!("{name}{line}: {detail}")
 }
 
-fn render(name: &str, source: &str, names: &[String], roster: &Roster) -> Result<String, Error> {
+fn render(name: &str, source: &str, names: &[String], roster: &InstanceList) -> Result<String, Error> {
     // Include services without instances, or a template would fail when the last instance goes away.
-    let services: Services<'_> = names.iter().map(|name| (name.as_str(), roster.of(name).cloned().collect())).collect();
+    let services: Services<'_> =
+        names.iter().map(|name| (name.as_str(), roster.addressable_instances(name).cloned().collect())).collect();
     let mask = Mask::new(services.values().flatten().map(|instance| &instance.meta));
     let intended = if mask.is_empty() { BTreeSet::new() } else { render_masked(source, services.clone(), &mask)? };
     let mut environment = new_environment()?;
@@ -42,7 +43,7 @@ fn render(name: &str, source: &str, names: &[String], roster: &Roster) -> Result
     environment.set_formatter(move |out, state, value| {
         let text = value.to_string();
         let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
-        if !is_escaped && mask.applies_to(&text) && !intended.contains(&text) {
+        if !is_escaped && mask.has_special_chars(&text) && !intended.contains(&text) {
             let problem = format!(
                 "{text:?} is no plain word: write `| quote` behind it, `| tojson` for JSON, or `| safe` to have it as it is"
             );
@@ -90,17 +91,17 @@ fn render_masked(source: &str, mut services: Services<'_>, mask: &Mask) -> Resul
 fn add_unmasking_filters(environment: &mut Environment<'_>, mask: &Mask) {
     for (name, filter) in [("quote", quote as fn(String) -> Value), ("safe", filters::safe)] {
         let mask = mask.clone();
-        environment.add_filter(name, move |text: String| filter(mask.remove(&text)));
+        environment.add_filter(name, move |text: String| filter(mask.unmask(&text)));
     }
     for name in ["e", "escape"] {
         let mask = mask.clone();
         environment.add_filter(name, move |state: &mut State<'_, '_>, text: String| {
-            filters::escape(state, &mask.remove(&text).into())
+            filters::escape(state, &mask.unmask(&text).into())
         });
     }
     let (for_json, for_replace) = (mask.clone(), mask.clone());
     environment.add_filter("tojson", move |value: &Value, indent: Option<Value>, options: Kwargs| {
-        let unmasked = for_json.remove_from_json(&serde_json::to_value(value).unwrap_or_default());
+        let unmasked = for_json.unmask_json(&serde_json::to_value(value).unwrap_or_default());
         filters::tojson(&Value::from(Serde(unmasked)), indent, options)
     });
     environment.add_filter("replace", move |text: String, from: String, to: String| {
@@ -130,22 +131,22 @@ fn quote(text: String) -> Value {
 mod tests {
     use super::*;
 
-    fn filled(source: &str) -> Result<String, String> {
-        let mut roster = Roster::default();
+    fn render_with_test_instances(source: &str) -> Result<String, String> {
+        let mut roster = InstanceList::default();
         let mut add = |key: &str, value: &str| {
-            let instance = Instance::read(key.as_bytes(), value.as_bytes()).unwrap();
+            let instance = Instance::from_entry(key.as_bytes(), value.as_bytes()).unwrap();
             roster.instances.insert(key.as_bytes().to_vec(), instance);
         };
         add("services/web/1", r#"{"address":"h1:80","meta":{"zone":"a","note":"x; } \"y\"\n","list":["p q"]}}"#);
         add("services/web/2", r#"{"address":"http://h2","meta":{"zone":"b"}}"#);
         add("services/web/3", r#"{"meta":{"zone":"c"}}"#);
         let names = ["web", "api"].map(str::to_owned);
-        render("t.yaml.j2", source, &names, &roster).map_err(|error| told("t", &error))
+        render("t.yaml.j2", source, &names, &roster).map_err(|error| format_template_error("t", &error))
     }
 
     #[test]
-    fn text_of_others_is_printed_as_the_template_says() {
-        let first = |rest: &str| filled(&format!("{{{{ services.web[0].meta.{rest} }}}}"));
+    fn special_characters_need_an_escaping_filter() {
+        let first = |rest: &str| render_with_test_instances(&format!("{{{{ services.web[0].meta.{rest} }}}}"));
         assert_eq!(first("zone"), Ok("a".to_owned()));
         assert_eq!(first("note | quote"), Ok(r#""x; } \"y\"\n""#.to_owned()));
         assert_eq!(first("note | tojson"), Ok(r#""x; } \"y\"\n""#.to_owned()));
@@ -157,23 +158,23 @@ mod tests {
     }
 
     #[test]
-    fn services_are_lists_of_who_has_an_address() {
+    fn services_list_only_instances_with_an_address() {
         let ports = "{{ services.web | map(attribute='port') | join(', ') }}\n{{ services.api | length }}\n";
-        assert_eq!(filled(ports), Ok("80, 80\n0\n".to_owned()));
-        assert_eq!(filled("{% if services.web[0].meta.no %}x{% endif %}"), Ok(String::new()));
+        assert_eq!(render_with_test_instances(ports), Ok("80, 80\n0\n".to_owned()));
+        assert_eq!(render_with_test_instances("{% if services.web[0].meta.no %}x{% endif %}"), Ok(String::new()));
     }
 
     #[test]
-    fn errors_name_the_line_and_what_is_wrong_there() {
-        let error = filled("\n\n{{ services.wbe }}").unwrap_err();
+    fn template_errors_name_the_line_and_cause() {
+        let error = render_with_test_instances("\n\n{{ services.wbe }}").unwrap_err();
         assert!(error.starts_with("t:3: ") && error.contains("wbe"), "{error}");
-        let error = filled("\n{% fro i in services %}").unwrap_err();
+        let error = render_with_test_instances("\n{% fro i in services %}").unwrap_err();
         assert!(error.starts_with("t:2: ") && error.contains("fro"), "{error}");
     }
 
     #[test]
     fn no_expression_lets_special_characters_through() {
-        let with_meta = |rest: &str| filled(&format!("{{% set m = services.web[0].meta %}}{rest}"));
+        let with_meta = |rest: &str| render_with_test_instances(&format!("{{% set m = services.web[0].meta %}}{rest}"));
         for refused in [
             "{{ m.note | upper }}",
             "{{ 'a=' ~ m.note }}",

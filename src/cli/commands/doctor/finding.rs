@@ -38,21 +38,21 @@ impl Finding {
         Self { level, check, members: Vec::new(), problem, advice, command }
     }
 
-    pub(super) fn of<S: AsRef<str>>(self, members: impl IntoIterator<Item = S>) -> Self {
+    pub(super) fn with_members<S: AsRef<str>>(self, members: impl IntoIterator<Item = S>) -> Self {
         Self { members: members.into_iter().map(|name| name.as_ref().to_owned()).collect(), ..self }
     }
 
-    pub(super) fn advice(self, advice: impl Into<String>) -> Self {
+    pub(super) fn with_advice(self, advice: impl Into<String>) -> Self {
         Self { advice: advice.into(), ..self }
     }
 
-    pub(super) fn command(self, command: impl Into<String>) -> Self {
+    pub(super) fn with_command(self, command: impl Into<String>) -> Self {
         Self { command: command.into(), ..self }
     }
 }
 
 /// Joins names as `n1`, `n1 and n2`, or `n1, n2 and n3`.
-pub(super) fn and<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> String {
+pub(super) fn join_with_and<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> String {
     let names: Vec<String> = names.into_iter().map(|name| name.as_ref().to_owned()).collect();
     match names.split_last() {
         None => "nobody".to_owned(),

@@ -34,30 +34,30 @@ pub(in crate::cli::commands) struct Known {
 
 /// A member and its endpoint, or the reason why it cannot be queried.
 #[derive(Debug, Clone)]
-pub(in crate::cli::commands) struct Place {
+pub(in crate::cli::commands) struct MemberEndpoint {
     pub(in crate::cli::commands) member: Known,
     pub(in crate::cli::commands) endpoint: Result<Endpoint, String>,
 }
 
 /// All members of the cluster, and the named endpoints that did not respond or belong to another cluster.
 #[derive(Debug, Default)]
-pub(in crate::cli::commands) struct Found {
+pub(in crate::cli::commands) struct DiscoveredCluster {
     pub(in crate::cli::commands) view: View,
-    pub(in crate::cli::commands) places: Vec<Place>,
-    pub(in crate::cli::commands) silent: Vec<Silent>,
-    pub(super) strangers: Vec<Stranger>,
+    pub(in crate::cli::commands) member_endpoints: Vec<MemberEndpoint>,
+    pub(in crate::cli::commands) silent_endpoints: Vec<SilentEndpoint>,
+    pub(super) foreign_stores: Vec<ForeignStore>,
 }
 
 /// A named endpoint that does not answer.
 #[derive(Debug, Clone)]
-pub(in crate::cli::commands) struct Silent {
+pub(in crate::cli::commands) struct SilentEndpoint {
     pub(in crate::cli::commands) url: String,
-    pub(in crate::cli::commands) why: String,
+    pub(in crate::cli::commands) reason: String,
 }
 
 /// A store at a named endpoint that does not belong to the cluster.
 #[derive(Debug, Clone)]
-pub(super) struct Stranger {
+pub(super) struct ForeignStore {
     pub(super) url: String,
     pub(super) cluster_id: String,
     /// Whether it has the `wrong-cluster` alarm: a cluster has told it that it runs at a member's address.
@@ -76,20 +76,20 @@ struct Who {
 
 /// A named endpoint that answered.
 struct Responder<'a> {
-    who: Who,
+    identity: Who,
     endpoint: &'a Endpoint,
 }
 
 impl Who {
-    fn is_misplaced(&self) -> bool {
+    fn has_wrong_cluster_alarm(&self) -> bool {
         self.alarms.iter().any(|alarm| alarm == "wrong-cluster")
     }
 }
 
 /// Adds the hint `needs` if the error is a denial.
-pub(in crate::cli::commands) fn advised(error: CliError, needs: &str) -> CliError {
+pub(in crate::cli::commands) fn with_hint_if_denied(error: CliError, needs: &str) -> CliError {
     match &error {
-        CliError::Client(denied) if denied.kind() == Kind::Denied => error.advised(needs.to_owned()),
+        CliError::Client(denied) if denied.kind() == Kind::Denied => error.with_hint(needs.to_owned()),
         _ => error,
     }
 }
@@ -98,7 +98,7 @@ pub(in crate::cli::commands) fn advised(error: CliError, needs: &str) -> CliErro
 ///
 /// # Errors
 /// The user is denied access.
-pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, CliError> {
+pub(in crate::cli::commands) async fn discover_members(session: &Session) -> Result<DiscoveredCluster, CliError> {
     let status = Request::new(Method::Get, "/v1/status");
     let named = session.client.endpoints();
     let answers = join_all(named.iter().map(|endpoint| session.client.send_to(endpoint, &status))).await;
@@ -107,53 +107,54 @@ pub(in crate::cli::commands) async fn find(session: &Session) -> Result<Found, C
     for (endpoint, answer) in named.iter().zip(answers) {
         match answer.and_then(|answer| answer.json::<Who>()) {
             Ok(who)
-                if here
-                    .iter()
-                    .any(|Responder { who: known, .. }| known.id == who.id && known.cluster_id == who.cluster_id) => {}
-            Ok(who) => here.push(Responder { who, endpoint }),
+                if here.iter().any(|Responder { identity: known, .. }| {
+                    known.id == who.id && known.cluster_id == who.cluster_id
+                }) => {}
+            Ok(who) => here.push(Responder { identity: who, endpoint }),
             Err(error) if error.kind() == Kind::Denied => denials.push((endpoint, error)),
-            Err(error) => silent.push(Silent { url: endpoint.base().to_owned(), why: unless_denied(error)? }),
+            Err(error) => silent
+                .push(SilentEndpoint { url: endpoint.base_url().to_owned(), reason: describe_unless_denied(error)? }),
         }
     }
     // Prefer the leader's view: a partitioned member considers the others unreachable.
-    here.sort_by_key(|Responder { who, .. }| (!who.is_leader, who.leader.is_none()));
-    let mut view = choose_cluster(session, &here).await?;
+    here.sort_by_key(|Responder { identity: who, .. }| (!who.is_leader, who.leader.is_none()));
+    let mut view = choose_largest_cluster(session, &here).await?;
     for member in &mut view.members {
-        if let Some(url) = resolve_wildcard(&member.client_url, &member.peer_url) {
+        if let Some(url) = resolve_wildcard_host(&member.client_url, &member.peer_url) {
             member.client_url = url;
         }
     }
     // Another cluster at an unreachable member's address has different users. Any other denial comes from our cluster.
     let is_lost =
         |url: &str| view.members.iter().any(|member| member.client_url == url && member.state == "unreachable");
-    if let Some((_, denial)) = denials.into_iter().find(|(endpoint, _)| !is_lost(endpoint.base())) {
+    if let Some((_, denial)) = denials.into_iter().find(|(endpoint, _)| !is_lost(endpoint.base_url())) {
         return Err(denial.into());
     }
     let strangers = here
-        .extract_if(.., |Responder { who, .. }| who.cluster_id != view.id)
-        .filter(|Responder { who, .. }| who.is_misplaced() || !view.members.is_empty())
-        .map(|Responder { who, endpoint }| Stranger {
-            url: endpoint.base().to_owned(),
-            is_misplaced: who.is_misplaced(),
+        .extract_if(.., |Responder { identity: who, .. }| who.cluster_id != view.id)
+        .filter(|Responder { identity: who, .. }| who.has_wrong_cluster_alarm() || !view.members.is_empty())
+        .map(|Responder { identity: who, endpoint }| ForeignStore {
+            url: endpoint.base_url().to_owned(),
+            is_misplaced: who.has_wrong_cluster_alarm(),
             cluster_id: who.cluster_id,
         })
         .collect();
     view.members.sort_by(|a, b| a.name.cmp(&b.name));
     let place = |member: &Known| {
-        let named = here.iter().find(|one| one.who.id == member.id).map(|one| Ok(one.endpoint.clone()));
-        Place {
+        let named = here.iter().find(|one| one.identity.id == member.id).map(|one| Ok(one.endpoint.clone()));
+        MemberEndpoint {
             endpoint: named.unwrap_or_else(|| advertised_endpoint(session, member, &silent)),
             member: member.clone(),
         }
     };
     let places = view.members.iter().map(place).collect();
     silent.retain(|silent| !view.members.iter().any(|member| member.client_url == silent.url));
-    Ok(Found { view, places, silent, strangers })
+    Ok(DiscoveredCluster { view, member_endpoints: places, silent_endpoints: silent, foreign_stores: strangers })
 }
 
 /// Replaces a wildcard host in the client URL with the peer host. Without `advertise-client`, a member that listens on
 /// all addresses advertises `0.0.0.0`.
-pub(super) fn resolve_wildcard(client_url: &str, peer_url: &str) -> Option<String> {
+pub(super) fn resolve_wildcard_host(client_url: &str, peer_url: &str) -> Option<String> {
     let (scheme, address) = client_url.split_once("://")?;
     let address = address.parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified())?;
     let (host, _) = peer_url.split_once("://")?.1.rsplit_once(':')?;
@@ -162,14 +163,14 @@ pub(super) fn resolve_wildcard(client_url: &str, peer_url: &str) -> Option<Strin
 
 /// Returns the view of the largest cluster among those that answered, or an empty view. A member that lost its disk
 /// may have founded a cluster of one, where it leads and sees nothing wrong.
-async fn choose_cluster(session: &Session, answers: &[Responder<'_>]) -> Result<View, CliError> {
+async fn choose_largest_cluster(session: &Session, answers: &[Responder<'_>]) -> Result<View, CliError> {
     let mut largest = View::default();
-    for Responder { who, endpoint } in answers {
+    for Responder { identity: who, endpoint } in answers {
         if who.cluster_id == largest.id {
             continue;
         }
-        let Some(view) = view(session, std::iter::once(*endpoint)).await? else { continue };
-        let is_stray = who.is_misplaced() && view.members.len() == 1;
+        let Some(view) = fetch_cluster_view(session, std::iter::once(*endpoint)).await? else { continue };
+        let is_stray = who.has_wrong_cluster_alarm() && view.members.len() == 1;
         if !is_stray && view.members.len() > largest.members.len() {
             largest = view;
         }
@@ -178,7 +179,7 @@ async fn choose_cluster(session: &Session, answers: &[Responder<'_>]) -> Result<
 }
 
 /// Returns the cluster view of the first endpoint that responds.
-pub(in crate::cli::commands) async fn view(
+pub(in crate::cli::commands) async fn fetch_cluster_view(
     session: &Session,
     endpoints: impl Iterator<Item = &Endpoint>,
 ) -> Result<Option<View>, CliError> {
@@ -186,7 +187,7 @@ pub(in crate::cli::commands) async fn view(
         let answer = session.client.send_to(endpoint, &Request::new(Method::Get, "/v1/cluster")).await;
         match answer.and_then(|answer: Answer| answer.json()) {
             Ok(view) => return Ok(Some(view)),
-            Err(error) => drop(unless_denied(error)?),
+            Err(error) => drop(describe_unless_denied(error)?),
         }
     }
     Ok(None)
@@ -196,7 +197,7 @@ pub(in crate::cli::commands) async fn view(
 ///
 /// # Errors
 /// The request was denied. A user denied by one member is denied by all.
-pub(in crate::cli::commands) fn unless_denied(error: Error) -> Result<String, CliError> {
+pub(in crate::cli::commands) fn describe_unless_denied(error: Error) -> Result<String, CliError> {
     match (&error, error.kind()) {
         (_, Kind::Denied) => Err(error.into()),
         (Error::Unreachable { message, .. } | Error::Insecure { message, .. } | Error::NoAnswer { message, .. }, _) => {
@@ -206,15 +207,15 @@ pub(in crate::cli::commands) fn unless_denied(error: Error) -> Result<String, Cl
     }
 }
 
-fn advertised_endpoint(session: &Session, member: &Known, silent: &[Silent]) -> Result<Endpoint, String> {
+fn advertised_endpoint(session: &Session, member: &Known, silent: &[SilentEndpoint]) -> Result<Endpoint, String> {
     let url = member.client_url.as_str();
-    if let Some(Silent { why, .. }) = silent.iter().find(|silent| silent.url == url) {
+    if let Some(SilentEndpoint { reason: why, .. }) = silent.iter().find(|silent| silent.url == url) {
         return Err(why.clone());
     }
     if url.is_empty() {
         return Err("it does not say where clients find it".to_owned());
     }
-    let is_secret = !session.client.credentials().is_nobody();
+    let is_secret = !session.client.credentials().is_anonymous();
     if is_secret && url.starts_with("http://") && session.client.endpoints().iter().any(|named| named.tls().is_some()) {
         return Err("it is said to speak no TLS, and would be shown who asks".to_owned());
     }

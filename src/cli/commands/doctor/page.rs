@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 /// Sample values, keyed by name and labels exactly as they appear in the text.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Page(BTreeMap<String, f64>);
+pub(super) struct Metrics(BTreeMap<String, f64>);
 
-impl Page {
+impl Metrics {
     pub(super) fn parse(text: &str) -> Self {
         let samples = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
         Self(samples.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect())
@@ -24,13 +24,13 @@ impl Page {
     }
 
     /// Returns the number of observations in a histogram.
-    pub(super) fn count(&self, histogram: &str) -> f64 {
+    pub(super) fn histogram_count(&self, histogram: &str) -> f64 {
         self.value(&format!("{histogram}_count"))
     }
 
     /// Returns the number of observations above `bound`, which must be one of the histogram's bucket bounds.
     pub(super) fn count_above(&self, histogram: &str, bound: &str) -> f64 {
-        self.count(histogram) - self.value(&format!("{histogram}_bucket{{le=\"{bound}\"}}"))
+        self.histogram_count(histogram) - self.value(&format!("{histogram}_bucket{{le=\"{bound}\"}}"))
     }
 }
 
@@ -40,12 +40,12 @@ mod tests {
 
     #[test]
     fn samples_are_found_by_name_and_labels() {
-        let page = Page::parse(
+        let page = Metrics::parse(
             "# HELP a Said.\na_total{x=\"1\",y=\"2\"} 3\na_total{x=\"1\",y=\"3\"} 4\na_total{x=\"2\",y=\"2\"} 5\nb 0.5\n\
              h_bucket{le=\"0.1\"} 7\nh_count 9\n",
         );
         assert_eq!((page.value("b"), page.value("c")), (0.5, 0.0));
         assert_eq!((page.sum("a_total", &["x=\"1\""]), page.sum("a_total", &["x=\"1\"", "y=\"2\""])), (7.0, 3.0));
-        assert_eq!((page.count("h"), page.count_above("h", "0.1")), (9.0, 2.0));
+        assert_eq!((page.histogram_count("h"), page.count_above("h", "0.1")), (9.0, 2.0));
     }
 }

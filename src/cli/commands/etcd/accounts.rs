@@ -7,8 +7,8 @@
 
 use super::clusters::Clusters;
 use crate::cli::exit::CliError;
-use crate::cli::output::Out;
-use crate::cli::session::note;
+use crate::cli::output::Printer;
+use crate::cli::session::print_note;
 use crate::client::etcd::pb::authpb::Permission;
 use crate::client::etcd::{Etcd, EtcdError, Login};
 use crate::env::Entropy as _;
@@ -20,15 +20,15 @@ use std::collections::{BTreeMap, BTreeSet};
 const ROOT: &str = "root";
 
 #[derive(Debug, Default)]
-pub(super) struct Accounts {
+pub(super) struct AccountCopier {
     /// The users that this import created in the target. `roles` is the same for roles.
-    users: BTreeSet<String>,
-    roles: BTreeSet<String>,
+    created_users: BTreeSet<String>,
+    created_roles: BTreeSet<String>,
     /// Whether users and roles are skipped (`--without-users`).
-    without: bool,
+    is_skipped: bool,
     /// The import's login on the source.
     login: Login,
-    pub(super) told: Told,
+    pub(super) report: Told,
 }
 
 /// The outcome for each user and role.
@@ -65,7 +65,7 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    fn text(self, name: &str) -> String {
+    fn describe(self, name: &str) -> String {
         match self {
             Self::Copied => "copied".to_owned(),
             Self::NeedsPassword => format!("needs a password: etcdctl user passwd {name}"),
@@ -75,11 +75,11 @@ impl Outcome {
     }
 }
 
-impl Accounts {
+impl AccountCopier {
     /// The login's password counts as known only if the source accepted it.
     pub(super) fn new(without: bool, login: Login, logged_in: bool) -> Self {
         let login = if logged_in { login } else { Login::Nobody };
-        Self { without, login, ..Self::default() }
+        Self { is_skipped: without, login, ..Self::default() }
     }
 
     fn known_password(&self, user: &str) -> Option<String> {
@@ -90,15 +90,15 @@ impl Accounts {
     }
 
     /// Prints a table of all users and roles, and how many users need a password.
-    pub(super) fn tell(self, out: &mut Out) -> Result<(), CliError> {
-        let unset = self.told.needing_passwords();
-        let rows = self.told.rows();
+    pub(super) fn print_report(self, out: &mut Printer) -> Result<(), CliError> {
+        let unset = self.report.count_needing_password();
+        let rows = self.report.into_table_rows();
         if rows.is_empty() {
             return Ok(());
         }
-        out.table(&["WHAT", "NAME", "HAS", "OUTCOME"], rows)?;
+        out.print_table(&["WHAT", "NAME", "HAS", "OUTCOME"], rows)?;
         if unset > 0 {
-            note(&format!(
+            print_note(&format!(
                 "{unset} users have a password that nobody knows: set them, root's before authentication is turned on"
             ));
         }
@@ -107,17 +107,17 @@ impl Accounts {
 }
 
 impl Told {
-    fn needing_passwords(&self) -> usize {
+    fn count_needing_password(&self) -> usize {
         self.users.iter().filter(|user| user.outcome == Outcome::NeedsPassword).count()
     }
 
-    fn rows(self) -> Vec<Vec<String>> {
+    fn into_table_rows(self) -> Vec<Vec<String>> {
         let users = self.users.into_iter().map(|user| {
-            let outcome = user.outcome.text(&user.name);
+            let outcome = user.outcome.describe(&user.name);
             vec!["user".to_owned(), user.name, user.roles.join(","), outcome]
         });
         let roles = self.roles.into_iter().map(|role| {
-            let outcome = role.outcome.text(&role.name);
+            let outcome = role.outcome.describe(&role.name);
             vec!["role".to_owned(), role.name, format!("{} permissions", role.permissions), outcome]
         });
         users.chain(roles).collect()
@@ -132,26 +132,28 @@ fn index_by_range(permissions: Vec<Permission>) -> Permissions {
 }
 
 /// Returns a random 256-bit password that is never shown.
-fn unknown() -> String {
+fn random_password() -> String {
     (0..4).map(|_| format!("{:016x}", SystemEntropy.next_u64())).collect()
 }
 
-impl Accounts {
+impl AccountCopier {
     /// Copies users and roles to the target. A later call applies what has changed in the source since.
-    pub(super) async fn copy(&mut self, clusters: &mut Clusters) -> Result<(), CliError> {
-        if self.without {
+    pub(super) async fn copy_users_and_roles(&mut self, clusters: &mut Clusters) -> Result<(), CliError> {
+        if self.is_skipped {
             return Ok(());
         }
-        let (users, roles) =
-            match (clusters.source.retry(Etcd::users).await?, clusters.source.retry(Etcd::roles).await?) {
-                (Ok(users), Ok(roles)) => (users, roles),
-                (Err(EtcdError::Denied { .. }), _) | (_, Err(EtcdError::Denied { .. })) => {
-                    note("users and roles are not copied: reading them there takes the role root");
-                    self.told = Told::default();
-                    return Ok(());
-                }
-                (Err(error), _) | (_, Err(error)) => return Err(clusters.source.explain(error)),
-            };
+        let (users, roles) = match (
+            clusters.source.call_with_retry(Etcd::users).await?,
+            clusters.source.call_with_retry(Etcd::roles).await?,
+        ) {
+            (Ok(users), Ok(roles)) => (users, roles),
+            (Err(EtcdError::Denied { .. }), _) | (_, Err(EtcdError::Denied { .. })) => {
+                print_note("users and roles are not copied: reading them there takes the role root");
+                self.report = Told::default();
+                return Ok(());
+            }
+            (Err(error), _) | (_, Err(error)) => return Err(clusters.source.convert_error(error)),
+        };
         let mut told = Told::default();
         for name in &roles {
             if let Some(role) = self.copy_role(clusters, name).await? {
@@ -163,65 +165,67 @@ impl Accounts {
                 told.users.push(user);
             }
         }
-        for gone in self.users.clone().iter().filter(|name| !users.contains(name)) {
-            clusters.target.call(async |etcd| etcd.delete_user(gone).await).await?;
-            self.users.remove(gone);
+        for gone in self.created_users.clone().iter().filter(|name| !users.contains(name)) {
+            clusters.target.call_or_fail(async |etcd| etcd.delete_user(gone).await).await?;
+            self.created_users.remove(gone);
         }
-        for gone in self.roles.clone().iter().filter(|name| !roles.contains(name)) {
-            clusters.target.call(async |etcd| etcd.delete_role(gone).await).await?;
-            self.roles.remove(gone);
+        for gone in self.created_roles.clone().iter().filter(|name| !roles.contains(name)) {
+            clusters.target.call_or_fail(async |etcd| etcd.delete_role(gone).await).await?;
+            self.created_roles.remove(gone);
         }
-        self.told = told;
+        self.report = told;
         Ok(())
     }
 
     async fn copy_role(&mut self, clusters: &mut Clusters, name: &str) -> Result<Option<RoleTold>, CliError> {
-        let Some(wanted) = clusters.source.call(async |etcd| etcd.permissions(name).await).await? else {
+        let Some(wanted) = clusters.source.call_or_fail(async |etcd| etcd.role_permissions(name).await).await? else {
             return Ok(None);
         };
-        if clusters.target.call(async |etcd| etcd.add_role(name).await).await? {
-            self.roles.insert(name.to_owned());
+        if clusters.target.call_or_fail(async |etcd| etcd.add_role(name).await).await? {
+            self.created_roles.insert(name.to_owned());
         }
         // `root` may do everything, whatever is granted to it.
         let wanted = if name == ROOT { Permissions::new() } else { index_by_range(wanted) };
         let had = if name == ROOT {
             Vec::new()
         } else {
-            clusters.target.call(async |etcd| etcd.permissions(name).await).await?.unwrap_or_default()
+            clusters.target.call_or_fail(async |etcd| etcd.role_permissions(name).await).await?.unwrap_or_default()
         };
         let had = index_by_range(had);
         let told = |outcome| Ok(Some(RoleTold { name: name.to_owned(), permissions: wanted.len(), outcome }));
-        if !self.roles.contains(name) {
+        if !self.created_roles.contains(name) {
             return told(if had == wanted { Outcome::Kept } else { Outcome::Differs });
         }
         for (_, gone) in had.iter().filter(|(range, _)| !wanted.contains_key(*range)) {
-            clusters.target.call(async |etcd| etcd.forbid(name, gone.clone()).await).await?;
+            clusters.target.call_or_fail(async |etcd| etcd.revoke_permission(name, gone.clone()).await).await?;
         }
         for (_, given) in wanted.iter().filter(|(range, permission)| had.get(*range) != Some(*permission)) {
-            clusters.target.call(async |etcd| etcd.permit(name, given.clone()).await).await?;
+            clusters.target.call_or_fail(async |etcd| etcd.grant_permission(name, given.clone()).await).await?;
         }
         told(Outcome::Copied)
     }
 
     async fn copy_user(&mut self, clusters: &mut Clusters, name: &str) -> Result<Option<UserTold>, CliError> {
-        let Some(wanted) = clusters.source.call(async |etcd| etcd.roles_of(name).await).await? else { return Ok(None) };
+        let Some(wanted) = clusters.source.call_or_fail(async |etcd| etcd.user_roles(name).await).await? else {
+            return Ok(None);
+        };
         let password = self.known_password(name);
         let outcome = if password.is_some() { Outcome::Copied } else { Outcome::NeedsPassword };
-        let password = password.unwrap_or_else(unknown);
-        if clusters.target.call(async |etcd| etcd.add_user(name, password.clone()).await).await? {
-            self.users.insert(name.to_owned());
+        let password = password.unwrap_or_else(random_password);
+        if clusters.target.call_or_fail(async |etcd| etcd.add_user(name, password.clone()).await).await? {
+            self.created_users.insert(name.to_owned());
         }
-        let had = clusters.target.call(async |etcd| etcd.roles_of(name).await).await?.unwrap_or_default();
+        let had = clusters.target.call_or_fail(async |etcd| etcd.user_roles(name).await).await?.unwrap_or_default();
         let told = |outcome, roles| Ok(Some(UserTold { name: name.to_owned(), roles, outcome }));
-        if !self.users.contains(name) {
+        if !self.created_users.contains(name) {
             let same = had.iter().collect::<BTreeSet<_>>() == wanted.iter().collect::<BTreeSet<_>>();
             return told(if same { Outcome::Kept } else { Outcome::Differs }, had);
         }
         for gone in had.iter().filter(|role| !wanted.contains(role)) {
-            clusters.target.call(async |etcd| etcd.take_role(name, gone).await).await?;
+            clusters.target.call_or_fail(async |etcd| etcd.revoke_role(name, gone).await).await?;
         }
         for given in wanted.iter().filter(|role| !had.contains(role)) {
-            clusters.target.call(async |etcd| etcd.give_role(name, given).await).await?;
+            clusters.target.call_or_fail(async |etcd| etcd.grant_role(name, given).await).await?;
         }
         told(outcome, wanted)
     }

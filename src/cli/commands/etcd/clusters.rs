@@ -2,24 +2,24 @@
 
 use crate::cli::exit::{self, CliError};
 use crate::client::Endpoint;
-use crate::client::etcd::{About, Etcd, EtcdError, Login};
+use crate::client::etcd::{Etcd, EtcdError, Login, ServerInfo};
 use crate::env::{Clock as _, SystemClock};
 use std::time::Duration;
 
 /// How long a call to a cluster that does not answer is retried.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE_FIRST: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The reason why a pass stopped.
 #[derive(Debug)]
-pub(super) enum Halt {
+pub(super) enum PassError {
     /// Another pass can recover from this.
-    Again(String),
+    Recoverable(String),
     Failed(CliError),
 }
 
-impl From<CliError> for Halt {
+impl From<CliError> for PassError {
     fn from(error: CliError) -> Self {
         Self::Failed(error)
     }
@@ -35,7 +35,7 @@ pub(super) struct Clusters {
 #[derive(Debug)]
 pub(super) struct Cluster {
     pub(super) etcd: Etcd,
-    pub(super) about: About,
+    pub(super) about: ServerInfo,
     /// The hint for a user who may have given the wrong address.
     address_hint: &'static str,
 }
@@ -51,30 +51,33 @@ impl Cluster {
     }
 
     /// Retries a call for a minute, on each endpoint in turn. The outer error means that the cluster stayed unavailable.
-    pub(super) async fn retry<T>(
+    pub(super) async fn call_with_retry<T>(
         &mut self,
         call: impl AsyncFn(&Etcd) -> Result<T, EtcdError>,
     ) -> Result<Result<T, EtcdError>, CliError> {
         let (clock, mut pause) = (SystemClock::new(), PAUSE_FIRST);
-        let deadline = clock.monotonic() + PATIENCE;
+        let deadline = clock.monotonic() + RETRY_TIMEOUT;
         loop {
             match call(&self.etcd).await {
-                Err(error) if error.may_pass() && clock.monotonic() < deadline => {}
-                Err(error @ EtcdError::Unavailable { .. }) => return Err(self.explain(error)),
+                Err(error) if error.is_retryable() && clock.monotonic() < deadline => {}
+                Err(error @ EtcdError::Unavailable { .. }) => return Err(self.convert_error(error)),
                 answer => return Ok(answer),
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(PAUSE_MAX);
-            self.etcd.look_elsewhere().await;
+            self.etcd.fail_over().await;
         }
     }
 
-    /// Like `retry`, for a caller that handles no error itself.
-    pub(super) async fn call<T>(&mut self, call: impl AsyncFn(&Etcd) -> Result<T, EtcdError>) -> Result<T, CliError> {
-        self.retry(call).await?.map_err(|error| self.explain(error))
+    /// Like `call_with_retry`, for a caller that handles no error itself.
+    pub(super) async fn call_or_fail<T>(
+        &mut self,
+        call: impl AsyncFn(&Etcd) -> Result<T, EtcdError>,
+    ) -> Result<T, CliError> {
+        self.call_with_retry(call).await?.map_err(|error| self.convert_error(error))
     }
 
-    pub(super) fn explain(&self, error: EtcdError) -> CliError {
+    pub(super) fn convert_error(&self, error: EtcdError) -> CliError {
         to_cli_error(error, self.address_hint)
     }
 }

@@ -1,12 +1,12 @@
 //! Copies every key at one revision, page by page, and batches the writes for both the copy and the changes that
 //! follow.
 
-use super::accounts::Accounts;
-use super::clusters::{Clusters, Halt};
-use super::leases::Leases;
+use super::accounts::AccountCopier;
+use super::clusters::{Clusters, PassError};
+use super::leases::LeaseMirror;
 use crate::cli::exit::CliError;
 use crate::cli::progress::Progress;
-use crate::cli::session::note;
+use crate::cli::session::print_note;
 use crate::client::etcd::{Etcd, EtcdError, Write};
 use crate::model::key::REVISION_KEY;
 use crate::node::restore::REVISION_BUMP;
@@ -29,23 +29,23 @@ const RAISE_PAUSE: Duration = Duration::from_millis(500);
 
 /// The state of one import.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct EtcdImport {
     pub(super) clusters: Clusters,
-    pub(super) leases: Leases,
-    pub(super) accounts: Accounts,
+    pub(super) leases: LeaseMirror,
+    pub(super) accounts: AccountCopier,
     pub(super) until_synced: bool,
     /// Whether the target may have keys that the source lacks, which must then be deleted.
-    pub(super) sweep: bool,
-    pub(super) copied: u64,
-    pub(super) changes: u64,
+    pub(super) should_delete_extra_keys: bool,
+    pub(super) keys_copied: u64,
+    pub(super) changes_applied: u64,
 }
 
-impl Run {
+impl EtcdImport {
     /// Raises the target's revision far above the source's, because clients that move over still hold the source's
     /// revisions.
-    async fn raise_revision(&mut self) -> Result<(), Halt> {
-        let (_, there) = self.clusters.source.call(Etcd::count).await?;
-        let (_, here) = self.clusters.target.call(Etcd::count).await?;
+    async fn raise_target_revision(&mut self) -> Result<(), PassError> {
+        let (_, there) = self.clusters.source.call_or_fail(Etcd::count_keys).await?;
+        let (_, here) = self.clusters.target.call_or_fail(Etcd::count_keys).await?;
         let wanted = there.saturating_add(REVISION_BUMP);
         // An earlier pass or import has already raised it enough.
         if here > wanted - REVISION_BUMP / 2 {
@@ -54,20 +54,21 @@ impl Run {
         let mut why = "not all members run 0.3 or later".to_owned();
         for _ in 0..RAISE_TRIES_MAX {
             let put = || vec![Write::Put { key: REVISION_KEY.into(), value: wanted.to_string().into(), lease: 0 }];
-            let reached = match self.clusters.target.retry(async |etcd| etcd.write(put()).await).await? {
-                Ok(reached) => reached,
-                Err(error) => {
-                    why = error.to_string();
-                    break;
-                }
-            };
-            self.write(vec![Write::Delete { key: REVISION_KEY.into() }]).await?;
+            let reached =
+                match self.clusters.target.call_with_retry(async |etcd| etcd.write_in_txn(put()).await).await? {
+                    Ok(reached) => reached,
+                    Err(error) => {
+                        why = error.to_string();
+                        break;
+                    }
+                };
+            self.write_batch(vec![Write::Delete { key: REVISION_KEY.into() }]).await?;
             if reached >= wanted {
                 return Ok(());
             }
             tokio::time::sleep(RAISE_PAUSE).await;
         }
-        note(&format!(
+        print_note(&format!(
             "warning: the revision could not be raised above etcd's ({why}). After the cut-over, restart every client \
              that watches, or it will miss changes"
         ));
@@ -75,33 +76,34 @@ impl Run {
     }
 
     /// Copies everything, starting with users and roles. Returns the source revision that was copied.
-    pub(super) async fn copy(&mut self) -> Result<i64, Halt> {
-        self.accounts.copy(&mut self.clusters).await?;
-        self.raise_revision().await?;
+    pub(super) async fn copy_all(&mut self) -> Result<i64, PassError> {
+        self.accounts.copy_users_and_roles(&mut self.clusters).await?;
+        self.raise_target_revision().await?;
         self.leases.copy_all(&mut self.clusters).await?;
         let (mut start, mut revision, mut limit) = (Bytes::from_static(b"\0"), 0, PAGE_KEYS_FIRST);
         let mut progress: Option<Progress> = None;
         loop {
-            let read = async |etcd: &Etcd| etcd.page((start.clone(), None), revision, limit, false).await;
-            let page = self.clusters.source.retry(read).await?.map_err(|error| self.read_failed(error))?;
+            let read = async |etcd: &Etcd| etcd.read_page((start.clone(), None), revision, limit, false).await;
+            let page =
+                self.clusters.source.call_with_retry(read).await?.map_err(|error| self.classify_read_error(error))?;
             if revision == 0 {
                 revision = page.revision;
             }
-            let bar = progress.get_or_insert_with(|| Progress::of("copying", "keys", page.count));
-            let end = page.kvs.last().filter(|_| page.more).map(|kv| behind(&kv.key));
+            let bar = progress.get_or_insert_with(|| Progress::for_items("copying", "keys", page.count));
+            let end = page.kvs.last().filter(|_| page.more).map(|kv| successor_key(&kv.key));
             let bytes: usize = page.kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
-            if self.sweep {
-                self.sweep_between(start.clone(), end.clone(), page.kvs.iter().map(|kv| kv.key.clone())).await?;
+            if self.should_delete_extra_keys {
+                self.delete_extra_keys(start.clone(), end.clone(), page.kvs.iter().map(|kv| kv.key.clone())).await?;
             }
             let count = page.kvs.len();
             let mut writes = Vec::with_capacity(count.min(TXN_WRITES_MAX));
             for kv in page.kvs {
                 let put = Write::Put { key: kv.key, value: kv.value, lease: kv.lease };
-                self.gather(&mut writes, put).await?;
+                self.add_to_batch(&mut writes, put).await?;
             }
-            self.write(writes).await?;
-            self.copied += u64::try_from(count).unwrap_or_default();
-            bar.add(count);
+            self.write_batch(writes).await?;
+            self.keys_copied += u64::try_from(count).unwrap_or_default();
+            bar.advance(count);
             self.leases.renew_due(&mut self.clusters).await?;
             let Some(end) = end else { return Ok(revision) };
             start = end;
@@ -109,48 +111,50 @@ impl Run {
         }
     }
 
-    pub(super) fn read_failed(&self, error: EtcdError) -> Halt {
+    pub(super) fn classify_read_error(&self, error: EtcdError) -> PassError {
         match error {
-            EtcdError::Compacted { .. } => Halt::Again("the etcd has compacted what was to be read next".to_owned()),
-            error => self.clusters.source.explain(error).into(),
+            EtcdError::Compacted { .. } => {
+                PassError::Recoverable("the etcd has compacted what was to be read next".to_owned())
+            }
+            error => self.clusters.source.convert_error(error).into(),
         }
     }
 
     /// Deletes the target's keys in this range that are not among the source's keys, `there`.
-    async fn sweep_between(
+    async fn delete_extra_keys(
         &mut self,
         mut start: Bytes,
         end: Option<Bytes>,
         there: impl Iterator<Item = Bytes>,
-    ) -> Result<(), Halt> {
+    ) -> Result<(), PassError> {
         let there: BTreeSet<Bytes> = there.collect();
         loop {
-            let read = async |etcd: &Etcd| etcd.page((start.clone(), end.clone()), 0, 1_000, true).await;
-            let page = self.clusters.target.call(read).await?;
-            let next = page.kvs.last().filter(|_| page.more).map(|kv| behind(&kv.key));
+            let read = async |etcd: &Etcd| etcd.read_page((start.clone(), end.clone()), 0, 1_000, true).await;
+            let page = self.clusters.target.call_or_fail(read).await?;
+            let next = page.kvs.last().filter(|_| page.more).map(|kv| successor_key(&kv.key));
             let mut writes = Vec::new();
             for kv in page.kvs.into_iter().filter(|kv| !there.contains(&kv.key)) {
-                self.gather(&mut writes, Write::Delete { key: kv.key }).await?;
+                self.add_to_batch(&mut writes, Write::Delete { key: kv.key }).await?;
             }
-            self.write(writes).await?;
+            self.write_batch(writes).await?;
             let Some(next) = next else { return Ok(()) };
             start = next;
         }
     }
 
     /// Adds a write to the batch. Flushes the batch first if it is full or already has that key.
-    pub(super) async fn gather(&mut self, writes: &mut Vec<Write>, write: Write) -> Result<(), Halt> {
-        let bytes: usize = writes.iter().map(Write::bytes).sum();
+    pub(super) async fn add_to_batch(&mut self, writes: &mut Vec<Write>, write: Write) -> Result<(), PassError> {
+        let bytes: usize = writes.iter().map(Write::size_bytes).sum();
         let again = writes.iter().any(|known| known.key() == write.key());
-        if again || writes.len() >= TXN_WRITES_MAX || bytes + write.bytes() > TXN_BYTES_MAX {
-            self.write(std::mem::take(writes)).await?;
+        if again || writes.len() >= TXN_WRITES_MAX || bytes + write.size_bytes() > TXN_BYTES_MAX {
+            self.write_batch(std::mem::take(writes)).await?;
         }
         writes.push(write);
         Ok(())
     }
 
     /// Writes a batch to the target, after copying the leases that its keys are attached to.
-    pub(super) async fn write(&mut self, mut writes: Vec<Write>) -> Result<(), Halt> {
+    pub(super) async fn write_batch(&mut self, mut writes: Vec<Write>) -> Result<(), PassError> {
         if writes.is_empty() {
             return Ok(());
         }
@@ -158,37 +162,44 @@ impl Run {
             for write in &mut writes {
                 if let Write::Put { lease, .. } = write
                     && *lease != 0
-                    && !self.leases.copy(&mut self.clusters, *lease).await?
+                    && !self.leases.ensure_copied(&mut self.clusters, *lease).await?
                 {
                     // The lease is gone in the source, so the key's deletion is among the changes still to come.
                     *lease = 0;
                 }
             }
-            let sent = self.clusters.target.retry(async |etcd| etcd.write(writes.clone()).await).await?;
+            let sent =
+                self.clusters.target.call_with_retry(async |etcd| etcd.write_in_txn(writes.clone()).await).await?;
             match sent {
                 Ok(_) => return Ok(()),
-                Err(EtcdError::LeaseNotFound { .. }) => self.leases.copy_again(&mut self.clusters, &writes).await?,
+                Err(EtcdError::LeaseNotFound { .. }) => {
+                    self.leases.recover_missing_leases(&mut self.clusters, &writes).await?
+                }
                 Err(EtcdError::Refused { endpoint, message }) => {
-                    let largest = writes.iter().max_by_key(|write| write.bytes());
+                    let largest = writes.iter().max_by_key(|write| write.size_bytes());
                     let of = largest.map(|write| {
-                        format!(" (the largest of these keys, with {} bytes: {})", write.bytes(), shown(write.key()))
+                        format!(
+                            " (the largest of these keys, with {} bytes: {})",
+                            write.size_bytes(),
+                            escape_key(write.key())
+                        )
                     });
                     let message = format!("{message}{}", of.unwrap_or_default());
-                    return Err(self.clusters.target.explain(EtcdError::Refused { endpoint, message }).into());
+                    return Err(self.clusters.target.convert_error(EtcdError::Refused { endpoint, message }).into());
                 }
-                Err(error) => return Err(self.clusters.target.explain(error).into()),
+                Err(error) => return Err(self.clusters.target.convert_error(error).into()),
             }
         }
         Err(CliError::other("leases end faster than they can be copied").into())
     }
 }
 
-fn shown(key: &[u8]) -> String {
+fn escape_key(key: &[u8]) -> String {
     key.escape_ascii().to_string()
 }
 
 /// Returns the smallest key that sorts after this one.
-fn behind(key: &[u8]) -> Bytes {
+fn successor_key(key: &[u8]) -> Bytes {
     let mut next = key.to_vec();
     next.push(0);
     next.into()

@@ -4,108 +4,114 @@
 //! owner renews it in the source and the import renews it in the target. After that, the owner has one full TTL to move
 //! over.
 
-use super::clusters::{Clusters, Halt};
+use super::clusters::{Clusters, PassError};
 use crate::client::etcd::{Etcd, Write};
 use crate::env::Clock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Minimum interval between renewal rounds.
-const ROUND: Duration = Duration::from_millis(500);
+const RENEWAL_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
-pub(super) struct Leases {
+pub(super) struct LeaseMirror {
     /// The copied leases by id, each with its TTL in seconds and the time of its next renewal.
-    held: BTreeMap<i64, (i64, Duration)>,
-    next: Duration,
+    copied: BTreeMap<i64, (i64, Duration)>,
+    next_round_at: Duration,
 }
 
-impl Leases {
+impl LeaseMirror {
     pub(super) fn len(&self) -> usize {
-        self.held.len()
+        self.copied.len()
     }
 
     /// Copies all leases, including those that have no keys yet.
-    pub(super) async fn copy_all(&mut self, clusters: &mut Clusters) -> Result<(), Halt> {
-        for id in list_living(clusters).await? {
-            self.copy(clusters, id).await?;
+    pub(super) async fn copy_all(&mut self, clusters: &mut Clusters) -> Result<(), PassError> {
+        for id in list_source_leases(clusters).await? {
+            self.ensure_copied(clusters, id).await?;
             self.renew_due(clusters).await?;
         }
         Ok(())
     }
 
     /// Copies a lease to the target unless it was copied already. Returns false if it is gone in the source.
-    pub(super) async fn copy(&mut self, clusters: &mut Clusters, id: i64) -> Result<bool, Halt> {
-        if self.held.contains_key(&id) {
+    pub(super) async fn ensure_copied(&mut self, clusters: &mut Clusters, id: i64) -> Result<bool, PassError> {
+        if self.copied.contains_key(&id) {
             return Ok(true);
         }
-        let Some(ttl) = clusters.source.call(async |etcd| etcd.granted(id).await).await? else { return Ok(false) };
-        clusters.target.call(async |etcd| etcd.grant(id, ttl).await).await?;
-        self.held.insert(id, (ttl, clusters.clock.monotonic() + third(ttl)));
+        let Some(ttl) = clusters.source.call_or_fail(async |etcd| etcd.lease_granted_ttl(id).await).await? else {
+            return Ok(false);
+        };
+        clusters.target.call_or_fail(async |etcd| etcd.grant_lease(id, ttl).await).await?;
+        self.copied.insert(id, (ttl, clusters.clock.monotonic() + renewal_interval(ttl)));
         Ok(true)
     }
 
     /// Renews the leases that are due, and revokes those that are gone in the source.
-    pub(super) async fn renew_due(&mut self, clusters: &mut Clusters) -> Result<(), Halt> {
+    pub(super) async fn renew_due(&mut self, clusters: &mut Clusters) -> Result<(), PassError> {
         let now = clusters.clock.monotonic();
-        if now < self.next || self.held.values().all(|(_, due)| *due > now) {
+        if now < self.next_round_at || self.copied.values().all(|(_, due)| *due > now) {
             return Ok(());
         }
-        self.next = now + ROUND;
-        let living = list_living(clusters).await?;
-        let ended: Vec<i64> = self.held.keys().copied().filter(|id| !living.contains(id)).collect();
+        self.next_round_at = now + RENEWAL_INTERVAL_MIN;
+        let living = list_source_leases(clusters).await?;
+        let ended: Vec<i64> = self.copied.keys().copied().filter(|id| !living.contains(id)).collect();
         for id in ended {
-            clusters.target.call(async |etcd| etcd.revoke(id).await).await?;
-            self.held.remove(&id);
+            clusters.target.call_or_fail(async |etcd| etcd.revoke_lease(id).await).await?;
+            self.copied.remove(&id);
         }
-        let due = self.held.iter().filter(|(_, (_, due))| *due <= now).map(|(id, _)| *id).collect();
+        let due = self.copied.iter().filter(|(_, (_, due))| *due <= now).map(|(id, _)| *id).collect();
         self.renew(clusters, due).await
     }
 
     /// Renews every lease, so that its owner has a full TTL to move over.
-    pub(super) async fn renew_all(&mut self, clusters: &mut Clusters) -> Result<(), Halt> {
-        let living = list_living(clusters).await?;
+    pub(super) async fn renew_all(&mut self, clusters: &mut Clusters) -> Result<(), PassError> {
+        let living = list_source_leases(clusters).await?;
         for id in &living {
-            self.copy(clusters, *id).await?;
+            self.ensure_copied(clusters, *id).await?;
         }
-        self.renew(clusters, living.into_iter().filter(|id| self.held.contains_key(id)).collect()).await
+        self.renew(clusters, living.into_iter().filter(|id| self.copied.contains_key(id)).collect()).await
     }
 
     /// Recovers after the target did not know a lease of these writes. Either the lease is gone in the source too, or
     /// another pass is needed, because its keys were deleted with it.
-    pub(super) async fn copy_again(&mut self, clusters: &mut Clusters, writes: &[Write]) -> Result<(), Halt> {
+    pub(super) async fn recover_missing_leases(
+        &mut self,
+        clusters: &mut Clusters,
+        writes: &[Write],
+    ) -> Result<(), PassError> {
         for write in writes {
             let Write::Put { lease, .. } = write else { continue };
-            if *lease != 0 && self.held.remove(lease).is_some() && self.copy(clusters, *lease).await? {
-                return Err(Halt::Again(format!("lease {lease:x} ended here before it was renewed")));
+            if *lease != 0 && self.copied.remove(lease).is_some() && self.ensure_copied(clusters, *lease).await? {
+                return Err(PassError::Recoverable(format!("lease {lease:x} ended here before it was renewed")));
             }
         }
         Ok(())
     }
 
-    async fn renew(&mut self, clusters: &mut Clusters, ids: Vec<i64>) -> Result<(), Halt> {
+    async fn renew(&mut self, clusters: &mut Clusters, ids: Vec<i64>) -> Result<(), PassError> {
         if ids.is_empty() {
             return Ok(());
         }
-        let ended = clusters.target.call(async |etcd| etcd.keep_alive(ids.clone()).await).await?;
+        let ended = clusters.target.call_or_fail(async |etcd| etcd.keep_alive(ids.clone()).await).await?;
         let now = clusters.clock.monotonic();
         for id in ids {
-            if let Some((ttl, due)) = self.held.get_mut(&id) {
-                *due = now + third(*ttl);
+            if let Some((ttl, due)) = self.copied.get_mut(&id) {
+                *due = now + renewal_interval(*ttl);
             }
         }
         match ended.first() {
             // The lease's keys were deleted with it.
-            Some(id) => Err(Halt::Again(format!("lease {id:x} ended here before it was renewed"))),
+            Some(id) => Err(PassError::Recoverable(format!("lease {id:x} ended here before it was renewed"))),
             None => Ok(()),
         }
     }
 }
 
-fn third(ttl: i64) -> Duration {
+fn renewal_interval(ttl: i64) -> Duration {
     Duration::from_secs(u64::try_from(ttl).unwrap_or(0)) / 3
 }
 
-async fn list_living(clusters: &mut Clusters) -> Result<BTreeSet<i64>, Halt> {
-    Ok(clusters.source.call(Etcd::leases).await?.into_iter().collect())
+async fn list_source_leases(clusters: &mut Clusters) -> Result<BTreeSet<i64>, PassError> {
+    Ok(clusters.source.call_or_fail(Etcd::leases).await?.into_iter().collect())
 }

@@ -15,15 +15,15 @@ mod source;
 use crate::cli::args::Import;
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::Mode;
-use crate::cli::session::{Session, note};
-use crate::cli::signals::{Signals, exit_code};
+use crate::cli::session::{Session, print_note};
+use crate::cli::signals::{Signals, signal_exit_code};
 use crate::client::etcd::Login;
 use crate::env::SystemClock;
-use accounts::Accounts;
-use clusters::{Cluster, Clusters, Halt};
-use copy::Run;
-use follow::Ended;
-use leases::Leases;
+use accounts::AccountCopier;
+use clusters::{Cluster, Clusters, PassError};
+use copy::EtcdImport;
+use follow::FinalRevisions;
+use leases::LeaseMirror;
 use serde_json::json;
 
 const SOURCE_HINT: &str = "--from-etcd names a client URL of the etcd, such as http://10.0.0.1:2379";
@@ -32,17 +32,17 @@ const TARGET_HINT: &str = "--endpoints names the cluster to import into; `tenure
 const PASSES_MAX: u32 = 20;
 
 pub(in crate::cli) async fn import(session: &mut Session, urls: &[String], args: &Import) -> Result<(), CliError> {
-    session.no_curl("import --from-etcd")?;
-    let mode = session.mode.among(Mode::BASIC)?;
-    let (endpoints, login) = source::named(urls, args)?;
+    session.reject_curl("import --from-etcd")?;
+    let mode = session.mode.require_one_of(Mode::BASIC)?;
+    let (endpoints, login) = source::resolve_endpoints_and_login(urls, args)?;
     let source = Cluster::connect(endpoints, login.clone(), SOURCE_HINT).await?;
     let shown = Login::Shown(session.client.credentials().clone());
     let target = Cluster::connect(session.client.endpoints().to_vec(), shown, TARGET_HINT).await?;
     if source.about.cluster_id == target.about.cluster_id {
         return Err(CliError::Usage("--from-etcd names the cluster that is to be imported into".to_owned()));
     }
-    let (there, revision) = source.etcd.count().await.map_err(|error| source.explain(error))?;
-    let (already, _) = target.etcd.count().await.map_err(|error| target.explain(error))?;
+    let (there, revision) = source.etcd.count_keys().await.map_err(|error| source.convert_error(error))?;
+    let (already, _) = target.etcd.count_keys().await.map_err(|error| target.convert_error(error))?;
     if already > 0 && !args.replace {
         return Err(CliError::Failed {
             message: format!("there are {already} keys here already"),
@@ -50,57 +50,57 @@ pub(in crate::cli) async fn import(session: &mut Session, urls: &[String], args:
             code: exit::CONDITION_FAILED,
         });
     }
-    note(&format!("etcd {} has {there} keys at revision {revision}", source.about.version));
+    print_note(&format!("etcd {} has {there} keys at revision {revision}", source.about.version));
     let mut signals = Signals::listen_for_stop()?;
-    let mut run = Run {
-        leases: Leases::default(),
-        accounts: Accounts::new(args.without_users, login, source.etcd.is_logged_in()),
+    let mut run = EtcdImport {
+        leases: LeaseMirror::default(),
+        accounts: AccountCopier::new(args.without_users, login, source.etcd.is_logged_in()),
         clusters: Clusters { source, target, clock: SystemClock::new() },
         until_synced: args.until_synced,
-        sweep: already > 0,
-        copied: 0,
-        changes: 0,
+        should_delete_extra_keys: already > 0,
+        keys_copied: 0,
+        changes_applied: 0,
     };
-    let ended = run.passes(&mut signals).await?;
+    let ended = run.run_passes(&mut signals).await?;
     let text = format!(
         "cut over at revision {} of the etcd: {} keys copied, {} changes followed, {} leases; revision {} here",
         ended.source_revision,
-        run.copied,
-        run.changes,
+        run.keys_copied,
+        run.changes_applied,
         run.leases.len(),
         ended.revision
     );
     if mode == Mode::Human {
-        session.out.line(text)?;
-        return run.accounts.tell(&mut session.out);
+        session.out.print_line(text)?;
+        return run.accounts.print_report(&mut session.out);
     }
-    let told = json!({"copied": run.copied, "changes": run.changes, "leases": run.leases.len(),
+    let told = json!({"copied": run.keys_copied, "changes": run.changes_applied, "leases": run.leases.len(),
         "source_revision": ended.source_revision, "revision": ended.revision,
-        "users": run.accounts.told.users, "roles": run.accounts.told.roles});
-    session.out.json_line(&told)
+        "users": run.accounts.report.users, "roles": run.accounts.report.roles});
+    session.out.print_json_line(&told)
 }
 
-impl Run {
-    async fn passes(&mut self, signals: &mut Signals) -> Result<Ended, CliError> {
+impl EtcdImport {
+    async fn run_passes(&mut self, signals: &mut Signals) -> Result<FinalRevisions, CliError> {
         for _ in 0..PASSES_MAX {
             let copied = tokio::select! {
-                copied = self.copy() => copied,
+                copied = self.copy_all() => copied,
                 stop = signals.next() => {
-                    note("stopped before everything was copied: what is here is a part, and stays");
-                    return Err(CliError::Told(exit_code(stop)));
+                    print_note("stopped before everything was copied: what is here is a part, and stays");
+                    return Err(CliError::SilentExit(signal_exit_code(stop)));
                 }
             };
             let outcome = match copied {
-                Ok(revision) => self.follow(revision, signals).await,
+                Ok(revision) => self.follow_changes(revision, signals).await,
                 Err(halt) => Err(halt),
             };
             match outcome {
                 Ok(ended) => return Ok(ended),
-                Err(Halt::Failed(error)) => return Err(error),
-                Err(Halt::Again(why)) => {
-                    note(&format!("{why}: copying again"));
-                    self.sweep = true;
-                    self.leases = Leases::default();
+                Err(PassError::Failed(error)) => return Err(error),
+                Err(PassError::Recoverable(why)) => {
+                    print_note(&format!("{why}: copying again"));
+                    self.should_delete_extra_keys = true;
+                    self.leases = LeaseMirror::default();
                 }
             }
         }

@@ -9,7 +9,7 @@ use crate::net::tls::ClientFiles;
 use percent_encoding::percent_decode_str;
 
 /// Returns the source's endpoints and login. A flag overrides a user in a URL. The URLs may name at most one user.
-pub(super) fn named(urls: &[String], args: &Import) -> Result<(Vec<Endpoint>, Login), CliError> {
+pub(super) fn resolve_endpoints_and_login(urls: &[String], args: &Import) -> Result<(Vec<Endpoint>, Login), CliError> {
     let mut endpoints = Vec::with_capacity(urls.len());
     let mut in_url: Option<String> = None;
     let files = ClientFiles {
@@ -18,7 +18,7 @@ pub(super) fn named(urls: &[String], args: &Import) -> Result<(Vec<Endpoint>, Lo
         key: args.etcd_key.clone(),
     };
     for url in urls {
-        let (url, user) = apart(url.trim())?;
+        let (url, user) = split_credentials_from_url(url.trim())?;
         endpoints.push(url);
         if let Some(user) = user {
             if in_url.as_ref().is_some_and(|known| *known != user) {
@@ -44,7 +44,7 @@ pub(super) fn named(urls: &[String], args: &Import) -> Result<(Vec<Endpoint>, Lo
 }
 
 /// Splits `NAME[:PASSWORD]` off a URL and returns both parts. Errors never contain credentials.
-fn apart(url: &str) -> Result<(String, Option<String>), CliError> {
+fn split_credentials_from_url(url: &str) -> Result<(String, Option<String>), CliError> {
     let (scheme, rest) = url.split_once("://").map_or(("", url), |(scheme, rest)| (scheme, rest));
     // The user part can only come before the first slash.
     let authority = rest.split('/').next().unwrap_or(rest);
@@ -72,8 +72,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_stand_before_the_host() {
-        let read = |url: &str| apart(url).unwrap();
+    fn credentials_are_split_from_the_url() {
+        let read = |url: &str| split_credentials_from_url(url).unwrap();
         let pair = |url: &str, user: Option<&str>| (url.to_owned(), user.map(str::to_owned));
         assert_eq!(read("http://h:1"), pair("http://h:1", None));
         assert_eq!(read("http://root:p%3Aw%40x@h:1"), pair("http://h:1", Some("root:p:w@x")));
@@ -81,7 +81,7 @@ mod tests {
         assert_eq!(read("http://root@h"), pair("http://h", Some("root")));
         assert_eq!(read("http://h/@x"), pair("http://h/@x", None));
         for wrong in ["http://a%3Ab:canary@h", "http://root:%ffcanary@h"] {
-            assert!(!apart(wrong).unwrap_err().to_string().contains("canary"));
+            assert!(!split_credentials_from_url(wrong).unwrap_err().to_string().contains("canary"));
         }
     }
 }

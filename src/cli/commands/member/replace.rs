@@ -4,105 +4,118 @@
 //! replacement. It keeps no state: running the command again continues where it was interrupted.
 
 use crate::cli::args::MemberReplace;
-use crate::cli::commands::listing::text;
+use crate::cli::commands::listing::format_cell;
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
-use crate::cli::session::{Session, note};
-use crate::client::{Answer, Error, Kind, Method, Request, duration_text};
+use crate::cli::session::{Session, print_note};
+use crate::client::{Answer, Error, Kind, Method, Request, format_api_duration};
 use crate::env::host_time;
 use serde_json::Value;
 use std::time::Duration;
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
-pub(super) const AS_SERVICE: &str = "under systemd, put the last two values into /etc/default/tenure as TENURE_JOIN and TENURE_JOIN_TOKEN, and start the service instead";
+pub(super) const SYSTEMD_HINT: &str = "under systemd, put the last two values into /etc/default/tenure as TENURE_JOIN and TENURE_JOIN_TOKEN, and start the service instead";
 /// Time allowed for the membership change itself, in addition to the wait for the learner.
-pub(super) const CHANGE: Duration = Duration::from_secs(10);
+pub(super) const MEMBER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The default wait is long because someone has to go to the host and type the command.
-const WAIT: Duration = Duration::from_secs(600);
+const DEFAULT_WAIT: Duration = Duration::from_secs(600);
 const WAIT_WITH_NAME: Duration = Duration::from_secs(60);
 /// One request waits at most this long, which is below the idle timeouts of proxies.
-const STEP: Duration = Duration::from_secs(20);
-const PAUSE: Duration = Duration::from_millis(300);
+const REQUEST_WAIT_MAX: Duration = Duration::from_secs(20);
+const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) -> Result<(), CliError> {
-    let (mode, is_in_place) = (session.mode.among(Mode::BASIC)?, args.name.is_none());
+    let (mode, is_in_place) = (session.mode.require_one_of(Mode::BASIC)?, args.name.is_none());
     if is_in_place {
-        session.no_curl("replacing a member under its own name")?;
+        session.reject_curl("replacing a member under its own name")?;
     }
-    let wait = args.wait.unwrap_or(if is_in_place { WAIT } else { WAIT_WITH_NAME });
-    let request = on_old(&args.old).maybe("name", args.name.as_ref()).maybe("peer_url", args.peer_url.as_ref());
-    if session.prints_curl(&with_wait(&request, wait))? {
+    let wait = args.wait.unwrap_or(if is_in_place { DEFAULT_WAIT } else { WAIT_WITH_NAME });
+    let request = replace_request(&args.old)
+        .with_optional_param("name", args.name.as_ref())
+        .with_optional_param("peer_url", args.peer_url.as_ref());
+    if session.print_if_curl(&with_wait(&request, wait))? {
         return Ok(());
     }
-    let answer = match session.client.send(&request.clone().flag("prepare", true).waiting(CHANGE)).await {
-        Ok(answer) => {
-            let new: Value = answer.json()?;
-            // With three arguments, scripts expect one line on standard output.
-            print_start_command(session, &new, is_in_place && mode == Mode::Human)?;
-            note(&format!("waiting up to {} for it to catch up", humantime::format_duration(wait)));
-            wait_for_swap(session, &new, wait).await.map_err(|error| advise(error, &new))?
-        }
-        // Members before 0.3.0 do everything in one request.
-        Err(error)
-            if error
-                .problem()
-                .and_then(|problem| problem.more.get("parameter"))
-                .is_some_and(|name| name == "prepare") =>
-        {
-            if is_in_place {
-                return Err(CliError::other(
-                    "that member is too old for this: use `tenure member remove`, then `tenure member add`",
-                ));
+    let answer =
+        match session.client.send(&request.clone().flag("prepare", true).with_wait(MEMBER_CHANGE_TIMEOUT)).await {
+            Ok(answer) => {
+                let new: Value = answer.json()?;
+                // With three arguments, scripts expect one line on standard output.
+                print_start_command(session, &new, is_in_place && mode == Mode::Human)?;
+                print_note(&format!("waiting up to {} for it to catch up", humantime::format_duration(wait)));
+                wait_for_swap(session, &new, wait).await.map_err(|error| explain_replace_failure(error, &new))?
             }
-            session.send(&with_wait(&request, wait)).await?
-        }
-        Err(error) => return Err(error.into()),
-    };
+            // Members before 0.3.0 do everything in one request.
+            Err(error)
+                if error
+                    .problem()
+                    .and_then(|problem| problem.more.get("parameter"))
+                    .is_some_and(|name| name == "prepare") =>
+            {
+                if is_in_place {
+                    return Err(CliError::other(
+                        "that member is too old for this: use `tenure member remove`, then `tenure member add`",
+                    ));
+                }
+                session.send(&with_wait(&request, wait)).await?
+            }
+            Err(error) => return Err(error.into()),
+        };
     if mode != Mode::Human {
-        return session.out.json_as_sent(&answer.body);
+        return session.out.print_raw_json(&answer.body);
     }
-    let name = text(&answer.json::<Value>()?["name"]);
-    session.out.line(format!("{name} votes in the place of {}", if is_in_place { "the old member" } else { &args.old }))
+    let name = format_cell(&answer.json::<Value>()?["name"]);
+    session
+        .out
+        .print_line(format!("{name} votes in the place of {}", if is_in_place { "the old member" } else { &args.old }))
 }
 
-fn on_old(old: &str) -> Request {
-    Request::on_name(Method::Post, MEMBERS, old, "/replace")
+fn replace_request(old: &str) -> Request {
+    Request::for_named_resource(Method::Post, MEMBERS, old, "/replace")
 }
 
 fn with_wait(request: &Request, wait: Duration) -> Request {
-    request.clone().with("wait", duration_text(wait)).waiting(wait + CHANGE)
+    request.clone().with("wait", format_api_duration(wait)).with_wait(wait + MEMBER_CHANGE_TIMEOUT)
 }
 
 fn print_start_command(session: &mut Session, new: &Value, is_for_stdout: bool) -> Result<(), CliError> {
-    let name = text(&new["name"]);
+    let name = format_cell(&new["name"]);
     let Some(command) = new["join"].as_str() else {
-        note(&format!("the new {name} has joined already"));
+        print_note(&format!("the new {name} has joined already"));
         return Ok(());
     };
     for line in [format!("on the host of the new {name}, with an empty data directory, run"), format!("  {command}")] {
         if is_for_stdout {
-            session.out.line(line)?;
+            session.out.print_line(line)?;
         } else {
-            note(&line);
+            print_note(&line);
         }
     }
     session.out.flush()?;
-    note(AS_SERVICE);
+    print_note(SYSTEMD_HINT);
     Ok(())
 }
 
 async fn wait_for_swap(session: &Session, new: &Value, wait: Duration) -> Result<Answer, Error> {
-    let swap =
-        on_old(&text(&new["replaces"])).with("name", text(&new["name"])).with("peer_url", text(&new["peer_url"]));
+    let swap = replace_request(&format_cell(&new["replaces"]))
+        .with("name", format_cell(&new["name"]))
+        .with("peer_url", format_cell(&new["peer_url"]));
     let deadline = host_time() + wait;
     loop {
-        let error = match session.client.send(&with_wait(&swap, deadline.saturating_sub(host_time()).min(STEP))).await {
+        let error = match session
+            .client
+            .send(&with_wait(&swap, deadline.saturating_sub(host_time()).min(REQUEST_WAIT_MAX)))
+            .await
+        {
             Ok(answer) => return Ok(answer),
             Err(error) => error,
         };
         if error.kind() == Kind::NotFound {
             // The old member is gone: an earlier request may have made the swap and lost its answer.
-            let found = session.client.send(&Request::on_name(Method::Get, MEMBERS, &text(&new["id"]), "")).await?;
+            let found = session
+                .client
+                .send(&Request::for_named_resource(Method::Get, MEMBERS, &format_cell(&new["id"]), ""))
+                .await?;
             return if found.json::<Value>()?["role"] == "voter" { Ok(found) } else { Err(error) };
         }
         let is_busy =
@@ -110,17 +123,17 @@ async fn wait_for_swap(session: &Session, new: &Value, wait: Duration) -> Result
         if host_time() >= deadline || !(is_busy || matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown)) {
             return Err(error);
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-fn advise(error: Error, new: &Value) -> CliError {
-    let (name, id) = (text(&new["name"]), text(&new["id"]));
+fn explain_replace_failure(error: Error, new: &Value) -> CliError {
+    let (name, id) = (format_cell(&new["name"]), format_cell(&new["id"]));
     let is_late = error.problem().is_some_and(|problem| problem.code == "learner-behind");
     let error = if is_late {
-        CliError::from(error).said(format!("the new {name} has not started, or has not caught up yet"))
+        CliError::from(error).with_message(format!("the new {name} has not started, or has not caught up yet"))
     } else {
         error.into()
     };
-    error.advised(format!("look at `tenure member ls`, and run this command again to go on; `tenure member remove {id}` gives the new member up"))
+    error.with_hint(format!("look at `tenure member ls`, and run this command again to go on; `tenure member remove {id}` gives the new member up"))
 }

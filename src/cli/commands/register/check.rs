@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 /// Maximum interval between checks until the first one passes.
-const STARTING: Duration = Duration::from_millis(500);
+const STARTUP_INTERVAL_MAX: Duration = Duration::from_millis(500);
 const EVERY_MIN: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,15 +26,15 @@ pub(super) enum Health {
 }
 
 #[derive(Debug)]
-pub(super) struct Check {
-    way: Way,
-    every: Duration,
+pub(super) struct HealthCheck {
+    probe: Probe,
+    interval: Duration,
     timeout: Duration,
-    failures: u32,
+    failure_threshold: u32,
 }
 
 #[derive(Debug)]
-enum Way {
+enum Probe {
     Http {
         client: Box<Client>,
         request: Request,
@@ -43,8 +43,8 @@ enum Way {
     Tcp(String),
 }
 
-impl Check {
-    pub(super) fn of(args: &Register, at: &Address) -> Result<Self, CliError> {
+impl HealthCheck {
+    pub(super) fn from_args(args: &Register, at: &Address) -> Result<Self, CliError> {
         if args.every < EVERY_MIN || args.check_timeout < EVERY_MIN {
             return Err(CliError::Usage("--every and --check-timeout are at least 100ms".to_owned()));
         }
@@ -61,25 +61,25 @@ impl Check {
                 };
                 let path = if at.path.starts_with('/') { at.path.clone() } else { format!("/{}", at.path) };
                 let request = Request::new(Method::Get, path).header("Connection", "close");
-                Way::Http { client: Box::new(Client::new(options)?), request }
+                Probe::Http { client: Box::new(Client::new(options)?), request }
             }
-            Some("tcp") if at.path.is_empty() => Way::Tcp(authority),
+            Some("tcp") if at.path.is_empty() => Probe::Tcp(authority),
             _ => return Err(CliError::Usage(format!("--check {at}: expected http://, https:// or tcp://HOST:PORT"))),
         };
-        Ok(Self { way, every: args.every, timeout: args.check_timeout, failures: args.failures })
+        Ok(Self { probe: way, interval: args.every, timeout: args.check_timeout, failure_threshold: args.failures })
     }
 
     /// Runs checks forever, and publishes every change of health.
-    pub(super) async fn follow(&self, health: &watch::Sender<Health>) -> std::convert::Infallible {
+    pub(super) async fn run_forever(&self, health: &watch::Sender<Health>) -> std::convert::Infallible {
         let (mut failed, mut has_passed) = (0_u32, false);
         loop {
-            let outcome = tokio::time::timeout(self.timeout, self.once()).await;
+            let outcome = tokio::time::timeout(self.timeout, self.probe_once()).await;
             let outcome = outcome.unwrap_or_else(|_| Err(format!("no answer within {:?}", self.timeout)));
             failed = if outcome.is_ok() { 0 } else { failed.saturating_add(1) };
             has_passed |= outcome.is_ok();
             let now = match outcome {
                 Ok(()) => Some(Health::Passing),
-                Err(why) if failed >= self.failures => Some(Health::Failing(why)),
+                Err(why) if failed >= self.failure_threshold => Some(Health::Failing(why)),
                 Err(_) => None,
             };
             health.send_if_modified(|health| match now {
@@ -89,17 +89,17 @@ impl Check {
                 }
                 _ => false,
             });
-            tokio::time::sleep(if has_passed { self.every } else { self.every.min(STARTING) }).await;
+            tokio::time::sleep(if has_passed { self.interval } else { self.interval.min(STARTUP_INTERVAL_MAX) }).await;
         }
     }
 
-    async fn once(&self) -> Result<(), String> {
-        match &self.way {
-            Way::Tcp(authority) => match TcpStream::connect(authority).await {
+    async fn probe_once(&self) -> Result<(), String> {
+        match &self.probe {
+            Probe::Tcp(authority) => match TcpStream::connect(authority).await {
                 Ok(_) => Ok(()),
                 Err(error) => Err(format!("{authority}: {error}")),
             },
-            Way::Http { client, request } => match client.fetch_status(request).await {
+            Probe::Http { client, request } => match client.fetch_http_status(request).await {
                 Ok(200..=299) => Ok(()),
                 Ok(status) => Err(format!("status {status}")),
                 Err(error) => Err(error.to_string()),

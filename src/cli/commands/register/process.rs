@@ -16,25 +16,25 @@ pub(super) struct Process {
 
 impl Process {
     /// Returns the current process, or `None` if the system does not provide the details.
-    pub(super) fn own() -> Option<Self> {
+    pub(super) fn current() -> Option<Self> {
         let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
         let numbers = std::fs::read_link("/proc/self/ns/pid").ok()?;
         let pid = i32::try_from(std::process::id()).ok()?;
-        Some(Self { space: format!("{} {}", boot.trim(), numbers.display()), pid, started: started(pid)? })
+        Some(Self { space: format!("{} {}", boot.trim(), numbers.display()), pid, started: read_start_time(pid)? })
     }
 
     /// Returns whether the process is alive, or `None` if that cannot be determined from here.
-    pub(super) fn lives(&self) -> Option<bool> {
-        if Self::own()?.space != self.space {
+    pub(super) fn is_alive(&self) -> Option<bool> {
+        if Self::current()?.space != self.space {
             return None;
         }
         // This also works for processes that `/proc` hides.
         let is_there = test_kill_process(Pid::from_raw(self.pid)?) != Err(Errno::SRCH);
-        Some(is_there && started(self.pid).is_none_or(|started| started == self.started))
+        Some(is_there && read_start_time(self.pid).is_none_or(|started| started == self.started))
     }
 }
 
-fn started(pid: i32) -> Option<u64> {
+fn read_start_time(pid: i32) -> Option<u64> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     // The name may contain anything, so count from its end: the state is field 3 and the start time is field 22.
     stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()
@@ -45,14 +45,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_is_told_from_one_that_has_its_number() {
-        let own = Process::own().unwrap();
-        assert_eq!(own.lives(), Some(true));
-        assert_eq!(Process { started: own.started + 1, ..own.clone() }.lives(), Some(false));
-        assert_eq!(Process { space: "elsewhere".to_owned(), ..own.clone() }.lives(), None);
+    fn reused_pid_is_not_mistaken_for_the_same_process() {
+        let own = Process::current().unwrap();
+        assert_eq!(own.is_alive(), Some(true));
+        assert_eq!(Process { started: own.started + 1, ..own.clone() }.is_alive(), Some(false));
+        assert_eq!(Process { space: "elsewhere".to_owned(), ..own.clone() }.is_alive(), None);
         let mut ended = std::process::Command::new("true").spawn().unwrap();
         let pid = i32::try_from(ended.id()).unwrap();
         ended.wait().unwrap();
-        assert_eq!(Process { pid, ..own }.lives(), Some(false));
+        assert_eq!(Process { pid, ..own }.is_alive(), Some(false));
     }
 }

@@ -2,69 +2,69 @@
 
 use super::sum::{Count, Report, Size, Thing, Watch};
 use crate::cli::exit::CliError;
-use crate::cli::output::{Out, shown};
+use crate::cli::output::{Printer, escape_bytes};
 use indicatif::{HumanBytes, HumanCount};
 use std::collections::BTreeMap;
 
 /// Number of lines that are not list items: headers, blank lines and the first line.
-pub(super) const FRAME: usize = 14;
-pub(super) const LISTS: usize = 6;
+pub(super) const FRAME_LINES: usize = 14;
+pub(super) const LIST_COUNT: usize = 6;
 
-pub(super) fn show(out: &mut Out, report: &Report, rows: usize) -> Result<(), CliError> {
+pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> Result<(), CliError> {
     let rate = |count: u64| (count * 1_000).checked_div(report.for_ms).unwrap_or(0);
     let (members, all) = (report.members.join(", "), HumanCount(rate(report.requests)));
     let seconds = std::time::Duration::from_millis(report.for_ms).as_secs_f64();
-    out.line(format!("{members}: {all} requests a second, counted for {seconds:.1} s"))?;
+    out.print_line(format!("{members}: {all} requests a second, counted for {seconds:.1} s"))?;
     for (name, why) in &report.missing {
-        out.line(format!("without {}: {}", shown(name.as_bytes()), shown(why.as_bytes())))?;
+        out.print_line(format!("without {}: {}", escape_bytes(name.as_bytes()), escape_bytes(why.as_bytes())))?;
     }
     let operations = report.operations.iter().take(rows).map(|operation| {
-        let [median, p99] = [operation.median_us, operation.p99_us].map(time);
+        let [median, p99] = [operation.median_us, operation.p99_us].map(format_micros);
         let failed = if operation.failed == 0 { "-".to_owned() } else { HumanCount(operation.failed).to_string() };
         vec![
-            per_second(operation.requests, 0, report.for_ms),
+            format_rate(operation.requests, 0, report.for_ms),
             failed,
             median,
             p99,
             format!("{} {}", operation.api, operation.operation),
         ]
     });
-    list(out, &["PER SECOND", "FAILED", "MEDIAN", "P99", "OPERATION"], operations.collect())?;
+    print_list(out, &["PER SECOND", "FAILED", "MEDIAN", "P99", "OPERATION"], operations.collect())?;
     for (name, counts) in [("KEY", &report.keys), ("PREFIX", &report.prefixes), ("CLIENT", &report.clients)] {
         let row = |count: &Count| {
             let Count { thing, requests, excess, writes } = count;
-            let writes = (writes * 100).checked_div(count.least()).unwrap_or(0);
-            vec![per_second(*requests, *excess, report.for_ms), format!("{writes} %"), named(thing)]
+            let writes = (writes * 100).checked_div(count.lower_bound()).unwrap_or(0);
+            vec![format_rate(*requests, *excess, report.for_ms), format!("{writes} %"), format_key_or_client(thing)]
         };
         // Skip counts that are at least half uncertain: if many items are equally frequent, none stands out.
-        let counts = counts.iter().filter(|count| count.least() > count.excess);
-        list(out, &["PER SECOND", "WRITES", name], counts.take(rows).map(row).collect())?;
+        let counts = counts.iter().filter(|count| count.lower_bound() > count.excess);
+        print_list(out, &["PER SECOND", "WRITES", name], counts.take(rows).map(row).collect())?;
     }
     let watch = |watch: &Watch| {
         let Watch { member, behind, reader, on, .. } = watch;
-        vec![HumanCount(*behind).to_string(), member.clone(), named(reader), followed(on)]
+        vec![HumanCount(*behind).to_string(), member.clone(), format_key_or_client(reader), format_watch_ranges(on)]
     };
-    list(out, &["BEHIND", "AT", "CLIENT", "SLOW WATCH"], report.watches.iter().take(rows).map(watch).collect())?;
+    print_list(out, &["BEHIND", "AT", "CLIENT", "SLOW WATCH"], report.watches.iter().take(rows).map(watch).collect())?;
     let Some(sizes) = &report.sizes else {
-        return out.lines("\nthe sizes of prefixes are still being summed up");
+        return out.print_lines("\nthe sizes of prefixes are still being summed up");
     };
     let size = |Size { thing, keys, bytes }: &Size| {
-        vec![HumanBytes(*bytes).to_string(), HumanCount(*keys).to_string(), named(thing)]
+        vec![HumanBytes(*bytes).to_string(), HumanCount(*keys).to_string(), format_key_or_client(thing)]
     };
-    list(out, &["BYTES", "KEYS", "LARGEST PREFIX"], sizes.iter().take(rows).map(size).collect())
+    print_list(out, &["BYTES", "KEYS", "LARGEST PREFIX"], sizes.iter().take(rows).map(size).collect())
 }
 
 /// Prints a list, unless it is empty.
-fn list(out: &mut Out, header: &[&str], rows: Vec<Vec<String>>) -> Result<(), CliError> {
+fn print_list(out: &mut Printer, header: &[&str], rows: Vec<Vec<String>>) -> Result<(), CliError> {
     if rows.is_empty() {
         return Ok(());
     }
-    out.line("")?;
-    out.table(header, rows)
+    out.print_line("")?;
+    out.print_table(header, rows)
 }
 
 /// Formats a rate as `120`, or as `90 to 120` if it is not exact.
-fn per_second(requests: u64, excess: u64, for_ms: u64) -> String {
+fn format_rate(requests: u64, excess: u64, for_ms: u64) -> String {
     let rate = |count: u64| {
         let tenths = (count * 10_000).checked_div(for_ms).unwrap_or(0);
         // Low rates get one decimal.
@@ -75,7 +75,7 @@ fn per_second(requests: u64, excess: u64, for_ms: u64) -> String {
 }
 
 /// Formats a duration, such as `310 µs`, `2.1 ms` or `14 s`.
-fn time(us: u64) -> String {
+fn format_micros(us: u64) -> String {
     let parts = |unit: u64, name: &str| match us / unit {
         whole @ 0..10 => format!("{whole}.{} {name}", us % unit * 10 / unit),
         whole => format!("{whole} {name}"),
@@ -87,13 +87,13 @@ fn time(us: u64) -> String {
     }
 }
 
-fn named(thing: &Thing) -> String {
+fn format_key_or_client(thing: &Thing) -> String {
     let Thing { namespace, key, key_base64, prefix, prefix_base64, user, address } = thing;
     let base64 = key_base64.as_ref().or(prefix_base64.as_ref()).map(|text| format!("base64:{text}"));
-    let name = key.as_ref().or(prefix.as_ref()).map(|text| shown(text.as_bytes())).or(base64);
+    let name = key.as_ref().or(prefix.as_ref()).map(|text| escape_bytes(text.as_bytes())).or(base64);
     let client = match (user, address) {
-        (Some(user), Some(address)) => Some(format!("{} {address}", shown(user.as_bytes()))),
-        (Some(one), None) | (None, Some(one)) => Some(shown(one.as_bytes())),
+        (Some(user), Some(address)) => Some(format!("{} {address}", escape_bytes(user.as_bytes()))),
+        (Some(one), None) | (None, Some(one)) => Some(escape_bytes(one.as_bytes())),
         (None, None) => None,
     };
     let name = name.or(client).unwrap_or_else(|| "-".to_owned());
@@ -101,11 +101,11 @@ fn named(thing: &Thing) -> String {
 }
 
 /// Formats a watch's key ranges, such as `app/*`, `app/key` or `a..b`.
-fn followed(on: &[BTreeMap<String, String>]) -> String {
+fn format_watch_ranges(on: &[BTreeMap<String, String>]) -> String {
     let range = |range: &BTreeMap<String, String>| {
         let part = |name: &str| {
             let base64 = || range.get(&format!("{name}_base64")).map(|text| format!("base64:{text}"));
-            range.get(name).map(|text| shown(text.as_bytes())).or_else(base64)
+            range.get(name).map(|text| escape_bytes(text.as_bytes())).or_else(base64)
         };
         match (part("key"), part("prefix"), part("from")) {
             (Some(key), _, _) => key,
@@ -121,24 +121,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_have_as_many_digits_as_they_are_worth() {
+    fn durations_and_rates_are_rounded_for_display() {
         assert_eq!(
-            [310, 2_145, 27_000, 1_500_000, 14_000_000].map(time),
+            [310, 2_145, 27_000, 1_500_000, 14_000_000].map(format_micros),
             ["310 µs", "2.1 ms", "27 ms", "1.5 s", "14 s"]
         );
-        assert_eq!(per_second(3, 0, 2_000), "1.5");
-        assert_eq!(per_second(24_680, 0, 2_000), "12,340");
-        assert_eq!(per_second(400, 40, 2_000), "180 to 200");
-        assert_eq!(per_second(1, 0, 0), "0.0");
+        assert_eq!(format_rate(3, 0, 2_000), "1.5");
+        assert_eq!(format_rate(24_680, 0, 2_000), "12,340");
+        assert_eq!(format_rate(400, 40, 2_000), "180 to 200");
+        assert_eq!(format_rate(1, 0, 0), "0.0");
     }
 
     #[test]
-    fn names_are_what_members_call_them_and_harmless() {
-        let thing = |json: &str| named(&serde_json::from_str(json).unwrap());
+    fn keys_clients_and_ranges_are_formatted_and_escaped() {
+        let thing = |json: &str| format_key_or_client(&serde_json::from_str(json).unwrap());
         assert_eq!(thing(r#"{"key":"a\u001b[2J","namespace":"team"}"#), "a\\u{1b}[2J (team)");
         assert_eq!(thing(r#"{"user":"ann","address":"10.0.0.1"}"#), "ann 10.0.0.1");
         assert_eq!((thing("{}"), thing(r#"{"prefix_base64":"/w=="}"#)), ("-".to_owned(), "base64:/w==".to_owned()));
-        let on = |json: &str| followed(&serde_json::from_str::<Vec<_>>(json).unwrap());
+        let on = |json: &str| format_watch_ranges(&serde_json::from_str::<Vec<_>>(json).unwrap());
         assert_eq!(on(r#"[{"prefix":"app/"},{"key":"k"},{"from":"a","to":"b"},{"from":"a"}]"#), "app/*, k, a..b, a..");
     }
 }

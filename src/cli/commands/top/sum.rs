@@ -110,12 +110,12 @@ pub(super) struct Operation {
 }
 
 impl Count {
-    pub(super) fn least(&self) -> u64 {
+    pub(super) fn lower_bound(&self) -> u64 {
         self.requests - self.excess.min(self.requests)
     }
 }
 
-pub(super) fn sum(seen: Vec<Seen>, missing: BTreeMap<String, String>) -> Report {
+pub(super) fn merge_member_stats(seen: Vec<Seen>, missing: BTreeMap<String, String>) -> Report {
     let for_ms = seen.iter().map(|seen| seen.for_ms).sum::<u64>().checked_div(u64::try_from(seen.len()).unwrap_or(1));
     let watches = seen.iter().flat_map(|seen| {
         let member = seen.member.clone();
@@ -127,10 +127,10 @@ pub(super) fn sum(seen: Vec<Seen>, missing: BTreeMap<String, String>) -> Report 
         missing,
         for_ms: for_ms.unwrap_or(0),
         requests: seen.iter().map(|seen| seen.requests).sum(),
-        operations: operations(&seen),
-        keys: counts(&seen, |seen| &seen.keys),
-        prefixes: telling(counts(&seen, |seen| &seen.prefixes)),
-        clients: counts(&seen, |seen| &seen.clients),
+        operations: merge_operations(&seen),
+        keys: merge_counts(&seen, |seen| &seen.keys),
+        prefixes: drop_redundant_prefixes(merge_counts(&seen, |seen| &seen.prefixes)),
+        clients: merge_counts(&seen, |seen| &seen.clients),
         watches,
         sizes: seen.iter().find_map(|seen| seen.sizes.clone()),
         members: seen.into_iter().map(|seen| seen.member).collect(),
@@ -139,14 +139,14 @@ pub(super) fn sum(seen: Vec<Seen>, missing: BTreeMap<String, String>) -> Report 
 
 /// The totals of one operation over all members.
 #[derive(Default)]
-struct Everywhere {
+struct OperationTotals {
     requests: u64,
     failed: u64,
     latencies: BTreeMap<u64, u64>,
 }
 
-fn operations(seen: &[Seen]) -> Vec<Operation> {
-    let mut all: BTreeMap<(&str, &str), Everywhere> = BTreeMap::new();
+fn merge_operations(seen: &[Seen]) -> Vec<Operation> {
+    let mut all: BTreeMap<(&str, &str), OperationTotals> = BTreeMap::new();
     for SeenOperation { api, operation, requests, failed, latency_us } in seen.iter().flat_map(|seen| &seen.operations)
     {
         let sum = all.entry((api, operation)).or_default();
@@ -154,13 +154,13 @@ fn operations(seen: &[Seen]) -> Vec<Operation> {
         sum.failed += failed;
         latency_us.iter().for_each(|(longest, count)| *sum.latencies.entry(*longest).or_default() += count);
     }
-    let told = |((api, operation), sum): ((&str, &str), Everywhere)| Operation {
+    let told = |((api, operation), sum): ((&str, &str), OperationTotals)| Operation {
         api: api.to_owned(),
         operation: operation.to_owned(),
         requests: sum.requests,
         failed: sum.failed,
-        median_us: quantile(&sum.latencies, 50),
-        p99_us: quantile(&sum.latencies, 99),
+        median_us: latency_at_percentile(&sum.latencies, 50),
+        p99_us: latency_at_percentile(&sum.latencies, 99),
     };
     let mut operations: Vec<Operation> = all.into_iter().map(told).collect();
     operations.sort_by_key(|operation| std::cmp::Reverse(operation.requests));
@@ -168,7 +168,7 @@ fn operations(seen: &[Seen]) -> Vec<Operation> {
 }
 
 /// Returns the latency at the given percentile.
-fn quantile(latencies: &BTreeMap<u64, u64>, percent: u64) -> u64 {
+fn latency_at_percentile(latencies: &BTreeMap<u64, u64>, percent: u64) -> u64 {
     let all: u64 = latencies.values().sum();
     let mut left = (all * percent).div_ceil(100);
     for (longest, count) in latencies {
@@ -182,7 +182,7 @@ fn quantile(latencies: &BTreeMap<u64, u64>, percent: u64) -> u64 {
 
 /// Merges the members' counts, highest lower bound first. A member that does not list an item may have missed up to
 /// `missed_max` requests for it.
-fn counts(seen: &[Seen], of: impl Fn(&Seen) -> &Counts) -> Vec<Count> {
+fn merge_counts(seen: &[Seen], of: impl Fn(&Seen) -> &Counts) -> Vec<Count> {
     let missed: u64 = seen.iter().map(|seen| of(seen).missed_max).sum();
     let mut all: BTreeMap<&Thing, Count> = BTreeMap::new();
     for (missed_here, count) in
@@ -195,12 +195,12 @@ fn counts(seen: &[Seen], of: impl Fn(&Seen) -> &Counts) -> Vec<Count> {
         sum.writes += count.writes;
     }
     let mut counts: Vec<Count> = all.into_iter().map(|(thing, sum)| Count { thing: thing.clone(), ..sum }).collect();
-    counts.sort_by_key(|count| std::cmp::Reverse((count.least(), count.requests)));
+    counts.sort_by_key(|count| std::cmp::Reverse((count.lower_bound(), count.requests)));
     counts
 }
 
 /// Drops each prefix whose requests nearly all belong to a longer prefix below it.
-fn telling(counts: Vec<Count>) -> Vec<Count> {
+fn drop_redundant_prefixes(counts: Vec<Count>) -> Vec<Count> {
     let is_below = |count: &Count, other: &Count| match (&count.thing.prefix, &other.thing.prefix) {
         (Some(prefix), Some(other)) => other.len() > prefix.len() && other.starts_with(prefix.as_str()),
         _ => false,
@@ -208,7 +208,7 @@ fn telling(counts: Vec<Count>) -> Vec<Count> {
     let says_more = |count: &Count, other: &Count| {
         count.thing.namespace == other.thing.namespace
             && is_below(count, other)
-            && other.least() * 10 >= count.requests.saturating_mul(9)
+            && other.lower_bound() * 10 >= count.requests.saturating_mul(9)
     };
     let is_told = |count: &&Count| !counts.iter().any(|other| says_more(count, other));
     counts.iter().filter(is_told).cloned().collect()
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn seen(member: &str, keys: serde_json::Value) -> Seen {
+    fn member_stats(member: &str, keys: serde_json::Value) -> Seen {
         let none = json!({ "missed_max": 0, "items": [] });
         let document = json!({
             "member": member, "for_ms": 2000, "requests": 10, "keys": keys, "prefixes": none, "clients": none, "sizes": null,
@@ -232,20 +232,20 @@ mod tests {
     }
 
     #[test]
-    fn what_a_member_does_not_name_makes_the_sum_less_exact() {
-        let exact = seen(
+    fn item_missing_from_a_member_widens_the_error_margin() {
+        let exact = member_stats(
             "n1",
             json!({ "missed_max": 0, "items": [
             { "key": "a", "requests": 50, "excess": 0, "writes": 5 }, { "key": "b", "requests": 3, "excess": 0, "writes": 0 },
         ] }),
         );
-        let full = seen(
+        let full = member_stats(
             "n2",
             json!({ "missed_max": 4, "items": [
             { "key": "a", "requests": 20, "excess": 3, "writes": 1 }, { "key": "c", "requests": 9, "excess": 9, "writes": 0 },
         ] }),
         );
-        let report = sum(vec![exact, full], BTreeMap::new());
+        let report = merge_member_stats(vec![exact, full], BTreeMap::new());
         let told: Vec<_> = report
             .keys
             .iter()
@@ -262,17 +262,22 @@ mod tests {
             (report.watches[1].member.as_str(), report.watches[1].reader.address.as_deref()),
             ("n2", Some("10.0.0.1"))
         );
-        assert_eq!(sum(Vec::new(), BTreeMap::new()).for_ms, 0);
+        assert_eq!(merge_member_stats(Vec::new(), BTreeMap::new()).for_ms, 0);
     }
 
     #[test]
-    fn a_prefix_gives_way_to_one_that_says_more() {
+    fn prefix_is_dropped_if_a_longer_one_covers_its_requests() {
         let count = |prefix: &str, requests| {
             let thing = Thing { prefix: Some(prefix.to_owned()), ..Thing::default() };
             Count { thing, requests, ..Count::default() }
         };
-        let told =
-            telling(vec![count("a/", 100), count("a/b/", 95), count("a/b/c/", 50), count("ab/", 95), count("d/", 3)]);
+        let told = drop_redundant_prefixes(vec![
+            count("a/", 100),
+            count("a/b/", 95),
+            count("a/b/c/", 50),
+            count("ab/", 95),
+            count("d/", 3),
+        ]);
         let told: Vec<_> = told.iter().map(|count| count.thing.prefix.as_deref().unwrap()).collect();
         assert_eq!(told, ["a/b/", "a/b/c/", "ab/", "d/"]);
     }

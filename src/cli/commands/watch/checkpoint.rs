@@ -16,7 +16,7 @@ const WRITE_EVERY: Duration = Duration::from_millis(200);
 pub(super) struct Checkpoint {
     path: PathBuf,
     revision: Option<i64>,
-    written: Option<i64>,
+    written_revision: Option<i64>,
     clock: SystemClock,
     written_at: Option<Duration>,
 }
@@ -32,7 +32,7 @@ impl Checkpoint {
             Err(error) => return Err(CliError::io(&path.display().to_string(), &error)),
         };
         let clock = SystemClock::new();
-        Ok(Self { path: path.to_owned(), revision, written: revision, clock, written_at: None })
+        Ok(Self { path: path.to_owned(), revision, written_revision: revision, clock, written_at: None })
     }
 
     pub(super) fn revision(&self) -> Option<i64> {
@@ -40,7 +40,7 @@ impl Checkpoint {
     }
 
     /// Records that all changes up to `revision` have been handled.
-    pub(super) fn reached(&mut self, revision: i64) -> Result<(), CliError> {
+    pub(super) fn advance_to(&mut self, revision: i64) -> Result<(), CliError> {
         self.revision = Some(revision);
         let now = self.clock.monotonic();
         if self.written_at.is_none_or(|at| now.saturating_sub(at) >= WRITE_EVERY) {
@@ -51,15 +51,15 @@ impl Checkpoint {
     }
 
     pub(super) fn flush(&mut self) -> Result<(), CliError> {
-        let Some(revision) = self.revision.filter(|_| self.revision != self.written) else { return Ok(()) };
+        let Some(revision) = self.revision.filter(|_| self.revision != self.written_revision) else { return Ok(()) };
         let context = self.path.display().to_string();
-        self.write(revision).map_err(|error| CliError::io(&context, &error))?;
-        self.written = Some(revision);
+        self.write_atomically(revision).map_err(|error| CliError::io(&context, &error))?;
+        self.written_revision = Some(revision);
         Ok(())
     }
 
     /// Writes the file atomically: a reader sees either the old revision or the new one.
-    fn write(&self, revision: i64) -> std::io::Result<()> {
+    fn write_atomically(&self, revision: i64) -> std::io::Result<()> {
         let mut name = self.path.as_os_str().to_owned();
         name.push(".tmp");
         let mut file = std::fs::File::create(&name)?;
@@ -74,13 +74,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_reached_is_found_again() {
+    fn checkpoint_survives_reopening() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("position");
         let mut checkpoint = Checkpoint::open(&path).unwrap();
         assert_eq!(checkpoint.revision(), None);
         for revision in [3, 4, 9] {
-            checkpoint.reached(revision).unwrap();
+            checkpoint.advance_to(revision).unwrap();
         }
         checkpoint.flush().unwrap();
         assert_eq!(Checkpoint::open(&path).unwrap().revision(), Some(9));

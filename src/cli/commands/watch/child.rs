@@ -2,7 +2,7 @@
 
 use crate::cli::args::Watch;
 use crate::cli::exit::CliError;
-use crate::cli::guard::{End, Guarded};
+use crate::cli::guard::{CommandEnd, GuardedCommand};
 use crate::client::WatchEvent;
 use rustix::process::Signal;
 use std::ffi::{OsStr, OsString};
@@ -18,9 +18,9 @@ use tokio::net::unix::pipe;
 const VARIABLE_BYTES_MAX: usize = 100_000;
 
 pub(super) struct Running {
-    child: Guarded,
+    child: GuardedCommand,
     /// Writes the event to the child's standard input.
-    feed: Option<Pin<Box<dyn Future<Output = ()>>>>,
+    stdin_writer: Option<Pin<Box<dyn Future<Output = ()>>>>,
 }
 
 impl std::fmt::Debug for Running {
@@ -32,9 +32,9 @@ impl std::fmt::Debug for Running {
 impl Running {
     /// Starts the command. Without an event, its standard input is empty.
     pub(super) async fn start(args: &Watch, event: Option<&WatchEvent>) -> Result<Self, CliError> {
-        let (writer, stdin) = open_input(event.is_some()).map_err(|error| CliError::io("start the command", &error))?;
-        let environment = event.into_iter().flat_map(variables);
-        let child = Guarded::start_in_new_group(&args.command, environment, stdin, args.grace).await?;
+        let (writer, stdin) = open_stdin(event.is_some()).map_err(|error| CliError::io("start the command", &error))?;
+        let environment = event.into_iter().flat_map(event_env_vars);
+        let child = GuardedCommand::start_in_new_group(&args.command, environment, stdin, args.grace).await?;
         let feed = writer.zip(event).map(|(mut stdin, event)| {
             let line = event.line.clone();
             let feed = async move {
@@ -45,45 +45,45 @@ impl Running {
             };
             Box::pin(feed) as Pin<Box<dyn Future<Output = ()>>>
         });
-        Ok(Self { child, feed })
+        Ok(Self { child, stdin_writer: feed })
     }
 
     /// Waits for the command to exit. Cancel safe.
-    pub(super) async fn ended(&mut self) -> Result<ExitStatus, CliError> {
-        self.feed_until_end().await?.status()
+    pub(super) async fn wait_for_exit(&mut self) -> Result<ExitStatus, CliError> {
+        self.write_stdin_until_exit().await?.into_exit_status()
     }
 
-    async fn feed_until_end(&mut self) -> Result<End, CliError> {
+    async fn write_stdin_until_exit(&mut self) -> Result<CommandEnd, CliError> {
         loop {
             let feed = async {
-                match &mut self.feed {
+                match &mut self.stdin_writer {
                     Some(feed) => feed.await,
                     None => std::future::pending().await,
                 }
             };
             tokio::select! {
-                end = self.child.ended() => return end,
-                () = feed => self.feed = None,
+                end = self.child.wait_for_exit() => return end,
+                () = feed => self.stdin_writer = None,
             }
         }
     }
 
-    pub(super) fn signal(&self, signal: Signal) {
-        self.child.signal(signal);
+    pub(super) fn send_signal(&self, signal: Signal) {
+        self.child.forward_signal(signal);
     }
 
     /// Stops the command, and returns when it and everything it started have exited.
     pub(super) async fn stop(mut self, signal: Signal) -> Result<(), CliError> {
         self.child.stop(signal);
-        match self.feed_until_end().await? {
-            End::Stopped => Ok(()),
-            end => end.status().map(drop),
+        match self.write_stdin_until_exit().await? {
+            CommandEnd::Stopped => Ok(()),
+            end => end.into_exit_status().map(drop),
         }
     }
 }
 
 /// Opens the command's standard input, and our end of it if there is an event to write.
-fn open_input(has_event: bool) -> std::io::Result<(Option<pipe::Sender>, OwnedFd)> {
+fn open_stdin(has_event: bool) -> std::io::Result<(Option<pipe::Sender>, OwnedFd)> {
     if !has_event {
         return Ok((None, std::fs::File::open("/dev/null")?.into()));
     }
@@ -91,7 +91,7 @@ fn open_input(has_event: bool) -> std::io::Result<(Option<pipe::Sender>, OwnedFd
     Ok((Some(writer), reader.into_blocking_fd()?))
 }
 
-fn variables(event: &WatchEvent) -> [(&'static str, Option<OsString>); 5] {
+fn event_env_vars(event: &WatchEvent) -> [(&'static str, Option<OsString>); 5] {
     let bytes = |bytes: &[u8]| {
         let fits = bytes.len() <= VARIABLE_BYTES_MAX && !bytes.contains(&0);
         fits.then(|| OsStr::from_bytes(bytes).to_owned())

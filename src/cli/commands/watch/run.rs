@@ -1,200 +1,220 @@
 //! Runs a command on changes, in the mode that `--mode` selects.
 //!
 //! Invariant: the checkpoint moves past a change only after the command has had its chance to handle it. In the modes
-//! `each` and `latest` that is when it has exited, in the others when it has been started or signalled.
+//! `run_for_each_event` and `latest` that is when it has exited, in the others when it has been started or signalled.
 
 use super::checkpoint::Checkpoint;
 use super::child::Running;
 use super::show::next_change;
 use crate::cli::args::{RunMode, Watch};
-use crate::cli::exit::{CliError, code_of};
-use crate::cli::session::note;
-use crate::cli::signals::{Signals, exit_code};
-use crate::client::{Follow, Followed, WatchEvent};
+use crate::cli::exit::{CliError, status_to_exit_code};
+use crate::cli::session::print_note;
+use crate::cli::signals::{Signals, signal_exit_code};
+use crate::client::{ReconnectingWatch, WatchEvent, WatchUpdate};
 use rustix::process::Signal;
 use std::pin::Pin;
 use std::process::ExitStatus;
 use tokio::time::Sleep;
 
 pub(super) async fn run(
-    follow: &mut Follow<'_>,
+    follow: &mut ReconnectingWatch<'_>,
     args: &Watch,
     checkpoint: &mut Option<Checkpoint>,
     signals: &mut Signals,
 ) -> Result<(), CliError> {
     match args.mode {
-        RunMode::Each => each(follow, args, checkpoint, signals).await,
+        RunMode::Each => run_for_each_event(follow, args, checkpoint, signals).await,
         RunMode::Latest | RunMode::Restart | RunMode::Signal(_) => {
-            Coalescing::new(args, checkpoint).await?.run(follow, signals).await
+            CoalescingRunner::new(args, checkpoint).await?.run(follow, signals).await
         }
     }
 }
 
-fn reached(checkpoint: &mut Option<Checkpoint>, position: Option<i64>) -> Result<(), CliError> {
+fn advance_checkpoint(checkpoint: &mut Option<Checkpoint>, position: Option<i64>) -> Result<(), CliError> {
     match (checkpoint, position) {
-        (Some(checkpoint), Some(position)) => checkpoint.reached(position),
+        (Some(checkpoint), Some(position)) => checkpoint.advance_to(position),
         _ => Ok(()),
     }
 }
 
-async fn each(
-    follow: &mut Follow<'_>,
+async fn run_for_each_event(
+    follow: &mut ReconnectingWatch<'_>,
     args: &Watch,
     checkpoint: &mut Option<Checkpoint>,
     signals: &mut Signals,
 ) -> Result<(), CliError> {
     loop {
         let followed = tokio::select! {
-            stop = signals.next() => return Err(CliError::Told(exit_code(stop))),
+            stop = signals.next() => return Err(CliError::SilentExit(signal_exit_code(stop))),
             followed = next_change(follow) => followed?,
         };
-        if let Followed::Events(events) = followed {
+        if let WatchUpdate::Events(events) = followed {
             for event in &events {
                 let mut child = Running::start(args, Some(event)).await?;
                 let stop = tokio::select! {
-                    status = child.ended() => {
-                        tell(status?);
+                    status = child.wait_for_exit() => {
+                        report_if_failed(status?);
                         continue;
                     }
                     stop = signals.next() => stop,
                 };
                 child.stop(stop).await?;
-                return Err(CliError::Told(exit_code(stop)));
+                return Err(CliError::SilentExit(signal_exit_code(stop)));
             }
         }
-        reached(checkpoint, follow.position())?;
+        advance_checkpoint(checkpoint, follow.resume_revision())?;
     }
 }
 
 /// Reports a failed command. The watch continues.
-fn tell(status: ExitStatus) {
+fn report_if_failed(status: ExitStatus) {
     if !status.success() {
-        note(&format!("watch: the command failed: {status}"));
+        print_note(&format!("watch: the command failed: {status}"));
     }
 }
 
 /// The state of the modes that merge many changes into one run or signal.
-struct Coalescing<'a> {
+struct CoalescingRunner<'a> {
     args: &'a Watch,
     checkpoint: &'a mut Option<Checkpoint>,
     child: Option<Running>,
     /// The newest change that the command has not received yet.
-    due: Option<WatchEvent>,
+    pending_event: Option<WatchEvent>,
     /// The debounce timer. It fires when there has been no change for long enough.
-    quiet: Option<Pin<Box<Sleep>>>,
+    debounce_timer: Option<Pin<Box<Sleep>>>,
     /// The watch's current position. `covered` is its position when the command was last started or signalled.
     position: Option<i64>,
-    covered: Option<i64>,
+    delivered_position: Option<i64>,
 }
 
-enum Happened {
-    Stopped(Signal),
-    Followed(Followed),
-    Ended(ExitStatus),
-    Quiet,
+enum RunnerEvent {
+    StopSignal(Signal),
+    WatchUpdate(WatchUpdate),
+    ChildExited(ExitStatus),
+    DebounceElapsed,
 }
 
-impl<'a> Coalescing<'a> {
+impl<'a> CoalescingRunner<'a> {
     async fn new(args: &'a Watch, checkpoint: &'a mut Option<Checkpoint>) -> Result<Self, CliError> {
         // A command that gets signals must be running before the first change.
         let told = matches!(args.mode, RunMode::Signal(_));
         let child = if told { Some(Running::start(args, None).await?) } else { None };
-        Ok(Self { args, checkpoint, child, due: None, quiet: None, position: None, covered: None })
+        Ok(Self {
+            args,
+            checkpoint,
+            child,
+            pending_event: None,
+            debounce_timer: None,
+            position: None,
+            delivered_position: None,
+        })
     }
 
-    async fn run(mut self, follow: &mut Follow<'_>, signals: &mut Signals) -> Result<(), CliError> {
+    async fn run(mut self, follow: &mut ReconnectingWatch<'_>, signals: &mut Signals) -> Result<(), CliError> {
         loop {
-            let happened = match self.happens(follow, signals).await {
+            let happened = match self.wait_for_event(follow, signals).await {
                 Ok(happened) => happened,
                 Err(error) => {
-                    self.stop(Signal::TERM).await?;
+                    self.stop_child(Signal::TERM).await?;
                     return Err(error);
                 }
             };
             match happened {
-                Happened::Stopped(stop) => {
-                    self.stop(stop).await?;
-                    return Err(CliError::Told(exit_code(stop)));
+                RunnerEvent::StopSignal(stop) => {
+                    self.stop_child(stop).await?;
+                    return Err(CliError::SilentExit(signal_exit_code(stop)));
                 }
-                Happened::Followed(followed) => {
-                    if let Followed::Events(events) = followed
+                RunnerEvent::WatchUpdate(followed) => {
+                    if let WatchUpdate::Events(events) = followed
                         && let Some(newest) = events.into_iter().last()
                     {
-                        self.due = Some(newest);
-                        self.quiet = Some(Box::pin(tokio::time::sleep(self.args.debounce)));
+                        self.pending_event = Some(newest);
+                        self.debounce_timer = Some(Box::pin(tokio::time::sleep(self.args.debounce)));
                     }
-                    self.position = follow.position();
-                    if self.due.is_none() && self.child_is_done() {
-                        reached(self.checkpoint, self.position)?;
+                    self.position = follow.resume_revision();
+                    if self.pending_event.is_none() && self.can_advance_checkpoint() {
+                        advance_checkpoint(self.checkpoint, self.position)?;
                     }
                 }
-                Happened::Ended(status) => self.ended(status)?,
-                Happened::Quiet => self.give().await?,
+                RunnerEvent::ChildExited(status) => self.handle_child_exit(status)?,
+                RunnerEvent::DebounceElapsed => self.deliver_pending_event().await?,
             }
         }
     }
 
     /// Returns whether the checkpoint may advance without waiting for a running command.
-    fn child_is_done(&self) -> bool {
+    fn can_advance_checkpoint(&self) -> bool {
         self.args.mode != RunMode::Latest || self.child.is_none()
     }
 
-    async fn happens(&mut self, follow: &mut Follow<'_>, signals: &mut Signals) -> Result<Happened, CliError> {
+    async fn wait_for_event(
+        &mut self,
+        follow: &mut ReconnectingWatch<'_>,
+        signals: &mut Signals,
+    ) -> Result<RunnerEvent, CliError> {
         // In mode `latest`, a change waits until the previous run has finished.
         let waits = self.args.mode == RunMode::Latest && self.child.is_some();
         let quiet = async {
-            match &mut self.quiet {
+            match &mut self.debounce_timer {
                 Some(quiet) if !waits => quiet.await,
                 _ => std::future::pending().await,
             }
         };
         let ended = async {
             match &mut self.child {
-                Some(child) => child.ended().await,
+                Some(child) => child.wait_for_exit().await,
                 None => std::future::pending().await,
             }
         };
         Ok(tokio::select! {
-            stop = signals.next() => Happened::Stopped(stop),
-            status = ended => Happened::Ended(status?),
-            () = quiet => Happened::Quiet,
-            followed = next_change(follow) => Happened::Followed(followed?),
+            stop = signals.next() => RunnerEvent::StopSignal(stop),
+            status = ended => RunnerEvent::ChildExited(status?),
+            () = quiet => RunnerEvent::DebounceElapsed,
+            followed = next_change(follow) => RunnerEvent::WatchUpdate(followed?),
         })
     }
 
-    fn ended(&mut self, status: ExitStatus) -> Result<(), CliError> {
+    fn handle_child_exit(&mut self, status: ExitStatus) -> Result<(), CliError> {
         self.child = None;
         match self.args.mode {
             // In signal mode, the watch exits with the command.
-            RunMode::Signal(_) if status.success() => Err(CliError::Told(0)),
-            RunMode::Signal(_) => Err(CliError::Told(code_of(status))),
+            RunMode::Signal(_) if status.success() => Err(CliError::SilentExit(0)),
+            RunMode::Signal(_) => Err(CliError::SilentExit(status_to_exit_code(status))),
             RunMode::Each | RunMode::Latest | RunMode::Restart => {
-                tell(status);
-                if self.args.mode == RunMode::Latest { reached(self.checkpoint, self.covered) } else { Ok(()) }
+                report_if_failed(status);
+                if self.args.mode == RunMode::Latest {
+                    advance_checkpoint(self.checkpoint, self.delivered_position)
+                } else {
+                    Ok(())
+                }
             }
         }
     }
 
     /// Passes the newest change to the command by signalling it or starting it again.
-    async fn give(&mut self) -> Result<(), CliError> {
-        self.quiet = None;
-        let Some(event) = self.due.take() else { return Ok(()) };
-        self.covered = self.position;
+    async fn deliver_pending_event(&mut self) -> Result<(), CliError> {
+        self.debounce_timer = None;
+        let Some(event) = self.pending_event.take() else { return Ok(()) };
+        self.delivered_position = self.position;
         match self.args.mode {
             RunMode::Signal(signal) => {
                 if let Some(child) = &self.child {
-                    child.signal(signal);
+                    child.send_signal(signal);
                 }
             }
             RunMode::Each | RunMode::Latest | RunMode::Restart => {
-                self.stop(Signal::TERM).await?;
+                self.stop_child(Signal::TERM).await?;
                 self.child = Some(Running::start(self.args, Some(&event)).await?);
             }
         }
-        if self.args.mode == RunMode::Latest { Ok(()) } else { reached(self.checkpoint, self.covered) }
+        if self.args.mode == RunMode::Latest {
+            Ok(())
+        } else {
+            advance_checkpoint(self.checkpoint, self.delivered_position)
+        }
     }
 
-    async fn stop(&mut self, signal: Signal) -> Result<(), CliError> {
+    async fn stop_child(&mut self, signal: Signal) -> Result<(), CliError> {
         match self.child.take() {
             Some(child) => child.stop(signal).await,
             None => Ok(()),

@@ -2,76 +2,76 @@
 
 use super::checkpoint::Checkpoint;
 use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, Out, shown};
-use crate::cli::session::note;
-use crate::cli::signals::{Signals, exit_code};
-use crate::client::{Follow, Followed, WatchEvent};
+use crate::cli::output::{Mode, Printer, escape_bytes};
+use crate::cli::session::print_note;
+use crate::cli::signals::{Signals, signal_exit_code};
+use crate::client::{ReconnectingWatch, WatchEvent, WatchUpdate};
 use owo_colors::Style;
 
-pub(super) async fn show(
-    follow: &mut Follow<'_>,
-    out: &mut Out,
+pub(super) async fn print_events(
+    follow: &mut ReconnectingWatch<'_>,
+    out: &mut Printer,
     mode: Mode,
     checkpoint: &mut Option<Checkpoint>,
     signals: &mut Signals,
 ) -> Result<(), CliError> {
     loop {
         let followed = tokio::select! {
-            stop = signals.next() => return Err(CliError::Told(exit_code(stop))),
+            stop = signals.next() => return Err(CliError::SilentExit(signal_exit_code(stop))),
             followed = next_change(follow) => followed?,
         };
-        if let Followed::Events(events) = &followed {
+        if let WatchUpdate::Events(events) = &followed {
             for event in events {
-                write(out, mode, event)?;
+                print_event(out, mode, event)?;
             }
             out.flush()?;
         }
-        if let (Some(checkpoint), Some(position)) = (checkpoint.as_mut(), follow.position()) {
-            checkpoint.reached(position)?;
+        if let (Some(checkpoint), Some(position)) = (checkpoint.as_mut(), follow.resume_revision()) {
+            checkpoint.advance_to(position)?;
         }
     }
 }
 
 /// Waits for the next change. Reports reconnections and resets on standard error.
-pub(super) async fn next_change(follow: &mut Follow<'_>) -> Result<Followed, CliError> {
+pub(super) async fn next_change(follow: &mut ReconnectingWatch<'_>) -> Result<WatchUpdate, CliError> {
     let followed = follow.next().await?;
-    if let Some(error) = follow.take_broken() {
-        note(&format!("watch: {error}; connected again"));
+    if let Some(error) = follow.take_disconnect_error() {
+        print_note(&format!("watch: {error}; connected again"));
     }
-    if let Followed::Reset(revision) = &followed {
-        note(&format!("watch: what came between was compacted; the state of revision {revision} follows"));
+    if let WatchUpdate::Reset(revision) = &followed {
+        print_note(&format!("watch: what came between was compacted; the state of revision {revision} follows"));
     }
     Ok(followed)
 }
 
-fn write(out: &mut Out, mode: Mode, event: &WatchEvent) -> Result<(), CliError> {
+fn print_event(out: &mut Printer, mode: Mode, event: &WatchEvent) -> Result<(), CliError> {
     match mode {
-        Mode::Json => out.json_as_sent(&event.line),
+        Mode::Json => out.print_raw_json(&event.line),
         Mode::Ndjson => {
-            out.value(&event.line)?;
-            out.bytes(b"\n")
+            out.print_value(&event.line)?;
+            out.write_raw(b"\n")
         }
         Mode::Value if event.is_put => {
-            out.value(&event.value)?;
-            out.bytes(b"\n")
+            out.print_value(&event.value)?;
+            out.write_raw(b"\n")
         }
         Mode::Value => Ok(()),
         Mode::Human | Mode::Env | Mode::Yaml | Mode::Properties => {
-            let line = event_line(out, event);
-            out.raw_line(line)
+            let line = format_event(out, event);
+            out.print_raw_line(line)
         }
     }
 }
 
 /// Formats a change for people: revision, type, key, and the value or the reason for the deletion.
-pub(in crate::cli::commands) fn event_line(out: &Out, event: &WatchEvent) -> String {
-    let key = shown(&event.key);
+pub(in crate::cli::commands) fn format_event(out: &Printer, event: &WatchEvent) -> String {
+    let key = escape_bytes(&event.key);
     if event.is_put {
-        let kind = out.paint("put   ", Style::new().green());
+        let kind = out.colourize("put   ", Style::new().green());
         let line = format!("{} {kind} {key}", event.revision);
-        return if event.value.is_empty() { line } else { line + " " + &shown(&event.value) };
+        return if event.value.is_empty() { line } else { line + " " + &escape_bytes(&event.value) };
     }
-    let kind = out.paint("delete", Style::new().red());
+    let kind = out.colourize("delete", Style::new().red());
     match event.reason.as_deref() {
         None | Some("deleted") => format!("{} {kind} {key}", event.revision),
         Some(reason) => format!("{} {kind} {key} ({})", event.revision, reason.replace('_', " ")),

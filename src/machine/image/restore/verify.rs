@@ -4,12 +4,12 @@
 //! goes into one of many partitions, chosen by its key, and these are summed one by one. Only leases, users and the
 //! other small tables are loaded.
 
-use super::{Restore, Restored, WRITTEN_TWICE, corrupt, decode, empty};
+use super::{ImageLoader, RestoredMachines, WRITTEN_TWICE, corrupt_image_error, decode_record_block, new_empty_root};
 use crate::machine::image::{NAMESPACE, RECORDS};
 use crate::machine::state::hash;
 use crate::machine::state::index::KeyRecord;
 use crate::machine::state::numbers::logical_bytes;
-use crate::machine::state::values::Values;
+use crate::machine::state::values::ValueCache;
 use crate::machine::writer::{Machine, Options};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LogPosition, Revision, codec};
@@ -20,10 +20,10 @@ use std::io::{self, Read};
 use std::sync::Arc;
 use twox_hash::XxHash3_128;
 
-const PILES: usize = 256;
+const PARTITIONS: usize = 256;
 const DIGEST_BYTES: usize = 56;
 /// How many digests a partition keeps in memory before it writes them to the `Spill`. Tests use 1 to cover that path.
-const BUFFERED: usize = if cfg!(test) { 1 } else { 256 };
+const BUFFERED_DIGESTS_MAX: usize = if cfg!(test) { 1 } else { 256 };
 
 /// Temporary storage outside of memory.
 pub(crate) trait Spill {
@@ -39,7 +39,7 @@ pub(crate) struct Verified {
     pub(crate) keys: u64,
 }
 
-impl Restored {
+impl RestoredMachines {
     /// Returns machines that have the right hashes but no keys, and the number of keys.
     pub(in crate::machine) fn verify(
         store: Arc<BlockStore>,
@@ -47,9 +47,9 @@ impl Restored {
         blocks: impl Iterator<Item = Result<Bytes, Fault>>,
         spill: &mut dyn Spill,
     ) -> Result<(Self, u64), Fault> {
-        let values = Arc::new(Values::new(store, options.value_cache_bytes));
-        let begin = || Restore::new(empty(&values, options), options, None);
-        let mut piles = Piles { spill, piles: vec![Pile::default(); PILES], keys: 0 };
+        let values = Arc::new(ValueCache::new(store, options.value_cache_bytes));
+        let begin = || ImageLoader::new(new_empty_root(&values, options), options, None);
+        let mut piles = DigestPartitions { spill, partitions: vec![Partition::default(); PARTITIONS], keys: 0 };
         let (mut id, mut restore, mut machines) = (DEFAULT_ID, begin(), Vec::new());
         for block in blocks {
             let block = block?;
@@ -60,21 +60,21 @@ impl Restored {
                 Some(&NAMESPACE) => {
                     let next = codec::decode("the number of a namespace in the image", &block.slice(1..))?;
                     if next <= id {
-                        return Err(corrupt("namespaces out of order"));
+                        return Err(corrupt_image_error("namespaces out of order"));
                     }
-                    machines.push((id, piles.finish(std::mem::replace(&mut restore, begin()))?));
+                    machines.push((id, piles.finish_namespace(std::mem::replace(&mut restore, begin()))?));
                     id = next;
                 }
-                _ => restore.block(&block)?,
+                _ => restore.load_block(&block)?,
             }
         }
-        machines.push((id, piles.finish(restore)?));
+        machines.push((id, piles.finish_namespace(restore)?));
         Ok((Self { machines }, piles.keys))
     }
 }
 
 /// A summary of one key's versions in one block of the image.
-struct Digest {
+struct KeyDigest {
     key_hash: u128,
     /// The revisions of the key's oldest and newest version in that block.
     first: Revision,
@@ -85,7 +85,7 @@ struct Digest {
     live_bytes: u64,
 }
 
-impl Digest {
+impl KeyDigest {
     fn new(record: &KeyRecord) -> Self {
         let KeyRecord { key, head, .. } = record;
         let value_bytes = usize::try_from(head.value_size).unwrap_or(usize::MAX);
@@ -93,7 +93,7 @@ impl Digest {
             key_hash: XxHash3_128::oneshot(key),
             first: record.versions_upto(Revision::MAX).map(|place| place.main).fold(head.main, Revision::min),
             last: head.main,
-            hash: hash::join(head.hash),
+            hash: hash::join_halves(head.hash),
             live_bytes: if head.is_live() {
                 logical_bytes(key.len(), value_bytes, head.content_type.as_deref())
             } else {
@@ -102,7 +102,7 @@ impl Digest {
         }
     }
 
-    fn write(&self, to: &mut Vec<u8>) {
+    fn write_to(&self, to: &mut Vec<u8>) {
         to.put_u128(self.key_hash);
         to.put_i64(self.first);
         to.put_i64(self.last);
@@ -110,7 +110,7 @@ impl Digest {
         to.put_u64(self.live_bytes);
     }
 
-    fn read(from: &mut impl Read) -> io::Result<Self> {
+    fn read_from(from: &mut impl Read) -> io::Result<Self> {
         let mut bytes = [0; DIGEST_BYTES];
         from.read_exact(&mut bytes)?;
         let mut bytes = &bytes[..];
@@ -125,64 +125,67 @@ impl Digest {
 }
 
 #[derive(Clone, Default)]
-struct Pile {
+struct Partition {
     buffer: Vec<u8>,
     count: usize,
 }
 
-struct Piles<'a> {
+struct DigestPartitions<'a> {
     spill: &'a mut dyn Spill,
-    piles: Vec<Pile>,
+    partitions: Vec<Partition>,
     /// The number of live keys in the namespaces checked so far.
     keys: u64,
 }
 
-fn spill_failed(error: io::Error) -> Fault {
+fn to_spill_fault(error: io::Error) -> Fault {
     Fault::io("use a temporary file to check an image", &error)
 }
 
-impl Piles<'_> {
-    fn add_block(&mut self, block: &Bytes, restore: &mut Restore) -> Result<(), Fault> {
-        let decoded = decode(block, None, false, restore.give_way)?;
+impl DigestPartitions<'_> {
+    fn add_block(&mut self, block: &Bytes, restore: &mut ImageLoader) -> Result<(), Fault> {
+        let decoded = decode_record_block(block, None, false, restore.give_way)?;
         restore.records += decoded.records;
-        restore.check_order(&decoded.blocks)?;
-        for digest in decoded.versions.iter().map(|record| Digest::new(record)) {
+        restore.check_record_order(&decoded.blocks)?;
+        for digest in decoded.versions.iter().map(|record| KeyDigest::new(record)) {
             let number = usize::from(digest.key_hash.to_le_bytes()[0]);
-            let pile = &mut self.piles[number];
-            if pile.buffer.len() == BUFFERED * DIGEST_BYTES {
-                self.spill.append(number, &pile.buffer).map_err(spill_failed)?;
+            let pile = &mut self.partitions[number];
+            if pile.buffer.len() == BUFFERED_DIGESTS_MAX * DIGEST_BYTES {
+                self.spill.append(number, &pile.buffer).map_err(to_spill_fault)?;
                 pile.buffer.clear();
             }
-            digest.write(&mut pile.buffer);
+            digest.write_to(&mut pile.buffer);
             pile.count += 1;
         }
         Ok(())
     }
 
     /// Empties a partition, and returns the newest digest of each key in it.
-    fn take_newest(&mut self, number: usize) -> Result<BTreeMap<u128, Digest>, Fault> {
-        let Pile { buffer, count } = std::mem::take(&mut self.piles[number]);
-        let spilled =
-            if count > BUFFERED { self.spill.take(number).map_err(spill_failed)? } else { Box::new(io::empty()) };
+    fn take_newest_digests(&mut self, number: usize) -> Result<BTreeMap<u128, KeyDigest>, Fault> {
+        let Partition { buffer, count } = std::mem::take(&mut self.partitions[number]);
+        let spilled = if count > BUFFERED_DIGESTS_MAX {
+            self.spill.take(number).map_err(to_spill_fault)?
+        } else {
+            Box::new(io::empty())
+        };
         let mut digests = Read::chain(spilled, &buffer[..]);
         let mut newest = BTreeMap::new();
         for _ in 0..count {
-            let digest = Digest::read(&mut digests).map_err(spill_failed)?;
+            let digest = KeyDigest::read_from(&mut digests).map_err(to_spill_fault)?;
             let first = digest.first;
-            if newest.insert(digest.key_hash, digest).is_some_and(|older: Digest| older.last == first) {
-                return Err(corrupt(WRITTEN_TWICE));
+            if newest.insert(digest.key_hash, digest).is_some_and(|older: KeyDigest| older.last == first) {
+                return Err(corrupt_image_error(WRITTEN_TWICE));
             }
         }
         Ok(newest)
     }
 
     /// Returns a machine that has the namespace's hash, but none of its keys.
-    fn finish(&mut self, mut restore: Restore) -> Result<Machine, Fault> {
+    fn finish_namespace(&mut self, mut restore: ImageLoader) -> Result<Machine, Fault> {
         let mut unmatched = restore.attachments.len();
         let attached: BTreeSet<u128> =
             restore.attachments.drain(..).map(|(key, _)| XxHash3_128::oneshot(&key)).collect();
-        for number in 0..PILES {
-            for digest in self.take_newest(number)?.values().filter(|digest| digest.live_bytes > 0) {
+        for number in 0..PARTITIONS {
+            for digest in self.take_newest_digests(number)?.values().filter(|digest| digest.live_bytes > 0) {
                 restore.root.sum.add(digest.hash);
                 restore.root.numbers.live_bytes += digest.live_bytes;
                 unmatched -= usize::from(attached.contains(&digest.key_hash));
@@ -191,7 +194,7 @@ impl Piles<'_> {
             (restore.give_way)();
         }
         if unmatched > 0 {
-            return Err(corrupt("a lease is attached to a key that does not exist, or a key to two"));
+            return Err(corrupt_image_error("a lease is attached to a key that does not exist, or a key to two"));
         }
         restore.finish().map(Machine::from_root)
     }

@@ -5,10 +5,10 @@
 
 #[cfg(test)]
 use super::hashes;
-use super::{AuthState, FIRST_REVISION, Key, Token, User, permission_bytes};
-use crate::machine::state::hash::Sum;
+use super::{AuthState, FIRST_REVISION, LoginToken, NamedToken, User, permission_bytes};
+use crate::machine::state::hash::HashSum;
 use crate::model::auth::ON_CALL;
-use crate::model::{PasswordHash, Permission, ROOT, ReadyRole, TokenHash};
+use crate::model::{BuiltinRole, PasswordHash, Permission, ROOT, TokenHash};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ pub(in crate::machine) enum PortableAuth {
 }
 
 impl PortableAuth {
-    pub(in crate::machine) fn size(&self) -> usize {
+    pub(in crate::machine) fn estimate_bytes(&self) -> usize {
         match self {
             Self::Settings { .. } => 0,
             Self::Role { name, permissions } => name.len() + permissions.iter().map(permission_bytes).sum::<usize>(),
@@ -65,7 +65,7 @@ impl PortableAuth {
 
 impl AuthState {
     /// Returns all entries for an image. Roles come before the users that have them, and users before their tokens.
-    pub(in crate::machine) fn portable(&self) -> impl Iterator<Item = PortableAuth> + '_ {
+    pub(in crate::machine) fn to_image_entries(&self) -> impl Iterator<Item = PortableAuth> + '_ {
         let changed = self.enabled || self.revision != FIRST_REVISION;
         let settings = changed.then_some(PortableAuth::Settings { enabled: self.enabled, revision: self.revision });
         let roles = self
@@ -77,25 +77,30 @@ impl AuthState {
             PortableAuth::User { name: name.clone(), password, roles, since }
         });
         let tokens = self.tokens.iter().map(|(hash, token)| {
-            let Token { user, revision, ttl_ms, ends_ms } = Token::clone(token);
+            let LoginToken { user, revision, ttl_ms, ends_ms } = LoginToken::clone(token);
             PortableAuth::Token { hash: *hash, user, revision, ttl_ms, ends_ms }
         });
-        let keys = self.keys.iter().map(|(hash, key)| {
-            let Key { name, user, revision, created_ms, ends_ms, used_ms } = Key::clone(key);
+        let keys = self.named_tokens.iter().map(|(hash, key)| {
+            let NamedToken { name, user, revision, created_ms, ends_ms, used_ms } = NamedToken::clone(key);
             PortableAuth::Key { hash: *hash, name, user, revision, created_ms, ends_ms, used_ms }
         });
-        let logins = self.logins.iter().map(|(user, at_ms)| PortableAuth::Login { user: user.clone(), at_ms: *at_ms });
+        let logins =
+            self.last_logins.iter().map(|(user, at_ms)| PortableAuth::Login { user: user.clone(), at_ms: *at_ms });
         settings.into_iter().chain(roles).chain(users).chain(tokens).chain(keys).chain(logins)
     }
 
     /// Loads one entry from an image. The error describes the inconsistency.
-    pub(in crate::machine) fn restore(&mut self, entry: PortableAuth, sum: &mut Sum) -> Result<(), &'static str> {
+    pub(in crate::machine) fn restore_entry(
+        &mut self,
+        entry: PortableAuth,
+        sum: &mut HashSum,
+    ) -> Result<(), &'static str> {
         match entry {
             PortableAuth::Settings { enabled, revision } => {
                 if self.enabled || self.revision != FIRST_REVISION || revision < FIRST_REVISION {
                     return Err("settings of authentication that contradict others");
                 }
-                self.settle(enabled, revision, sum);
+                self.set_enabled_and_revision(enabled, revision, sum);
             }
             PortableAuth::Role { name, permissions } => {
                 let rising = permissions.windows(2).all(|two| two[0].range < two[1].range);
@@ -105,7 +110,8 @@ impl AuthState {
                 self.put_role(name, permissions, sum);
             }
             PortableAuth::User { name, password, roles, since } => {
-                let is_there = |role: &Arc<str>| [ROOT, ON_CALL].contains(&&**role) || ReadyRole::named(role).is_some();
+                let is_there =
+                    |role: &Arc<str>| [ROOT, ON_CALL].contains(&&**role) || BuiltinRole::from_name(role).is_some();
                 let known = roles.iter().all(|role| is_there(role) || self.roles.contains_key(role));
                 if self.users.contains_key(&name) || !known || !roles.is_sorted() || since > self.revision {
                     return Err("a user twice, of the future, or with a role that does not exist");
@@ -116,19 +122,19 @@ impl AuthState {
                 if self.tokens.contains_key(&hash) || !self.users.contains_key(&user) {
                     return Err("a token twice, or of no user");
                 }
-                self.put_token(hash, Token { user, revision, ttl_ms, ends_ms }, sum);
+                self.put_login_token(hash, LoginToken { user, revision, ttl_ms, ends_ms }, sum);
             }
             PortableAuth::Key { hash, name, user, revision, created_ms, ends_ms, used_ms } => {
-                if self.keys.contains_key(&hash) || !self.users.contains_key(&user) {
+                if self.named_tokens.contains_key(&hash) || !self.users.contains_key(&user) {
                     return Err("a named token twice, or of no user");
                 }
-                self.put_key(hash, Key { name, user, revision, created_ms, ends_ms, used_ms }, sum);
+                self.put_named_token(hash, NamedToken { name, user, revision, created_ms, ends_ms, used_ms }, sum);
             }
             PortableAuth::Login { user, at_ms } => {
-                if self.logins.contains_key(&user) || !self.users.contains_key(&user) {
+                if self.last_logins.contains_key(&user) || !self.users.contains_key(&user) {
                     return Err("a last log-in twice, or of no user");
                 }
-                self.put_login(user, at_ms, sum);
+                self.set_last_login(user, at_ms, sum);
             }
         }
         Ok(())
@@ -136,14 +142,14 @@ impl AuthState {
 
     /// Recomputes the tables' hash from scratch, so that tests can check the incremental sum.
     #[cfg(test)]
-    pub(in crate::machine) fn hashed(&self) -> Sum {
-        let mut sum = Sum::default();
-        sum.add(hashes::settings(self.enabled, self.revision));
-        self.roles.iter().for_each(|(name, role)| sum.add(hashes::role(name, &role.permissions)));
-        self.users.iter().for_each(|(name, user)| sum.add(hashes::user(name, user)));
-        self.tokens.iter().for_each(|(hash, token)| sum.add(hashes::token(hash, token)));
-        self.keys.iter().for_each(|(hash, key)| sum.add(hashes::key(hash, key)));
-        self.logins.iter().for_each(|(user, at_ms)| sum.add(hashes::login(user, *at_ms)));
+    pub(in crate::machine) fn recompute_hash(&self) -> HashSum {
+        let mut sum = HashSum::default();
+        sum.add(hashes::hash_settings(self.enabled, self.revision));
+        self.roles.iter().for_each(|(name, role)| sum.add(hashes::hash_role(name, &role.permissions)));
+        self.users.iter().for_each(|(name, user)| sum.add(hashes::hash_user(name, user)));
+        self.tokens.iter().for_each(|(hash, token)| sum.add(hashes::hash_login_token(hash, token)));
+        self.named_tokens.iter().for_each(|(hash, key)| sum.add(hashes::hash_named_token(hash, key)));
+        self.last_logins.iter().for_each(|(user, at_ms)| sum.add(hashes::hash_login(user, *at_ms)));
         sum
     }
 }

@@ -4,69 +4,69 @@
 //! Disabling authentication does not invalidate it. Its last use is approximate, because only occasional proposals
 //! record it.
 
-use super::{AuthState, Key, hashes, too_many};
-use crate::machine::state::hash::Sum;
-use crate::model::{AuthRefusal, KeyId, TokenHash, limits};
+use super::{AuthState, NamedToken, hashes, too_many_error};
+use crate::machine::state::hash::HashSum;
+use crate::model::{AuthRefusal, NamedTokenId, TokenHash, limits};
 use std::sync::Arc;
 
 impl AuthState {
     /// Returns the named token with this hash, unless it has expired.
-    pub(crate) fn key(&self, hash: &TokenHash, now_ms: u64) -> Option<&Key> {
-        self.keys.get(hash).map(|key| &**key).filter(|key| key.counts(now_ms))
+    pub(crate) fn find_named_token(&self, hash: &TokenHash, now_ms: u64) -> Option<&NamedToken> {
+        self.named_tokens.get(hash).map(|key| &**key).filter(|key| key.is_valid_at(now_ms))
     }
 
     /// Returns all named tokens, including expired ones.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = (KeyId, &Key)> {
-        self.keys.iter().map(|(hash, key)| (hash.id(), &**key))
+    pub(crate) fn named_tokens(&self) -> impl Iterator<Item = (NamedTokenId, &NamedToken)> {
+        self.named_tokens.iter().map(|(hash, key)| (hash.id(), &**key))
     }
 
-    pub(super) fn create_key(
+    pub(super) fn create_named_token(
         &mut self,
         hash: TokenHash,
         name: &str,
         user: &str,
         ttl_ms: Option<u64>,
         now_ms: u64,
-        sum: &mut Sum,
+        sum: &mut HashSum,
     ) -> Result<(), AuthRefusal> {
-        let user = self.name_of(user).ok_or_else(|| AuthRefusal::UserNotFound(user.to_owned()))?;
-        if self.keys.len() >= limits::AUTH_KEYS_MAX {
-            return Err(too_many("the cluster", "named tokens", limits::AUTH_KEYS_MAX));
+        let user = self.shared_user_name(user).ok_or_else(|| AuthRefusal::UserNotFound(user.to_owned()))?;
+        if self.named_tokens.len() >= limits::AUTH_NAMED_TOKENS_MAX {
+            return Err(too_many_error("the cluster", "named tokens", limits::AUTH_NAMED_TOKENS_MAX));
         }
         let ends_ms = ttl_ms.map(|ttl_ms| now_ms.saturating_add(ttl_ms));
         let (name, revision) = (name.into(), self.revision);
-        let key = Key { name, user, revision, created_ms: now_ms, ends_ms, used_ms: None };
-        self.put_key(hash, key, sum);
+        let key = NamedToken { name, user, revision, created_ms: now_ms, ends_ms, used_ms: None };
+        self.put_named_token(hash, key, sum);
         Ok(())
     }
 
-    pub(super) fn delete_key(&mut self, id: KeyId, sum: &mut Sum) -> Result<(), AuthRefusal> {
-        let found = self.keys.range(TokenHash::first_of(id)..).next().map(|(hash, _)| *hash);
+    pub(super) fn revoke_named_token(&mut self, id: NamedTokenId, sum: &mut HashSum) -> Result<(), AuthRefusal> {
+        let found = self.named_tokens.range(TokenHash::min_with_id(id)..).next().map(|(hash, _)| *hash);
         let hash = found.filter(|hash| hash.id() == id).ok_or(AuthRefusal::KeyNotFound(id))?;
-        self.drop_key(&hash, sum);
+        self.remove_named_token(&hash, sum);
         Ok(())
     }
 
-    pub(super) fn use_key(&mut self, hash: &TokenHash, now_ms: u64, sum: &mut Sum) {
-        if let Some(key) = self.key(hash, now_ms).cloned() {
-            self.put_key(*hash, Key { used_ms: Some(now_ms), ..key }, sum);
+    pub(super) fn record_named_token_use(&mut self, hash: &TokenHash, now_ms: u64, sum: &mut HashSum) {
+        if let Some(key) = self.find_named_token(hash, now_ms).cloned() {
+            self.put_named_token(*hash, NamedToken { used_ms: Some(now_ms), ..key }, sum);
         }
     }
 
-    pub(super) fn put_key(&mut self, hash: TokenHash, key: Key, sum: &mut Sum) {
-        self.drop_key(&hash, sum);
-        sum.add(hashes::key(&hash, &key));
-        self.keys.insert(hash, Arc::new(key));
+    pub(super) fn put_named_token(&mut self, hash: TokenHash, key: NamedToken, sum: &mut HashSum) {
+        self.remove_named_token(&hash, sum);
+        sum.add(hashes::hash_named_token(&hash, &key));
+        self.named_tokens.insert(hash, Arc::new(key));
     }
 
-    fn drop_key(&mut self, hash: &TokenHash, sum: &mut Sum) {
-        if let Some(key) = self.keys.remove(hash) {
-            sum.remove(hashes::key(hash, &key));
+    fn remove_named_token(&mut self, hash: &TokenHash, sum: &mut HashSum) {
+        if let Some(key) = self.named_tokens.remove(hash) {
+            sum.remove(hashes::hash_named_token(hash, &key));
         }
     }
 
-    pub(crate) fn drop_keys(&mut self, which: impl Fn(&Key) -> bool, sum: &mut Sum) {
-        let gone: Vec<_> = self.keys.iter().filter(|(_, key)| which(key)).map(|(hash, _)| *hash).collect();
-        gone.iter().for_each(|hash| self.drop_key(hash, sum));
+    pub(crate) fn remove_named_tokens_if(&mut self, which: impl Fn(&NamedToken) -> bool, sum: &mut HashSum) {
+        let gone: Vec<_> = self.named_tokens.iter().filter(|(_, key)| which(key)).map(|(hash, _)| *hash).collect();
+        gone.iter().for_each(|hash| self.remove_named_token(hash, sum));
     }
 }

@@ -12,14 +12,16 @@ mod ranges;
 
 pub(in crate::machine) use image::PortableAuth;
 
-use super::hash::Sum;
+use super::hash::HashSum;
 use super::numbers::{FEATURE_LEVEL_0_3, Numbers, OWNERS_FEATURE_LEVEL};
 use crate::model::auth::ON_CALL;
 use crate::model::key::{COMPACT_KEY, union};
-use crate::model::{AuthCommand, AuthRefusal, KeyRange, PasswordHash, Permission, ROOT, ReadyRole, TokenHash, limits};
+use crate::model::{
+    AuthCommand, AuthRefusal, BuiltinRole, KeyRange, PasswordHash, Permission, ROOT, TokenHash, limits,
+};
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
-use ranges::{covered, merged};
+use ranges::{is_covered, merge_permission_ranges};
 use std::sync::Arc;
 
 /// The auth revision before any change.
@@ -29,7 +31,7 @@ const EXPIRED_PER_ISSUE: usize = 16;
 
 /// A named token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Key {
+pub(crate) struct NamedToken {
     pub(crate) name: Arc<str>,
     pub(crate) user: Arc<str>,
     /// The auth revision at which the token was created.
@@ -40,8 +42,8 @@ pub(crate) struct Key {
     pub(crate) used_ms: Option<u64>,
 }
 
-impl Key {
-    pub(crate) fn counts(&self, now_ms: u64) -> bool {
+impl NamedToken {
+    pub(crate) fn is_valid_at(&self, now_ms: u64) -> bool {
         self.ends_ms.is_none_or(|ends_ms| ends_ms > now_ms)
     }
 }
@@ -52,15 +54,15 @@ pub(crate) struct AuthState {
     revision: i64,
     users: OrdMap<Arc<str>, Arc<User>>,
     roles: OrdMap<Arc<str>, Arc<Role>>,
-    tokens: OrdMap<TokenHash, Arc<Token>>,
+    tokens: OrdMap<TokenHash, Arc<LoginToken>>,
     /// Login tokens, ordered by expiry time.
-    ends: OrdSet<(u64, TokenHash)>,
+    tokens_by_expiry: OrdSet<(u64, TokenHash)>,
     /// Login tokens, ordered by user and then by expiry time.
-    of_users: OrdSet<(Arc<str>, u64, TokenHash)>,
+    tokens_by_user: OrdSet<(Arc<str>, u64, TokenHash)>,
     /// Named tokens.
-    keys: OrdMap<TokenHash, Arc<Key>>,
+    named_tokens: OrdMap<TokenHash, Arc<NamedToken>>,
     /// When each user last authenticated, in log time.
-    logins: OrdMap<Arc<str>, u64>,
+    last_logins: OrdMap<Arc<str>, u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,22 +78,22 @@ pub(crate) struct Role {
     /// The permissions, sorted by range. No range appears twice.
     pub(crate) permissions: Vec<Permission>,
     /// The key ranges that the permissions add up to, here and in the next two fields.
-    reads: Vec<KeyRange>,
-    writes: Vec<KeyRange>,
-    takes: Vec<KeyRange>,
+    readable_ranges: Vec<KeyRange>,
+    writable_ranges: Vec<KeyRange>,
+    claimable_ranges: Vec<KeyRange>,
 }
 
 impl Role {
     fn new(permissions: Vec<Permission>) -> Self {
-        let reads = merged(permissions.iter().filter(|one| one.access.reads()));
-        let writes = merged(permissions.iter().filter(|one| one.access.writes()));
+        let reads = merge_permission_ranges(permissions.iter().filter(|one| one.access.allows_read()));
+        let writes = merge_permission_ranges(permissions.iter().filter(|one| one.access.allows_write()));
         let takes = union(&permissions.iter().filter_map(Permission::to_take_range).collect::<Vec<_>>());
-        Self { permissions, reads, writes, takes }
+        Self { permissions, readable_ranges: reads, writable_ranges: writes, claimable_ranges: takes }
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Token {
+pub(crate) struct LoginToken {
     pub(crate) user: Arc<str>,
     /// The auth revision at which the token was issued.
     pub(crate) revision: i64,
@@ -107,17 +109,17 @@ impl Default for AuthState {
             users: OrdMap::new(),
             roles: OrdMap::new(),
             tokens: OrdMap::new(),
-            ends: OrdSet::new(),
-            of_users: OrdSet::new(),
-            keys: OrdMap::new(),
-            logins: OrdMap::new(),
+            tokens_by_expiry: OrdSet::new(),
+            tokens_by_user: OrdSet::new(),
+            named_tokens: OrdMap::new(),
+            last_logins: OrdMap::new(),
         }
     }
 }
 
 /// Lookups.
 impl AuthState {
-    pub(crate) fn enabled(&self) -> bool {
+    pub(crate) fn is_enabled(&self) -> bool {
         self.enabled
     }
 
@@ -130,7 +132,7 @@ impl AuthState {
     }
 
     /// Returns the table's shared copy of a user's name.
-    pub(crate) fn name_of(&self, user: &str) -> Option<Arc<str>> {
+    pub(crate) fn shared_user_name(&self, user: &str) -> Option<Arc<str>> {
         self.users.get_key_value(user).map(|(name, _)| Arc::clone(name))
     }
 
@@ -139,77 +141,78 @@ impl AuthState {
     }
 
     /// Returns the built-in role of this name, unless a user-defined role already had the name.
-    pub(crate) fn ready_role(&self, name: &str) -> Option<ReadyRole> {
-        ReadyRole::named(name).filter(|_| !self.roles.contains_key(name))
+    pub(crate) fn builtin_role(&self, name: &str) -> Option<BuiltinRole> {
+        BuiltinRole::from_name(name).filter(|_| !self.roles.contains_key(name))
     }
 
     /// Whether this is the built-in role `on-call`, and not a user-defined role of that name.
-    pub(crate) fn is_ready_on_call(&self, name: &str, feature_level: u32) -> bool {
+    pub(crate) fn is_builtin_on_call_role(&self, name: &str, feature_level: u32) -> bool {
         name == ON_CALL && feature_level >= FEATURE_LEVEL_0_3 && !self.roles.contains_key(name)
     }
 
-    pub(crate) fn list_holders(&self, role: &str) -> impl Iterator<Item = &Arc<str>> {
-        self.users.iter().filter(move |(_, user)| user.position(role).is_ok()).map(|(name, _)| name)
+    pub(crate) fn list_users_with_role(&self, role: &str) -> impl Iterator<Item = &Arc<str>> {
+        self.users.iter().filter(move |(_, user)| user.find_role_index(role).is_ok()).map(|(name, _)| name)
     }
 
     pub(crate) fn last_login_ms(&self, user: &str) -> Option<u64> {
-        self.logins.get(user).copied()
+        self.last_logins.get(user).copied()
     }
 
-    pub(crate) fn users(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(crate) fn user_names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.users.keys()
     }
 
-    pub(crate) fn roles(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(crate) fn role_names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.roles.keys()
     }
 
     /// Returns the login token with this hash, unless it has expired.
-    pub(crate) fn token(&self, hash: &TokenHash, now_ms: u64) -> Option<&Token> {
+    pub(crate) fn find_login_token(&self, hash: &TokenHash, now_ms: u64) -> Option<&LoginToken> {
         self.tokens.get(hash).map(|token| &**token).filter(|token| token.ends_ms > now_ms)
     }
 
-    pub(crate) fn next_end_ms(&self) -> Option<u64> {
-        self.ends.get_min().map(|(end_ms, _)| *end_ms)
+    pub(crate) fn next_token_expiry_ms(&self) -> Option<u64> {
+        self.tokens_by_expiry.get_min().map(|(end_ms, _)| *end_ms)
     }
 
-    fn roles_of(&self, user: &User) -> impl Iterator<Item = &Role> {
+    fn user_roles(&self, user: &User) -> impl Iterator<Item = &Role> {
         user.roles.iter().filter_map(|role| self.role(role))
     }
 
     /// Whether the permissions of a user's roles let it read all of a range.
-    pub(crate) fn lets_read(&self, user: &User, range: &KeyRange) -> bool {
-        covered(range, || self.roles_of(user).map(|role| &role.reads[..]))
+    pub(crate) fn can_read(&self, user: &User, range: &KeyRange) -> bool {
+        is_covered(range, || self.user_roles(user).map(|role| &role.readable_ranges[..]))
     }
 
-    pub(crate) fn lets_write(&self, user: &User, range: &KeyRange) -> bool {
-        covered(range, || self.roles_of(user).map(|role| &role.writes[..]))
+    pub(crate) fn can_write(&self, user: &User, range: &KeyRange) -> bool {
+        is_covered(range, || self.user_roles(user).map(|role| &role.writable_ranges[..]))
     }
 
-    pub(crate) fn lets_take(&self, user: &User, range: &KeyRange) -> bool {
-        covered(range, || self.roles_of(user).map(|role| &role.takes[..]))
+    pub(crate) fn can_take_claims(&self, user: &User, range: &KeyRange) -> bool {
+        is_covered(range, || self.user_roles(user).map(|role| &role.claimable_ranges[..]))
     }
 
-    pub(crate) fn lets_take_any(&self, user: &User) -> bool {
-        self.roles_of(user).any(|role| !role.takes.is_empty())
+    pub(crate) fn can_take_any_claim(&self, user: &User) -> bool {
+        self.user_roles(user).any(|role| !role.claimable_ranges.is_empty())
     }
 
-    pub(crate) fn lets_write_all(&self, user: &User) -> bool {
+    pub(crate) fn can_write_all_keys(&self, user: &User) -> bool {
         // etcd clients express "all keys" as the range from "\0" on.
-        self.lets_write(user, &KeyRange { start: "\0".into(), end: None })
+        self.can_write(user, &KeyRange { start: "\0".into(), end: None })
     }
 
     /// Whether a user may write every key, or has the right to compact. A rule for a prefix of `COMPACT_KEY` does not
     /// give that right, because such rules are meant for locks.
-    pub(crate) fn lets_compact(&self, user: &User) -> bool {
-        let is_compact_rule = |rule: &Permission| rule.access.writes() && rule.range == KeyRange::key(COMPACT_KEY);
-        self.lets_write_all(user) || self.roles_of(user).flat_map(|role| &role.permissions).any(is_compact_rule)
+    pub(crate) fn can_compact(&self, user: &User) -> bool {
+        let is_compact_rule =
+            |rule: &Permission| rule.access.allows_write() && rule.range == KeyRange::key(COMPACT_KEY);
+        self.can_write_all_keys(user) || self.user_roles(user).flat_map(|role| &role.permissions).any(is_compact_rule)
     }
 }
 
 impl User {
     /// Creates a user that is authenticated externally and has no entry in the tables.
-    pub(crate) fn external(roles: &[String]) -> Self {
+    pub(crate) fn from_external_roles(roles: &[String]) -> Self {
         Self { password: None, roles: roles.iter().map(|role| role.as_str().into()).collect(), since: 0 }
     }
 
@@ -217,24 +220,29 @@ impl User {
         self.roles.iter().any(|role| **role == *ROOT)
     }
 
-    fn position(&self, role: &str) -> Result<usize, usize> {
+    fn find_role_index(&self, role: &str) -> Result<usize, usize> {
         self.roles.binary_search_by(|had| (**had).cmp(role))
     }
 }
 
-fn too_many(what: impl Into<String>, of: &str, limit: usize) -> AuthRefusal {
+fn too_many_error(what: impl Into<String>, of: &str, limit: usize) -> AuthRefusal {
     AuthRefusal::TooMany { what: what.into(), of: of.into(), limit: u64::try_from(limit).unwrap_or(u64::MAX) }
 }
 
 /// Mutations. Commands must already have passed validation.
 impl AuthState {
-    pub(crate) fn change(&mut self, command: &AuthCommand, numbers: Numbers, sum: &mut Sum) -> Result<(), AuthRefusal> {
+    pub(crate) fn apply_command(
+        &mut self,
+        command: &AuthCommand,
+        numbers: Numbers,
+        sum: &mut HashSum,
+    ) -> Result<(), AuthRefusal> {
         let (now_ms, has_ready) = (numbers.now_ms, numbers.feature_level >= OWNERS_FEATURE_LEVEL);
         let is_level_4 = numbers.feature_level >= FEATURE_LEVEL_0_3;
-        let is_on_call = |role: &str| self.is_ready_on_call(role, numbers.feature_level);
+        let is_on_call = |role: &str| self.is_builtin_on_call_role(role, numbers.feature_level);
         match command {
             guard if is_level_4 && guard.is_revision_guard() => {
-                if *guard == AuthCommand::expect_revision(self.revision) {
+                if *guard == AuthCommand::new_revision_guard(self.revision) {
                     Ok(())
                 } else {
                     Err(AuthRefusal::OldRevision)
@@ -242,14 +250,14 @@ impl AuthState {
             }
             // Scripts for 0.2.0 may create their own `on-call`. That must not change the rights of the built-in role's
             // users.
-            AuthCommand::RoleAdd { name } if is_on_call(name) && self.list_holders(name).next().is_some() => {
+            AuthCommand::RoleAdd { name } if is_on_call(name) && self.list_users_with_role(name).next().is_some() => {
                 Err(AuthRefusal::ReadyRole(name.clone()))
             }
             AuthCommand::RoleAdd { name: role }
             | AuthCommand::RoleDelete { name: role }
             | AuthCommand::RoleGrant { role, .. }
             | AuthCommand::RoleRevoke { role, .. }
-                if has_ready && self.ready_role(role).is_some() =>
+                if has_ready && self.builtin_role(role).is_some() =>
             {
                 Err(AuthRefusal::ReadyRole(role.clone()))
             }
@@ -262,7 +270,7 @@ impl AuthState {
             AuthCommand::UserDelete { name } => self.delete_user(name, sum),
             AuthCommand::UserPassword { name, password } => self.change_password(name, password, sum),
             AuthCommand::UserGrant { user, role } => {
-                let is_ready = role == ROOT || is_on_call(role) || (has_ready && self.ready_role(role).is_some());
+                let is_ready = role == ROOT || is_on_call(role) || (has_ready && self.builtin_role(role).is_some());
                 self.grant_role(user, role, is_ready, sum)
             }
             AuthCommand::UserRevoke { user, role } => self.revoke_role(user, role, sum),
@@ -271,53 +279,53 @@ impl AuthState {
             AuthCommand::RoleGrant { role, permission } => self.grant_permission(role, permission, sum),
             AuthCommand::RoleRevoke { role, range } => self.revoke_permission(role, range, sum),
             AuthCommand::TokenIssue { hash, user, since, ttl_ms } => {
-                if !(is_level_4 && hash.is_blank()) {
-                    self.issue(*hash, *ttl_ms, user, *since, now_ms, sum)?;
+                if !(is_level_4 && hash.is_login_marker()) {
+                    self.issue_login_token(*hash, *ttl_ms, user, *since, now_ms, sum)?;
                 }
-                if is_level_4 && let Some(user) = self.name_of(user) {
-                    self.put_login(user, now_ms, sum);
+                if is_level_4 && let Some(user) = self.shared_user_name(user) {
+                    self.set_last_login(user, now_ms, sum);
                 }
                 Ok(())
             }
             AuthCommand::TokensRenew { hashes } => {
                 hashes.iter().for_each(|hash| {
-                    self.renew(hash, now_ms, sum);
-                    self.use_key(hash, now_ms, sum);
+                    self.renew_login_token(hash, now_ms, sum);
+                    self.record_named_token_use(hash, now_ms, sum);
                 });
                 Ok(())
             }
             AuthCommand::TokensExpire => {
-                self.expire(now_ms, limits::AUTH_TOKENS_MAX, sum);
+                self.expire_login_tokens(now_ms, limits::AUTH_TOKENS_MAX, sum);
                 Ok(())
             }
             AuthCommand::All { changes } => {
                 let (mut tables, mut changed) = (self.clone(), *sum);
-                changes.iter().try_for_each(|change| tables.change(change, numbers, &mut changed))?;
+                changes.iter().try_for_each(|change| tables.apply_command(change, numbers, &mut changed))?;
                 (*self, *sum) = (tables, changed);
                 Ok(())
             }
             AuthCommand::KeyCreate { hash, name, user, ttl_ms } => {
-                self.create_key(*hash, name, user, *ttl_ms, now_ms, sum)
+                self.create_named_token(*hash, name, user, *ttl_ms, now_ms, sum)
             }
-            AuthCommand::KeyDelete { id } => self.delete_key(*id, sum),
+            AuthCommand::KeyDelete { id } => self.revoke_named_token(*id, sum),
             AuthCommand::TokenEnd { hash } => {
-                self.drop_token(hash, sum);
+                self.remove_login_token(hash, sum);
                 Ok(())
             }
         }
     }
 
-    fn settle(&mut self, enabled: bool, revision: i64, sum: &mut Sum) {
-        sum.remove(hashes::settings(self.enabled, self.revision));
+    fn set_enabled_and_revision(&mut self, enabled: bool, revision: i64, sum: &mut HashSum) {
+        sum.remove(hashes::hash_settings(self.enabled, self.revision));
         (self.enabled, self.revision) = (enabled, revision);
-        sum.add(hashes::settings(self.enabled, self.revision));
+        sum.add(hashes::hash_settings(self.enabled, self.revision));
     }
 
-    fn advance(&mut self, sum: &mut Sum) {
-        self.settle(self.enabled, self.revision + 1, sum);
+    fn bump_revision(&mut self, sum: &mut HashSum) {
+        self.set_enabled_and_revision(self.enabled, self.revision + 1, sum);
     }
 
-    fn enable(&mut self, sum: &mut Sum) -> Result<(), AuthRefusal> {
+    fn enable(&mut self, sum: &mut HashSum) -> Result<(), AuthRefusal> {
         if self.enabled {
             return Ok(());
         }
@@ -325,112 +333,112 @@ impl AuthState {
         if !root.is_root() {
             return Err(AuthRefusal::RootRoleMissing);
         }
-        self.settle(true, self.revision, sum);
+        self.set_enabled_and_revision(true, self.revision, sum);
         Ok(())
     }
 
-    fn disable(&mut self, sum: &mut Sum) {
+    fn disable(&mut self, sum: &mut HashSum) {
         if self.enabled {
-            self.settle(false, self.revision + 1, sum);
-            self.drop_tokens(sum);
+            self.set_enabled_and_revision(false, self.revision + 1, sum);
+            self.revoke_all_login_tokens(sum);
         }
     }
 
-    fn add_user(&mut self, name: &str, password: Option<&PasswordHash>, sum: &mut Sum) -> Result<(), AuthRefusal> {
+    fn add_user(&mut self, name: &str, password: Option<&PasswordHash>, sum: &mut HashSum) -> Result<(), AuthRefusal> {
         if self.users.contains_key(name) {
             return Err(AuthRefusal::UserExists(name.into()));
         }
         if self.users.len() >= limits::AUTH_USERS_MAX {
-            return Err(too_many("the cluster", "users", limits::AUTH_USERS_MAX));
+            return Err(too_many_error("the cluster", "users", limits::AUTH_USERS_MAX));
         }
-        self.advance(sum);
+        self.bump_revision(sum);
         self.put_user(name.into(), User { password: password.cloned(), roles: Vec::new(), since: self.revision }, sum);
         Ok(())
     }
 
-    fn known(&self, name: &str) -> Result<User, AuthRefusal> {
+    fn require_user(&self, name: &str) -> Result<User, AuthRefusal> {
         self.user(name).cloned().ok_or_else(|| AuthRefusal::UserNotFound(name.into()))
     }
 
-    fn known_role(&self, name: &str) -> Result<&Role, AuthRefusal> {
+    fn require_role(&self, name: &str) -> Result<&Role, AuthRefusal> {
         self.role(name).ok_or_else(|| AuthRefusal::RoleNotFound(name.into()))
     }
 
-    fn delete_user(&mut self, name: &str, sum: &mut Sum) -> Result<(), AuthRefusal> {
+    fn delete_user(&mut self, name: &str, sum: &mut HashSum) -> Result<(), AuthRefusal> {
         if self.enabled && name == ROOT {
             return Err(AuthRefusal::RootIsNeeded);
         }
-        self.known(name)?;
-        self.advance(sum);
-        self.drop_tokens_of(name, sum);
-        if let Some(at_ms) = self.logins.remove(name) {
-            sum.remove(hashes::login(name, at_ms));
+        self.require_user(name)?;
+        self.bump_revision(sum);
+        self.revoke_user_tokens(name, sum);
+        if let Some(at_ms) = self.last_logins.remove(name) {
+            sum.remove(hashes::hash_login(name, at_ms));
         }
         if let Some(old) = self.users.remove(name) {
-            sum.remove(hashes::user(name, &old));
+            sum.remove(hashes::hash_user(name, &old));
         }
         Ok(())
     }
 
-    fn change_password(&mut self, name: &str, password: &PasswordHash, sum: &mut Sum) -> Result<(), AuthRefusal> {
-        let user = self.known(name)?;
-        self.advance(sum);
-        self.drop_tokens_of(name, sum);
+    fn change_password(&mut self, name: &str, password: &PasswordHash, sum: &mut HashSum) -> Result<(), AuthRefusal> {
+        let user = self.require_user(name)?;
+        self.bump_revision(sum);
+        self.revoke_user_tokens(name, sum);
         // A user that has no password does not get one.
         let password = user.password.as_ref().map(|_| password.clone());
         self.put_user(name.into(), User { password, since: self.revision, ..user }, sum);
         Ok(())
     }
 
-    fn grant_role(&mut self, name: &str, role: &str, is_ready: bool, sum: &mut Sum) -> Result<(), AuthRefusal> {
-        let mut user = self.known(name)?;
+    fn grant_role(&mut self, name: &str, role: &str, is_ready: bool, sum: &mut HashSum) -> Result<(), AuthRefusal> {
+        let mut user = self.require_user(name)?;
         if !is_ready {
-            self.known_role(role)?;
+            self.require_role(role)?;
         }
-        let Err(at) = user.position(role) else { return Ok(()) };
+        let Err(at) = user.find_role_index(role) else { return Ok(()) };
         if user.roles.len() >= limits::AUTH_USER_ROLES_MAX {
-            return Err(too_many(name, "roles", limits::AUTH_USER_ROLES_MAX));
+            return Err(too_many_error(name, "roles", limits::AUTH_USER_ROLES_MAX));
         }
         user.roles.insert(at, role.into());
-        self.advance(sum);
+        self.bump_revision(sum);
         self.put_user(name.into(), user, sum);
         Ok(())
     }
 
-    fn revoke_role(&mut self, name: &str, role: &str, sum: &mut Sum) -> Result<(), AuthRefusal> {
+    fn revoke_role(&mut self, name: &str, role: &str, sum: &mut HashSum) -> Result<(), AuthRefusal> {
         if self.enabled && name == ROOT && role == ROOT {
             return Err(AuthRefusal::RootIsNeeded);
         }
-        let mut user = self.known(name)?;
-        let at = user.position(role).map_err(|_| AuthRefusal::RoleNotGranted)?;
+        let mut user = self.require_user(name)?;
+        let at = user.find_role_index(role).map_err(|_| AuthRefusal::RoleNotGranted)?;
         user.roles.remove(at);
-        self.advance(sum);
+        self.bump_revision(sum);
         self.put_user(name.into(), user, sum);
         Ok(())
     }
 
-    fn add_role(&mut self, name: &str, sum: &mut Sum) -> Result<(), AuthRefusal> {
+    fn add_role(&mut self, name: &str, sum: &mut HashSum) -> Result<(), AuthRefusal> {
         if self.roles.contains_key(name) {
             return Err(AuthRefusal::RoleExists(name.into()));
         }
         if self.roles.len() >= limits::AUTH_ROLES_MAX {
-            return Err(too_many("the cluster", "roles", limits::AUTH_ROLES_MAX));
+            return Err(too_many_error("the cluster", "roles", limits::AUTH_ROLES_MAX));
         }
-        self.advance(sum);
+        self.bump_revision(sum);
         self.put_role(name.into(), Vec::new(), sum);
         Ok(())
     }
 
-    fn delete_role(&mut self, name: &str, sum: &mut Sum) -> Result<(), AuthRefusal> {
+    fn delete_role(&mut self, name: &str, sum: &mut HashSum) -> Result<(), AuthRefusal> {
         if self.enabled && name == ROOT {
             return Err(AuthRefusal::RootIsNeeded);
         }
-        self.known_role(name)?;
-        self.advance(sum);
+        self.require_role(name)?;
+        self.bump_revision(sum);
         if let Some(old) = self.roles.remove(name) {
-            sum.remove(hashes::role(name, &old.permissions));
+            sum.remove(hashes::hash_role(name, &old.permissions));
         }
-        let holders = self.users.iter().filter(|(_, user)| user.position(name).is_ok());
+        let holders = self.users.iter().filter(|(_, user)| user.find_role_index(name).is_ok());
         let holders: Vec<_> = holders.map(|(holder, user)| (holder.clone(), User::clone(user))).collect();
         for (holder, mut user) in holders {
             user.roles.retain(|role| **role != *name);
@@ -439,50 +447,50 @@ impl AuthState {
         Ok(())
     }
 
-    fn grant_permission(&mut self, role: &str, permission: &Permission, sum: &mut Sum) -> Result<(), AuthRefusal> {
-        let mut permissions = self.known_role(role)?.permissions.clone();
+    fn grant_permission(&mut self, role: &str, permission: &Permission, sum: &mut HashSum) -> Result<(), AuthRefusal> {
+        let mut permissions = self.require_role(role)?.permissions.clone();
         match permissions.binary_search_by(|had| had.range.cmp(&permission.range)) {
             Ok(at) => permissions[at].access = permission.access,
             Err(at) => permissions.insert(at, permission.clone()),
         }
         if permissions.len() > limits::AUTH_ROLE_PERMISSIONS_MAX {
-            return Err(too_many(role, "permissions", limits::AUTH_ROLE_PERMISSIONS_MAX));
+            return Err(too_many_error(role, "permissions", limits::AUTH_ROLE_PERMISSIONS_MAX));
         }
         if permissions.iter().map(permission_bytes).sum::<usize>() > limits::AUTH_ROLE_BYTES_MAX {
-            return Err(too_many(role, "bytes of keys in its permissions", limits::AUTH_ROLE_BYTES_MAX));
+            return Err(too_many_error(role, "bytes of keys in its permissions", limits::AUTH_ROLE_BYTES_MAX));
         }
-        self.advance(sum);
+        self.bump_revision(sum);
         self.put_role(role.into(), permissions, sum);
         Ok(())
     }
 
-    fn revoke_permission(&mut self, role: &str, range: &KeyRange, sum: &mut Sum) -> Result<(), AuthRefusal> {
-        let mut permissions = self.known_role(role)?.permissions.clone();
+    fn revoke_permission(&mut self, role: &str, range: &KeyRange, sum: &mut HashSum) -> Result<(), AuthRefusal> {
+        let mut permissions = self.require_role(role)?.permissions.clone();
         let at = permissions.binary_search_by(|had| had.range.cmp(range));
         permissions.remove(at.map_err(|_| AuthRefusal::PermissionNotGranted)?);
-        self.advance(sum);
+        self.bump_revision(sum);
         self.put_role(role.into(), permissions, sum);
         Ok(())
     }
 
-    fn put_user(&mut self, name: Arc<str>, user: User, sum: &mut Sum) {
-        sum.add(hashes::user(&name, &user));
+    fn put_user(&mut self, name: Arc<str>, user: User, sum: &mut HashSum) {
+        sum.add(hashes::hash_user(&name, &user));
         if let Some(old) = self.users.insert(name.clone(), Arc::new(user)) {
-            sum.remove(hashes::user(&name, &old));
+            sum.remove(hashes::hash_user(&name, &old));
         }
     }
 
-    fn put_login(&mut self, user: Arc<str>, at_ms: u64, sum: &mut Sum) {
-        sum.add(hashes::login(&user, at_ms));
-        if let Some(old) = self.logins.insert(user.clone(), at_ms) {
-            sum.remove(hashes::login(&user, old));
+    fn set_last_login(&mut self, user: Arc<str>, at_ms: u64, sum: &mut HashSum) {
+        sum.add(hashes::hash_login(&user, at_ms));
+        if let Some(old) = self.last_logins.insert(user.clone(), at_ms) {
+            sum.remove(hashes::hash_login(&user, old));
         }
     }
 
-    fn put_role(&mut self, name: Arc<str>, permissions: Vec<Permission>, sum: &mut Sum) {
-        sum.add(hashes::role(&name, &permissions));
+    fn put_role(&mut self, name: Arc<str>, permissions: Vec<Permission>, sum: &mut HashSum) {
+        sum.add(hashes::hash_role(&name, &permissions));
         if let Some(old) = self.roles.insert(name.clone(), Arc::new(Role::new(permissions))) {
-            sum.remove(hashes::role(&name, &old.permissions));
+            sum.remove(hashes::hash_role(&name, &old.permissions));
         }
     }
 }
@@ -493,90 +501,91 @@ fn permission_bytes(permission: &Permission) -> usize {
 
 /// Login tokens.
 impl AuthState {
-    fn issue(
+    fn issue_login_token(
         &mut self,
         hash: TokenHash,
         ttl_ms: u64,
         name: &str,
         since: i64,
         now_ms: u64,
-        sum: &mut Sum,
+        sum: &mut HashSum,
     ) -> Result<(), AuthRefusal> {
         let user = self.user(name).filter(|user| user.since == since).ok_or(AuthRefusal::OldRevision)?;
         if user.password.is_none() {
             return Err(AuthRefusal::Failed);
         }
-        self.expire(now_ms, EXPIRED_PER_ISSUE, sum);
+        self.expire_login_tokens(now_ms, EXPIRED_PER_ISSUE, sum);
         let name: Arc<str> = name.into();
-        let mut had = self.of_user(&name);
+        let mut had = self.list_user_tokens(&name);
         let first = had.next().copied();
         if let Some(first) = first.filter(|_| had.count() + 1 >= limits::AUTH_USER_TOKENS_MAX) {
-            self.drop_token(&first, sum);
+            self.remove_login_token(&first, sum);
         }
         if self.tokens.len() >= limits::AUTH_TOKENS_MAX {
-            return Err(too_many("the cluster", "tokens", limits::AUTH_TOKENS_MAX));
+            return Err(too_many_error("the cluster", "tokens", limits::AUTH_TOKENS_MAX));
         }
         let ends_ms = now_ms.saturating_add(ttl_ms);
-        self.put_token(hash, Token { user: name, revision: self.revision, ttl_ms, ends_ms }, sum);
+        self.put_login_token(hash, LoginToken { user: name, revision: self.revision, ttl_ms, ends_ms }, sum);
         Ok(())
     }
 
     /// Returns a user's login tokens, earliest expiry first.
-    fn of_user(&self, name: &Arc<str>) -> impl Iterator<Item = &TokenHash> {
+    fn list_user_tokens(&self, name: &Arc<str>) -> impl Iterator<Item = &TokenHash> {
         let first = (name.clone(), 0, TokenHash::new([0; 32]));
         let name = name.clone();
-        self.of_users.range(first..).take_while(move |(user, _, _)| *user == name).map(|(_, _, hash)| hash)
+        self.tokens_by_user.range(first..).take_while(move |(user, _, _)| *user == name).map(|(_, _, hash)| hash)
     }
 
-    fn renew(&mut self, hash: &TokenHash, now_ms: u64, sum: &mut Sum) {
-        if let Some(token) = self.token(hash, now_ms).cloned() {
-            self.put_token(*hash, Token { ends_ms: now_ms.saturating_add(token.ttl_ms), ..token }, sum);
+    fn renew_login_token(&mut self, hash: &TokenHash, now_ms: u64, sum: &mut HashSum) {
+        if let Some(token) = self.find_login_token(hash, now_ms).cloned() {
+            self.put_login_token(*hash, LoginToken { ends_ms: now_ms.saturating_add(token.ttl_ms), ..token }, sum);
         }
     }
 
-    fn expire(&mut self, now_ms: u64, most: usize, sum: &mut Sum) {
-        let over: Vec<_> = self.ends.iter().take_while(|(ends_ms, _)| *ends_ms <= now_ms).take(most).copied().collect();
-        over.iter().for_each(|(_, hash)| self.drop_token(hash, sum));
+    fn expire_login_tokens(&mut self, now_ms: u64, most: usize, sum: &mut HashSum) {
+        let over: Vec<_> =
+            self.tokens_by_expiry.iter().take_while(|(ends_ms, _)| *ends_ms <= now_ms).take(most).copied().collect();
+        over.iter().for_each(|(_, hash)| self.remove_login_token(hash, sum));
     }
 
-    fn put_token(&mut self, hash: TokenHash, token: Token, sum: &mut Sum) {
-        self.drop_token(&hash, sum);
-        sum.add(hashes::token(&hash, &token));
-        self.ends.insert((token.ends_ms, hash));
-        self.of_users.insert((token.user.clone(), token.ends_ms, hash));
+    fn put_login_token(&mut self, hash: TokenHash, token: LoginToken, sum: &mut HashSum) {
+        self.remove_login_token(&hash, sum);
+        sum.add(hashes::hash_login_token(&hash, &token));
+        self.tokens_by_expiry.insert((token.ends_ms, hash));
+        self.tokens_by_user.insert((token.user.clone(), token.ends_ms, hash));
         self.tokens.insert(hash, Arc::new(token));
     }
 
-    fn drop_token(&mut self, hash: &TokenHash, sum: &mut Sum) {
+    fn remove_login_token(&mut self, hash: &TokenHash, sum: &mut HashSum) {
         if let Some(token) = self.tokens.remove(hash) {
-            sum.remove(hashes::token(hash, &token));
-            self.ends.remove(&(token.ends_ms, *hash));
-            self.of_users.remove(&(token.user.clone(), token.ends_ms, *hash));
+            sum.remove(hashes::hash_login_token(hash, &token));
+            self.tokens_by_expiry.remove(&(token.ends_ms, *hash));
+            self.tokens_by_user.remove(&(token.user.clone(), token.ends_ms, *hash));
         }
     }
 
-    fn drop_tokens_of(&mut self, name: &str, sum: &mut Sum) {
+    fn revoke_user_tokens(&mut self, name: &str, sum: &mut HashSum) {
         let name: Arc<str> = name.into();
-        let tokens: Vec<_> = self.of_user(&name).copied().collect();
-        tokens.iter().for_each(|hash| self.drop_token(hash, sum));
-        self.drop_keys(|key| key.user == name, sum);
+        let tokens: Vec<_> = self.list_user_tokens(&name).copied().collect();
+        tokens.iter().for_each(|hash| self.remove_login_token(hash, sum));
+        self.remove_named_tokens_if(|key| key.user == name, sum);
     }
 
     /// Revokes all login tokens.
-    pub(crate) fn drop_tokens(&mut self, sum: &mut Sum) {
+    pub(crate) fn revoke_all_login_tokens(&mut self, sum: &mut HashSum) {
         let tokens: Vec<_> = self.tokens.keys().copied().collect();
-        tokens.iter().for_each(|hash| self.drop_token(hash, sum));
+        tokens.iter().for_each(|hash| self.remove_login_token(hash, sum));
     }
 
     /// Prepares restored tables to replace those at auth revision `former`. Invalidates all tokens and earlier
     /// authentications.
-    pub(crate) fn succeed(&mut self, former: i64, sum: &mut Sum) {
+    pub(crate) fn invalidate_sessions_after_restore(&mut self, former: i64, sum: &mut HashSum) {
         if self.users.is_empty() && self.roles.is_empty() && former == FIRST_REVISION && self.revision == former {
             return;
         }
-        self.drop_tokens(sum);
-        self.drop_keys(|_| true, sum);
-        self.settle(self.enabled, self.revision.max(former) + 1, sum);
+        self.revoke_all_login_tokens(sum);
+        self.remove_named_tokens_if(|_| true, sum);
+        self.set_enabled_and_revision(self.enabled, self.revision.max(former) + 1, sum);
         let users: Vec<_> = self.users.iter().map(|(name, user)| (name.clone(), User::clone(user))).collect();
         for (name, user) in users {
             self.put_user(name, User { since: self.revision, ..user }, sum);

@@ -7,13 +7,13 @@ use crate::model::{KeyRange, Permission, key};
 use bytes::Bytes;
 
 /// Merges the visible parts of the permissions' ranges into sorted, disjoint ranges.
-pub(super) fn merged<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Vec<KeyRange> {
+pub(super) fn merge_permission_ranges<'a>(permissions: impl Iterator<Item = &'a Permission>) -> Vec<KeyRange> {
     let ranges: Vec<KeyRange> = permissions.map(|permission| permission.range.clone()).collect();
     key::union(&ranges)
 }
 
-/// Checks whether the lists together cover `range`. Each list must come from `merged`.
-pub(super) fn covered<'a, I>(range: &KeyRange, lists: impl Fn() -> I) -> bool
+/// Checks whether the lists together cover `arbitrary_range`. Each list must come from `merge_permission_ranges`.
+pub(super) fn is_covered<'a, I>(range: &KeyRange, lists: impl Fn() -> I) -> bool
 where
     I: Iterator<Item = &'a [KeyRange]>,
 {
@@ -25,10 +25,10 @@ where
             if part.end.as_ref().is_some_and(|end| at >= &end[..]) {
                 return true;
             }
-            match furthest(at, lists()) {
-                Reach::Nowhere => return false,
-                Reach::To(end) => at = end,
-                Reach::All => return true,
+            match find_coverage_end(at, lists()) {
+                CoverageEnd::Nowhere => return false,
+                CoverageEnd::To(end) => at = end,
+                CoverageEnd::All => return true,
             }
         }
     })
@@ -36,22 +36,22 @@ where
 
 /// How far the ranges that contain a key extend beyond it. A greater value reaches further.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Reach<'a> {
+enum CoverageEnd<'a> {
     Nowhere,
     To(&'a Bytes),
     All,
 }
 
-fn furthest<'a>(at: &[u8], lists: impl Iterator<Item = &'a [KeyRange]>) -> Reach<'a> {
+fn find_coverage_end<'a>(at: &[u8], lists: impl Iterator<Item = &'a [KeyRange]>) -> CoverageEnd<'a> {
     let reach = |ranges: &'a [KeyRange]| {
         let after = ranges.partition_point(|range| &range.start[..] <= at);
         match after.checked_sub(1).map(|last| &ranges[last]).filter(|range| range.contains(at)) {
-            None => Reach::Nowhere,
-            Some(KeyRange { end: Some(end), .. }) => Reach::To(end),
-            Some(KeyRange { end: None, .. }) => Reach::All,
+            None => CoverageEnd::Nowhere,
+            Some(KeyRange { end: Some(end), .. }) => CoverageEnd::To(end),
+            Some(KeyRange { end: None, .. }) => CoverageEnd::All,
         }
     };
-    lists.map(reach).max().unwrap_or(Reach::Nowhere)
+    lists.map(reach).max().unwrap_or(CoverageEnd::Nowhere)
 }
 
 #[cfg(test)]
@@ -61,7 +61,7 @@ mod tests {
     use proptest::prelude::*;
 
     /// Every key of up to three bytes of a small alphabet, with the edges of the hidden space among them.
-    fn keys() -> Vec<Vec<u8>> {
+    fn sample_keys() -> Vec<Vec<u8>> {
         let mut keys: Vec<Vec<u8>> = [&b"_"[..], b"_tenure", b"_tenure/", b"_tenure/\0", b"_tenure/a", b"_tenure/b"]
             .into_iter()
             .chain([&b"_tenure0"[..], b"_tenure0\0", b"_tenurf"])
@@ -78,35 +78,35 @@ mod tests {
         keys
     }
 
-    fn edge() -> impl Strategy<Value = Bytes> {
-        prop::sample::select(keys()).prop_map(Bytes::from)
+    fn arbitrary_bound() -> impl Strategy<Value = Bytes> {
+        prop::sample::select(sample_keys()).prop_map(Bytes::from)
     }
 
-    fn range() -> impl Strategy<Value = KeyRange> {
+    fn arbitrary_range() -> impl Strategy<Value = KeyRange> {
         prop_oneof![
-            4 => (edge(), edge()).prop_map(|(start, end)| KeyRange { start, end: Some(end) }),
-            2 => edge().prop_map(KeyRange::key),
-            2 => edge().prop_map(KeyRange::prefix),
-            1 => edge().prop_map(|start| KeyRange { start, end: None }),
+            4 => (arbitrary_bound(), arbitrary_bound()).prop_map(|(start, end)| KeyRange { start, end: Some(end) }),
+            2 => arbitrary_bound().prop_map(KeyRange::key),
+            2 => arbitrary_bound().prop_map(KeyRange::prefix),
+            1 => arbitrary_bound().prop_map(|start| KeyRange { start, end: None }),
             1 => Just(KeyRange::all()),
         ]
     }
 
-    /// Returns every key that could distinguish two ranges with bounds from `keys`: those keys and their successors.
-    fn probes() -> Vec<Vec<u8>> {
+    /// Returns every key that could distinguish two ranges with bounds from `sample_keys`: those keys and their successors.
+    fn probe_keys() -> Vec<Vec<u8>> {
         let after = |key: &Vec<u8>| [&key[..], b"\0"].concat();
-        let mut probes: Vec<Vec<u8>> = keys().iter().flat_map(|key| [key.clone(), after(key)]).collect();
-        probes.extend(keys().iter().flat_map(|key| crate::model::key::prefix_end(key)).map(|end| end.to_vec()));
+        let mut probes: Vec<Vec<u8>> = sample_keys().iter().flat_map(|key| [key.clone(), after(key)]).collect();
+        probes.extend(sample_keys().iter().flat_map(|key| crate::model::key::prefix_end(key)).map(|end| end.to_vec()));
         probes.extend(probes.clone().iter().map(|probe| [&probe[..], b"\0"].concat()));
         probes
     }
 
-    fn naive(range: &KeyRange, permissions: &[KeyRange]) -> bool {
-        let allowed = |key: &[u8]| permissions.iter().any(|permission| permission.shows(key));
+    fn is_covered_naively(range: &KeyRange, permissions: &[KeyRange]) -> bool {
+        let allowed = |key: &[u8]| permissions.iter().any(|permission| permission.contains_visible(key));
         if range.is_empty() {
             allowed(&range.start)
         } else {
-            probes().iter().all(|key| !range.shows(key) || allowed(key))
+            probe_keys().iter().all(|key| !range.contains_visible(key) || allowed(key))
         }
     }
 
@@ -114,9 +114,9 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(crate::test_settings::short_or_long(100, 600)))]
 
         #[test]
-        fn a_range_is_covered_if_each_of_its_keys_is(
-            roles in prop::collection::vec(prop::collection::vec(range(), 0..5), 0..4),
-            asked in prop::collection::vec(range(), 1..12),
+        fn range_is_covered_exactly_if_all_its_keys_are(
+            roles in prop::collection::vec(prop::collection::vec(arbitrary_range(), 0..5), 0..4),
+            asked in prop::collection::vec(arbitrary_range(), 1..12),
         ) {
             let all: Vec<KeyRange> = roles.iter().flatten().cloned().collect();
             let lists: Vec<Vec<KeyRange>> = roles
@@ -124,20 +124,20 @@ mod tests {
                 .map(|ranges| {
                     let permissions: Vec<_> =
                         ranges.into_iter().map(|range| Permission { range, access: Access::Read }).collect();
-                    merged(permissions.iter())
+                    merge_permission_ranges(permissions.iter())
                 })
                 .collect();
             for range in asked.iter().chain(&all) {
-                let found = covered(range, || lists.iter().map(|list| &list[..]));
-                prop_assert_eq!(found, naive(range, &all), "{:?} by {:?}", range, all);
+                let found = is_covered(range, || lists.iter().map(|list| &list[..]));
+                prop_assert_eq!(found, is_covered_naively(range, &all), "{:?} by {:?}", range, all);
             }
         }
     }
 
     #[test]
-    fn who_may_read_one_key_may_not_read_on_from_it() {
+    fn single_key_permission_does_not_cover_wider_ranges() {
         let one = [KeyRange::key("a")];
-        let by = |range: KeyRange| covered(&range, || [&one[..]].into_iter());
+        let by = |range: KeyRange| is_covered(&range, || [&one[..]].into_iter());
         assert!(by(KeyRange::key("a")));
         assert!(!by(KeyRange { start: "a".into(), end: None }));
         assert!(!by(KeyRange { start: "a".into(), end: Some("a\0\0".into()) }));
@@ -146,10 +146,11 @@ mod tests {
     }
 
     #[test]
-    fn a_role_for_all_keys_covers_all_that_is_seen_and_nothing_hidden() {
-        let all =
-            merged([Permission { range: KeyRange { start: "\0".into(), end: None }, access: Access::Read }].iter());
-        let by = |range: KeyRange| covered(&range, || [&all[..]].into_iter());
+    fn all_keys_permission_does_not_cover_hidden_keys() {
+        let all = merge_permission_ranges(
+            [Permission { range: KeyRange { start: "\0".into(), end: None }, access: Access::Read }].iter(),
+        );
+        let by = |range: KeyRange| is_covered(&range, || [&all[..]].into_iter());
         assert!(by(KeyRange::all()) && by(KeyRange::prefix("_")) && by(KeyRange::key("_tenure")));
         assert!(!by(KeyRange::prefix("_tenure/")) && !by(KeyRange::key("_tenure/locks/a/1")));
         assert!(!by(KeyRange { start: "_tenure/x".into(), end: Some("b".into()) }));

@@ -63,7 +63,7 @@ impl<'a> Iter<'a> {
                     return;
                 }
                 Node::Inner(inner) => {
-                    let at = key.map_or(inner.children.len() - 1, |key| inner.child_of(key));
+                    let at = key.map_or(inner.children.len() - 1, |key| inner.find_child_index(key));
                     // Store the position of the child to visit after this one.
                     let next = if self.direction == Direction::Forward { at + 1 } else { at };
                     self.path.push((node, next));
@@ -73,7 +73,7 @@ impl<'a> Iter<'a> {
         }
     }
 
-    fn within(&self, record: &KeyRecord) -> bool {
+    fn is_within_range(&self, record: &KeyRecord) -> bool {
         match (self.direction, &self.limit) {
             (_, None) => true,
             (Direction::Forward, Some(end)) => record.key < end,
@@ -82,7 +82,7 @@ impl<'a> Iter<'a> {
     }
 
     /// Advances within the deepest node and returns the position. Pops the node and returns `None` if it is exhausted.
-    fn step(&mut self, size: usize) -> Option<usize> {
+    fn advance_in_node(&mut self, size: usize) -> Option<usize> {
         let (_, position) = self.path.last_mut()?;
         match self.direction {
             Direction::Forward if *position < size => {
@@ -109,9 +109,9 @@ impl<'a> Iterator for Iter<'a> {
             let (node, _) = *self.path.last()?;
             match node {
                 Node::Leaf(records) => {
-                    let Some(at) = self.step(records.len()) else { continue };
+                    let Some(at) = self.advance_in_node(records.len()) else { continue };
                     let record = &records.items()[at];
-                    if !self.within(record) {
+                    if !self.is_within_range(record) {
                         self.path.clear();
                         return None;
                     }
@@ -120,10 +120,10 @@ impl<'a> Iterator for Iter<'a> {
                     }
                 }
                 Node::Inner(inner) => {
-                    let Some(at) = self.step(inner.children.len()) else { continue };
+                    let Some(at) = self.advance_in_node(inner.children.len()) else { continue };
                     let child = &inner.children[at];
-                    let is_deleted = child.sum.live == 0 && child.sum.newest <= self.deleted_by;
-                    if is_deleted || child.sum.newest <= self.newer_than {
+                    let is_deleted = child.summary.live == 0 && child.summary.newest <= self.deleted_by;
+                    if is_deleted || child.summary.newest <= self.newer_than {
                         continue;
                     }
                     let start = match (self.direction, &*child.node) {

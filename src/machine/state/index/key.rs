@@ -1,10 +1,10 @@
 //! One key in the index: its newest version (`Head`) and the locations of its older versions.
 //!
-//! Invariants: a key is immutable once it is in the tree, except for its `Slot`, which never affects a reply. Older
+//! Invariants: a key is immutable once it is in the tree, except for its `ValueSlot`, which never affects a reply. Older
 //! versions have strictly increasing revisions, all below the head's. A key has at most one version per revision. This
 //! module must not know what values mean.
 
-use super::Slot;
+use super::ValueSlot;
 use crate::model::{LeaseId, Revision};
 use bytes::Bytes;
 use imbl::Vector;
@@ -50,53 +50,53 @@ pub(crate) struct KeyRecord {
     pub(crate) key: Bytes,
     pub(crate) head: Head,
     pub(crate) history: History,
-    pub(crate) slot: Slot,
+    pub(crate) slot: ValueSlot,
 }
 
 impl KeyRecord {
     /// Returns a copy with a different history. The cached value carries over.
     pub(crate) fn with_history(&self, history: History) -> Self {
-        Self { key: self.key.clone(), head: self.head.clone(), history, slot: self.slot.moved() }
+        Self { key: self.key.clone(), head: self.head.clone(), history, slot: self.slot.copy_uncounted() }
     }
 
     /// Returns a copy attached to a different lease. The cached value carries over.
     pub(crate) fn with_lease(&self, lease: LeaseId) -> Self {
         let head = Head { lease, ..self.head.clone() };
-        let slot = self.slot.moved();
-        slot.rehang();
+        let slot = self.slot.copy_uncounted();
+        slot.mark_lease_changed();
         Self { key: self.key.clone(), head, history: self.history.clone(), slot }
     }
 
     /// The version that was the newest at `revision`.
-    pub(crate) fn at(&self, revision: Revision) -> Option<Place> {
-        if self.head.main <= revision { Some(self.head.place()) } else { self.history.floor(revision) }
+    pub(crate) fn version_at(&self, revision: Revision) -> Option<Place> {
+        if self.head.main <= revision { Some(self.head.place()) } else { self.history.find_at_or_before(revision) }
     }
 
     pub(crate) fn is_live_at(&self, revision: Revision) -> bool {
-        self.at(revision).is_some_and(|place| !place.tombstone)
+        self.version_at(revision).is_some_and(|place| !place.tombstone)
     }
 
     /// Checks whether a version is indexed and still visible: it can be read at `compacted` or later, or it is a delete
     /// at `compacted` itself, whose event is kept with the others of that revision.
-    pub(crate) fn retains(&self, main: Revision, sub: u32, compacted: Revision) -> bool {
+    pub(crate) fn is_version_retained(&self, main: Revision, sub: u32, compacted: Revision) -> bool {
         let head = self.head.place();
         if (head.main, head.sub) == (main, sub) {
             return !head.tombstone || main >= compacted;
         }
-        let Some((place, next)) = self.history.find(main) else { return false };
+        let Some((place, next)) = self.history.find_exact(main) else { return false };
         let superseded_at = next.unwrap_or(self.head.main);
         place.sub == sub && if place.tombstone { main >= compacted } else { superseded_at > compacted }
     }
 
     /// True if this version is indexed.
-    pub(crate) fn has(&self, main: Revision, sub: u32) -> bool {
+    pub(crate) fn has_version(&self, main: Revision, sub: u32) -> bool {
         (self.head.main, self.head.sub) == (main, sub)
-            || self.history.find(main).is_some_and(|(place, _)| place.sub == sub)
+            || self.history.find_exact(main).is_some_and(|(place, _)| place.sub == sub)
     }
 
     /// Returns the version before the one at `main`. `create` and `version` are that one's create revision and version
     /// number.
-    pub(crate) fn before(&self, main: Revision, create: Revision, version: i64) -> Option<Place> {
+    pub(crate) fn previous_version(&self, main: Revision, create: Revision, version: i64) -> Option<Place> {
         // Each write since the key's creation added one version, so the position can be computed unless the key was
         // deleted since. That avoids a search, which slows down as versions accumulate.
         let later = usize::try_from(self.head.version - version).ok().filter(|_| self.head.create == create);
@@ -104,7 +104,7 @@ impl KeyRecord {
         let next = |at: &usize| self.history.entry(at + 1).map_or(self.head.main, |next| next.main);
         match at.filter(|at| next(at) == main) {
             Some(at) => Some(self.history.get(at)),
-            None => self.at(main - 1),
+            None => self.version_at(main - 1),
         }
     }
 
@@ -120,8 +120,8 @@ impl KeyRecord {
         head.into_iter().chain((0..older).rev().map(|at| self.history.get(at)))
     }
 
-    /// Counts the oldest versions in the history for which `retains` is false.
-    pub(crate) fn expendable(&self, compacted: Revision) -> usize {
+    /// Counts the oldest versions in the history for which `is_version_retained` is false.
+    pub(crate) fn count_compacted_versions(&self, compacted: Revision) -> usize {
         // The common case, which costs one lookup.
         if self.history.entry(0).is_none_or(|oldest| oldest.main > compacted) {
             return 0;
@@ -139,9 +139,9 @@ impl KeyRecord {
 
     /// Returns what compaction removes because of the write at `main`: how many of the oldest versions, and whether the
     /// whole key goes. The version at `main` may go too, unless `main` is the compacted revision itself.
-    pub(crate) fn losses(&self, main: Revision, compacted: Revision) -> (usize, bool) {
+    pub(crate) fn plan_trim(&self, main: Revision, compacted: Revision) -> (usize, bool) {
         let upto = compacted.min(main + 1);
-        (self.expendable(upto), self.head.main < upto && !self.head.is_live())
+        (self.count_compacted_versions(upto), self.head.main < upto && !self.head.is_live())
     }
 }
 
@@ -152,12 +152,12 @@ pub(crate) enum History {
     None,
     One(Entry),
     Few(Box<[Entry]>),
-    Many(Box<Many>),
+    Many(Box<LongHistory>),
 }
 
 /// More than `FEW_MAX` versions.
 #[derive(Debug, Clone)]
-pub(crate) struct Many {
+pub(crate) struct LongHistory {
     /// A copy of the first entry of `older`. Most writes read it, and the original is far away in memory.
     oldest: Option<Entry>,
     /// The older versions. `newest` is moved here once it has `FEW_MAX` entries, because copying a node of this vector
@@ -167,13 +167,13 @@ pub(crate) struct Many {
     newest: SmallVec<[Entry; FEW_MAX]>,
 }
 
-impl Many {
+impl LongHistory {
     fn new(older: Vector<Entry>, newest: SmallVec<[Entry; FEW_MAX]>) -> Self {
         Self { oldest: older.front().copied(), older: Arc::new(older), newest }
     }
 
     /// Builds a history from `entries`, which must not be empty.
-    fn of(entries: impl Iterator<Item = Entry>) -> Self {
+    fn from_entries(entries: impl Iterator<Item = Entry>) -> Self {
         let mut older: Vector<Entry> = entries.collect();
         let newest = older.pop_back().into_iter().collect();
         Self::new(older, newest)
@@ -193,7 +193,7 @@ impl Many {
         }
     }
 
-    fn pushed(&self, new: Entry) -> Self {
+    fn with_appended(&self, new: Entry) -> Self {
         if self.newest.len() < FEW_MAX {
             let mut newest = SmallVec::from_slice(&self.newest);
             newest.push(new);
@@ -265,12 +265,12 @@ impl History {
         low
     }
 
-    fn floor(&self, revision: Revision) -> Option<Place> {
+    fn find_at_or_before(&self, revision: Revision) -> Option<Place> {
         self.count_upto(revision).checked_sub(1).map(|at| self.get(at))
     }
 
     /// The version at exactly `main`, and the revision of the one after it in the history.
-    fn find(&self, main: Revision) -> Option<(Place, Option<Revision>)> {
+    fn find_exact(&self, main: Revision) -> Option<(Place, Option<Revision>)> {
         let at = self.count_upto(main).checked_sub(1)?;
         let place = self.get(at);
         (place.main == main).then(|| (place, self.entry(at + 1).map(|next| next.main)))
@@ -281,18 +281,18 @@ impl History {
             0 => Self::None,
             1 => places.map(Entry::new).next().map_or(Self::None, Self::One),
             count if count <= FEW_MAX => Self::Few(places.map(Entry::new).collect()),
-            _ => Self::Many(Box::new(Many::of(places.map(Entry::new)))),
+            _ => Self::Many(Box::new(LongHistory::from_entries(places.map(Entry::new)))),
         }
     }
 
-    pub(crate) fn pushed(&self, place: Place) -> Self {
+    pub(crate) fn with_appended(&self, place: Place) -> Self {
         let new = Entry::new(place);
         match self {
             Self::None => Self::One(new),
             Self::One(one) => Self::Few(Box::new([*one, new])),
             Self::Few(few) if few.len() < FEW_MAX => Self::Few(few.iter().copied().chain([new]).collect()),
-            Self::Few(few) => Self::Many(Box::new(Many::of(few.iter().copied().chain([new])))),
-            Self::Many(many) => Self::Many(Box::new(many.pushed(new))),
+            Self::Few(few) => Self::Many(Box::new(LongHistory::from_entries(few.iter().copied().chain([new])))),
+            Self::Many(many) => Self::Many(Box::new(many.with_appended(new))),
         }
     }
 
@@ -315,7 +315,7 @@ mod tests {
         pub(super) static LOOKS: Cell<usize> = const { Cell::new(0) };
     }
 
-    fn place(main: Revision, tombstone: bool) -> Place {
+    fn place_at(main: Revision, tombstone: bool) -> Place {
         Place { main, sub: 7, tombstone }
     }
 
@@ -324,26 +324,29 @@ mod tests {
         let mut history = History::default();
         let mut model: Vec<Place> = Vec::new();
         for step in 0..200_i64 {
-            let next = place(step * 3 + 2, step % 5 == 4);
-            history = history.pushed(next);
+            let next = place_at(step * 3 + 2, step % 5 == 4);
+            history = history.with_appended(next);
             model.push(next);
             for drop in [0, 1, model.len() / 2, model.len()] {
                 let short = history.without_oldest(drop);
                 assert_eq!((0..short.len()).map(|at| short.get(at)).collect::<Vec<_>>(), model[drop..]);
             }
             for revision in [0, step, step * 3 + 1, step * 3 + 2, 1000] {
-                assert_eq!(history.floor(revision), model.iter().rfind(|p| p.main <= revision).copied());
-                assert_eq!(history.find(revision).map(|f| f.0), model.iter().find(|p| p.main == revision).copied());
+                assert_eq!(history.find_at_or_before(revision), model.iter().rfind(|p| p.main <= revision).copied());
+                assert_eq!(
+                    history.find_exact(revision).map(|f| f.0),
+                    model.iter().find(|p| p.main == revision).copied()
+                );
             }
         }
     }
 
     /// Builds a key with this many writes. Also returns each write's revision, create revision and version.
-    fn written(writes: i64, deletes_every: i64) -> (KeyRecord, Vec<(Revision, Revision, i64)>) {
+    fn build_key_with_writes(writes: i64, deletes_every: i64) -> (KeyRecord, Vec<(Revision, Revision, i64)>) {
         let (mut history, mut told, mut newest) = (History::default(), Vec::new(), (0, 0, 0));
         for main in (1..=writes).map(|write| 3 * write) {
             if newest.0 > 0 {
-                history = history.pushed(place(newest.0, newest.2 == 0));
+                history = history.with_appended(place_at(newest.0, newest.2 == 0));
             }
             newest = match newest {
                 _ if main % deletes_every == 0 => (main, 0, 0),
@@ -354,34 +357,38 @@ mod tests {
         }
         let (main, create, version) = newest;
         let head = Head { main, create, version, lease: 0, content_type: None, hash: [0; 2], value_size: 0, sub: 7 };
-        (KeyRecord { key: Bytes::new(), head, history, slot: Slot::default() }, told)
+        (KeyRecord { key: Bytes::new(), head, history, slot: ValueSlot::default() }, told)
     }
 
     #[test]
-    fn the_version_before_is_what_a_search_finds() {
-        let (key, told) = written(200, 3 * 41);
+    fn previous_version_matches_a_binary_search() {
+        let (key, told) = build_key_with_writes(200, 3 * 41);
         for dropped in [0, 1, 50, 170, 199] {
             let key = key.with_history(key.history.without_oldest(dropped));
             for (main, create, version) in &told {
-                assert_eq!(key.before(*main, *create, *version), key.at(main - 1), "{main} without {dropped}");
+                assert_eq!(
+                    key.previous_version(*main, *create, *version),
+                    key.version_at(main - 1),
+                    "{main} without {dropped}"
+                );
             }
         }
     }
 
     #[test]
-    fn the_version_before_is_found_at_once_however_many_there_are() {
+    fn previous_version_lookup_takes_constant_time() {
         for writes in [100, 10_000] {
-            let (key, told) = written(writes, i64::MAX);
+            let (key, told) = build_key_with_writes(writes, i64::MAX);
             LOOKS.set(0);
             for (main, create, version) in &told[1..] {
-                assert_eq!(key.before(*main, *create, *version), Some(place(main - 3, false)));
+                assert_eq!(key.previous_version(*main, *create, *version), Some(place_at(main - 3, false)));
             }
             assert!(LOOKS.get() <= 2 * told.len(), "{} looks for {writes} versions", LOOKS.get());
         }
     }
 
     #[test]
-    fn a_key_stays_small() {
+    fn key_record_stays_within_its_size_budget() {
         assert_eq!(size_of::<Entry>(), 16);
         assert!(size_of::<KeyRecord>() <= 176, "{}", size_of::<KeyRecord>());
     }

@@ -14,7 +14,7 @@ mod tests;
 
 pub(crate) use iter::{Direction, Iter};
 pub(crate) use key::{Head, History, KeyRecord, Place};
-pub(crate) use slot::{Change, Slot};
+pub(crate) use slot::{MemoryChange, ValueSlot};
 
 use crate::model::{KeyRange, Revision};
 use node::{Node, Summary};
@@ -23,31 +23,31 @@ use std::sync::Arc;
 #[derive(Debug, Clone)]
 pub(crate) struct Index {
     root: Arc<Node>,
-    sum: Summary,
+    summary: Summary,
 }
 
 impl Default for Index {
     fn default() -> Self {
-        Self::build(Vec::new())
+        Self::from_sorted(Vec::new())
     }
 }
 
 impl Index {
     /// Builds an index from records in strictly increasing key order.
-    pub(crate) fn build(records: Vec<Arc<KeyRecord>>) -> Self {
-        let root = node::build(records);
-        let sum = root.sum();
-        Self { root, sum }
+    pub(crate) fn from_sorted(records: Vec<Arc<KeyRecord>>) -> Self {
+        let root = node::build_tree(records);
+        let sum = root.compute_summary();
+        Self { root, summary: sum }
     }
 
     /// Returns the number of keys that exist now.
-    pub(crate) fn live(&self) -> u64 {
-        self.sum.live
+    pub(crate) fn live_key_count(&self) -> u64 {
+        self.summary.live
     }
 
     /// Returns the number of keys, including deleted keys that still have history.
-    pub(crate) fn entries(&self) -> u64 {
-        self.sum.entries
+    pub(crate) fn entry_count(&self) -> u64 {
+        self.summary.entries
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<&Arc<KeyRecord>> {
@@ -55,16 +55,16 @@ impl Index {
         loop {
             match node {
                 Node::Leaf(records) => return records.find(key),
-                Node::Inner(inner) => node = &inner.children[inner.child_of(key)].node,
+                Node::Inner(inner) => node = &inner.children[inner.find_child_index(key)].node,
             }
         }
     }
 
     pub(crate) fn insert(&mut self, record: Arc<KeyRecord>) -> Option<Arc<KeyRecord>> {
         let new = record.clone();
-        let node::Inserted { old, split } = node::insert(&mut self.root, record);
+        let node::InsertResult { old, split } = node::insert(&mut self.root, record);
         node::grow_root(&mut self.root, split);
-        self.sum = self.sum.replaced(old.as_deref(), Some(&new));
+        self.summary = self.summary.with_record_replaced(old.as_deref(), Some(&new));
         old
     }
 
@@ -73,7 +73,7 @@ impl Index {
         self.get(key)?;
         let old = node::remove(&mut self.root, key)?;
         node::shrink_root(&mut self.root);
-        self.sum = self.sum.replaced(Some(&old), None);
+        self.summary = self.summary.with_record_replaced(Some(&old), None);
         Some(old)
     }
 
@@ -84,16 +84,16 @@ impl Index {
     }
 
     /// Counts the keys in the range that existed at `revision`. Costs O(log n) plus the keys changed since.
-    pub(crate) fn count(&self, range: &KeyRange, revision: Revision) -> u64 {
+    pub(crate) fn count_at_revision(&self, range: &KeyRange, revision: Revision) -> u64 {
         if range.is_empty() {
             return 0;
         }
-        count(&self.root, self.sum, Some(&range.start), range.end.as_deref(), revision)
+        count_in_subtree(&self.root, self.summary, Some(&range.start), range.end.as_deref(), revision)
     }
 }
 
 /// Counts the keys of a subtree that existed at `revision`. A bound is `None` if the whole subtree lies within it.
-fn count(node: &Node, sum: Summary, start: Option<&[u8]>, end: Option<&[u8]>, revision: Revision) -> u64 {
+fn count_in_subtree(node: &Node, sum: Summary, start: Option<&[u8]>, end: Option<&[u8]>, revision: Revision) -> u64 {
     if start.is_none() && end.is_none() && sum.newest <= revision {
         return sum.live;
     }
@@ -106,14 +106,14 @@ fn count(node: &Node, sum: Summary, start: Option<&[u8]>, end: Option<&[u8]>, re
             u64::try_from(live).unwrap_or(u64::MAX)
         }
         Node::Inner(inner) => {
-            let first = start.map_or(0, |start| inner.child_of(start));
-            let last = end.map_or(inner.children.len() - 1, |end| inner.child_of(end));
+            let first = start.map_or(0, |start| inner.find_child_index(start));
+            let last = end.map_or(inner.children.len() - 1, |end| inner.find_child_index(end));
             (first..=last)
                 .map(|at| {
                     let child = &inner.children[at];
                     let start = start.filter(|_| at == first);
                     let end = end.filter(|_| at == last);
-                    count(&child.node, child.sum, start, end, revision)
+                    count_in_subtree(&child.node, child.summary, start, end, revision)
                 })
                 .sum()
         }

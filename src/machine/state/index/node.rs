@@ -6,7 +6,7 @@
 //! removal, never too low). A shared node is never changed: `Arc::make_mut` copies it.
 
 use super::key::KeyRecord;
-use super::sorted::Sorted;
+use super::sorted::SortedKeys;
 use crate::model::Revision;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ const BULK_FILL: usize = 26;
 
 #[derive(Debug, Clone)]
 pub(super) enum Node {
-    Leaf(Sorted<Arc<KeyRecord>>),
+    Leaf(SortedKeys<Arc<KeyRecord>>),
     Inner(Inner),
 }
 
@@ -28,14 +28,14 @@ pub(super) enum Node {
 pub(super) struct Inner {
     /// The keys that separate the children. Shared, so that copying the node updates one reference count, not one per
     /// bound.
-    pub(super) bounds: Arc<Sorted<Bytes>>,
+    pub(super) bounds: Arc<SortedKeys<Bytes>>,
     pub(super) children: Vec<Child>,
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Child {
     pub(super) node: Arc<Node>,
-    pub(super) sum: Summary,
+    pub(super) summary: Summary,
 }
 
 /// Aggregates over a subtree.
@@ -50,11 +50,11 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    fn of(record: &KeyRecord) -> Self {
+    fn from_record(record: &KeyRecord) -> Self {
         Self { entries: 1, live: u64::from(record.head.is_live()), newest: record.head.main }
     }
 
-    fn plus(self, other: Self) -> Self {
+    fn combine(self, other: Self) -> Self {
         Self {
             entries: self.entries + other.entries,
             live: self.live + other.live,
@@ -62,9 +62,9 @@ impl Summary {
         }
     }
 
-    pub(super) fn replaced(self, old: Option<&KeyRecord>, new: Option<&KeyRecord>) -> Self {
-        let old = old.map(Self::of).unwrap_or_default();
-        let new = new.map(Self::of).unwrap_or_default();
+    pub(super) fn with_record_replaced(self, old: Option<&KeyRecord>, new: Option<&KeyRecord>) -> Self {
+        let old = old.map(Self::from_record).unwrap_or_default();
+        let new = new.map(Self::from_record).unwrap_or_default();
         Self {
             entries: self.entries + new.entries - old.entries,
             live: self.live + new.live - old.live,
@@ -74,23 +74,27 @@ impl Summary {
 }
 
 impl Node {
-    pub(super) fn sum(&self) -> Summary {
+    pub(super) fn compute_summary(&self) -> Summary {
         match self {
-            Self::Leaf(records) => {
-                records.items().iter().map(|record| Summary::of(record)).fold(Summary::default(), Summary::plus)
+            Self::Leaf(records) => records
+                .items()
+                .iter()
+                .map(|record| Summary::from_record(record))
+                .fold(Summary::default(), Summary::combine),
+            Self::Inner(inner) => {
+                inner.children.iter().map(|child| child.summary).fold(Summary::default(), Summary::combine)
             }
-            Self::Inner(inner) => inner.children.iter().map(|child| child.sum).fold(Summary::default(), Summary::plus),
         }
     }
 
-    fn size(&self) -> usize {
+    fn entry_count(&self) -> usize {
         match self {
             Self::Leaf(records) => records.len(),
             Self::Inner(inner) => inner.children.len(),
         }
     }
 
-    fn is_small(&self) -> bool {
+    fn is_underfull(&self) -> bool {
         match self {
             Self::Leaf(records) => records.len() < LEAF_MIN,
             Self::Inner(inner) => inner.children.len() < INNER_MIN,
@@ -100,7 +104,7 @@ impl Node {
 
 impl Inner {
     /// Returns the position of the child that would hold `key`.
-    pub(super) fn child_of(&self, key: &[u8]) -> usize {
+    pub(super) fn find_child_index(&self, key: &[u8]) -> usize {
         match self.bounds.search(key) {
             Ok(at) => at + 1,
             Err(at) => at,
@@ -108,47 +112,47 @@ impl Inner {
     }
 
     /// Takes the node's child if merging has left only one.
-    fn only_child(&mut self) -> Option<Child> {
+    fn take_only_child(&mut self) -> Option<Child> {
         if self.children.len() == 1 { self.children.pop() } else { None }
     }
 }
 
 /// The result of an insert: the replaced entry and, if the node split, the separating bound and the new right sibling.
-pub(super) struct Inserted {
+pub(super) struct InsertResult {
     pub(super) old: Option<Arc<KeyRecord>>,
     pub(super) split: Option<(Bytes, Child)>,
 }
 
-pub(super) fn insert(node: &mut Arc<Node>, record: Arc<KeyRecord>) -> Inserted {
+pub(super) fn insert(node: &mut Arc<Node>, record: Arc<KeyRecord>) -> InsertResult {
     match Arc::make_mut(node) {
         Node::Leaf(records) => insert_into_leaf(records, record),
         Node::Inner(inner) => {
-            let at = inner.child_of(&record.key);
+            let at = inner.find_child_index(&record.key);
             let child = &mut inner.children[at];
             let new = record.clone();
-            let Inserted { old, split } = insert(&mut child.node, record);
-            child.sum = match &split {
-                None => child.sum.replaced(old.as_deref(), Some(&new)),
-                Some(_) => child.node.sum(),
+            let InsertResult { old, split } = insert(&mut child.node, record);
+            child.summary = match &split {
+                None => child.summary.with_record_replaced(old.as_deref(), Some(&new)),
+                Some(_) => child.node.compute_summary(),
             };
             let split = split.and_then(|(bound, right)| {
-                inner.bounds = with_inserted(inner.bounds.items(), at, bound);
+                inner.bounds = insert_bound(inner.bounds.items(), at, bound);
                 inner.children.insert(at + 1, right);
                 split_inner(inner)
             });
-            Inserted { old, split }
+            InsertResult { old, split }
         }
     }
 }
 
-fn insert_into_leaf(records: &mut Sorted<Arc<KeyRecord>>, record: Arc<KeyRecord>) -> Inserted {
+fn insert_into_leaf(records: &mut SortedKeys<Arc<KeyRecord>>, record: Arc<KeyRecord>) -> InsertResult {
     let at = match records.search(&record.key) {
-        Ok(at) => return Inserted { old: Some(records.replace(at, record)), split: None },
+        Ok(at) => return InsertResult { old: Some(records.replace(at, record)), split: None },
         Err(at) => at,
     };
     if records.len() < LEAF_MAX {
         records.insert(at, record);
-        return Inserted { old: None, split: None };
+        return InsertResult { old: None, split: None };
     }
     // Split at the end on an append, so that inserts in ascending order leave full leaves.
     let cut = if at == records.len() { at } else { records.len() / 2 };
@@ -158,19 +162,19 @@ fn insert_into_leaf(records: &mut Sorted<Arc<KeyRecord>>, record: Arc<KeyRecord>
     } else {
         records.insert(at, record);
     }
-    Inserted { old: None, split: Some(leaf(right)) }
+    InsertResult { old: None, split: Some(build_leaf(right)) }
 }
 
 /// Builds a leaf and returns it with its lower bound.
-fn leaf(records: Vec<Arc<KeyRecord>>) -> (Bytes, Child) {
+fn build_leaf(records: Vec<Arc<KeyRecord>>) -> (Bytes, Child) {
     let bound = records.first().map(|record| record.key.clone()).unwrap_or_default();
-    let node = Arc::new(Node::Leaf(Sorted::new(records)));
-    let sum = node.sum();
-    (bound, Child { node, sum })
+    let node = Arc::new(Node::Leaf(SortedKeys::new(records)));
+    let sum = node.compute_summary();
+    (bound, Child { node, summary: sum })
 }
 
-fn bounds(keys: impl Iterator<Item = Bytes>) -> Arc<Sorted<Bytes>> {
-    Arc::new(Sorted::new(keys.collect()))
+fn build_bounds(keys: impl Iterator<Item = Bytes>) -> Arc<SortedKeys<Bytes>> {
+    Arc::new(SortedKeys::new(keys.collect()))
 }
 
 fn split_inner(inner: &mut Inner) -> Option<(Bytes, Child)> {
@@ -183,27 +187,27 @@ fn split_inner(inner: &mut Inner) -> Option<(Bytes, Child)> {
     let old = inner.bounds.clone();
     let old = old.items();
     let bound = old[cut - 1].clone();
-    let right = bounds(old[cut..].iter().cloned());
-    inner.bounds = bounds(old[..cut - 1].iter().cloned());
+    let right = build_bounds(old[cut..].iter().cloned());
+    inner.bounds = build_bounds(old[..cut - 1].iter().cloned());
     let node = Arc::new(Node::Inner(Inner { bounds: right, children }));
-    let sum = node.sum();
-    Some((bound, Child { node, sum }))
+    let sum = node.compute_summary();
+    Some((bound, Child { node, summary: sum }))
 }
 
-fn with_inserted(old: &[Bytes], at: usize, bound: Bytes) -> Arc<Sorted<Bytes>> {
-    bounds(old[..at].iter().cloned().chain([bound]).chain(old[at..].iter().cloned()))
+fn insert_bound(old: &[Bytes], at: usize, bound: Bytes) -> Arc<SortedKeys<Bytes>> {
+    build_bounds(old[..at].iter().cloned().chain([bound]).chain(old[at..].iter().cloned()))
 }
 
 pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> Option<Arc<KeyRecord>> {
     match Arc::make_mut(node) {
         Node::Leaf(records) => records.search(key).ok().map(|at| records.remove(at)),
         Node::Inner(inner) => {
-            let at = inner.child_of(key);
+            let at = inner.find_child_index(key);
             let child = &mut inner.children[at];
             let old = remove(&mut child.node, key)?;
-            child.sum = child.sum.replaced(Some(&old), None);
-            if child.node.is_small() {
-                refill(inner, at);
+            child.summary = child.summary.with_record_replaced(Some(&old), None);
+            if child.node.is_underfull() {
+                rebalance_child(inner, at);
             }
             Some(old)
         }
@@ -211,36 +215,36 @@ pub(super) fn remove(node: &mut Arc<Node>, key: &[u8]) -> Option<Arc<KeyRecord>>
 }
 
 /// Merges an underfull child with a sibling, and splits the result if it is too large for one node.
-fn refill(inner: &mut Inner, at: usize) {
+fn rebalance_child(inner: &mut Inner, at: usize) {
     let Some(left) = at.checked_sub(1).or((inner.children.len() > 1).then_some(0)) else { return };
     let right = inner.children.remove(left + 1);
     let old = inner.bounds.clone();
     let old = old.items();
     let child = &mut inner.children[left];
-    let rest = join(Arc::make_mut(&mut child.node), &right.node, &old[left]);
-    child.sum = child.node.sum();
+    let rest = merge_siblings(Arc::make_mut(&mut child.node), &right.node, &old[left]);
+    child.summary = child.node.compute_summary();
     let (before, after) = (old[..left].iter().cloned(), old[left + 1..].iter().cloned());
     match rest {
         Some((bound, right)) => {
-            inner.bounds = bounds(before.chain([bound]).chain(after));
+            inner.bounds = build_bounds(before.chain([bound]).chain(after));
             inner.children.insert(left + 1, right);
         }
-        None => inner.bounds = bounds(before.chain(after)),
+        None => inner.bounds = build_bounds(before.chain(after)),
     }
 }
 
-fn join(left: &mut Node, right: &Node, bound: &Bytes) -> Option<(Bytes, Child)> {
+fn merge_siblings(left: &mut Node, right: &Node, bound: &Bytes) -> Option<(Bytes, Child)> {
     match (left, right) {
         (Node::Leaf(records), Node::Leaf(more)) => {
-            let mut all = std::mem::replace(records, Sorted::new(Vec::new())).into_items();
+            let mut all = std::mem::replace(records, SortedKeys::new(Vec::new())).into_items();
             all.extend(more.items().iter().cloned());
             let rest = if all.len() > LEAF_MAX { all.split_off(all.len() / 2) } else { Vec::new() };
-            *records = Sorted::new(all);
-            (!rest.is_empty()).then(|| leaf(rest))
+            *records = SortedKeys::new(all);
+            (!rest.is_empty()).then(|| build_leaf(rest))
         }
         (Node::Inner(inner), Node::Inner(more)) => {
             let old = inner.bounds.clone();
-            inner.bounds = bounds(old.items().iter().chain([bound]).chain(more.bounds.items()).cloned());
+            inner.bounds = build_bounds(old.items().iter().chain([bound]).chain(more.bounds.items()).cloned());
             inner.children.extend(more.children.iter().cloned());
             split_inner(inner)
         }
@@ -251,39 +255,39 @@ fn join(left: &mut Node, right: &Node, bound: &Bytes) -> Option<(Bytes, Child)> 
 /// Adds a level to the tree if an insert split the root.
 pub(super) fn grow_root(root: &mut Arc<Node>, split: Option<(Bytes, Child)>) {
     if let Some((bound, right)) = split {
-        let sum = root.sum();
-        let left = Child { node: root.clone(), sum };
-        *root = Arc::new(Node::Inner(Inner { bounds: bounds([bound].into_iter()), children: vec![left, right] }));
+        let sum = root.compute_summary();
+        let left = Child { node: root.clone(), summary: sum };
+        *root = Arc::new(Node::Inner(Inner { bounds: build_bounds([bound].into_iter()), children: vec![left, right] }));
     }
 }
 
 pub(super) fn shrink_root(root: &mut Arc<Node>) {
-    while root.size() == 1 {
+    while root.entry_count() == 1 {
         let Node::Inner(inner) = Arc::make_mut(root) else { return };
-        let Some(child) = inner.only_child() else { return };
+        let Some(child) = inner.take_only_child() else { return };
         *root = child.node;
     }
 }
 
 /// Builds a tree from records in strictly increasing key order.
-pub(super) fn build(records: Vec<Arc<KeyRecord>>) -> Arc<Node> {
-    let mut level: Vec<(Bytes, Child)> = even_chunks(records, BULK_FILL).map(leaf).collect();
+pub(super) fn build_tree(records: Vec<Arc<KeyRecord>>) -> Arc<Node> {
+    let mut level: Vec<(Bytes, Child)> = split_evenly(records, BULK_FILL).map(build_leaf).collect();
     while level.len() > 1 {
-        level = even_chunks(level, BULK_FILL)
+        level = split_evenly(level, BULK_FILL)
             .map(|group| {
                 let (mut keys, children): (Vec<Bytes>, Vec<Child>) = group.into_iter().unzip();
                 let first = keys.remove(0);
-                let node = Arc::new(Node::Inner(Inner { bounds: bounds(keys.into_iter()), children }));
-                let sum = node.sum();
-                (first, Child { node, sum })
+                let node = Arc::new(Node::Inner(Inner { bounds: build_bounds(keys.into_iter()), children }));
+                let sum = node.compute_summary();
+                (first, Child { node, summary: sum })
             })
             .collect();
     }
-    level.pop().map_or_else(|| leaf(Vec::new()).1.node, |(_, child)| child.node)
+    level.pop().map_or_else(|| build_leaf(Vec::new()).1.node, |(_, child)| child.node)
 }
 
 /// Splits `items` into the fewest chunks of at most `most` items, as evenly as possible.
-fn even_chunks<T>(items: Vec<T>, most: usize) -> impl Iterator<Item = Vec<T>> {
+fn split_evenly<T>(items: Vec<T>, most: usize) -> impl Iterator<Item = Vec<T>> {
     let chunks = items.len().div_ceil(most);
     let total = items.len();
     let mut items = items.into_iter();

@@ -11,54 +11,54 @@ use parking_lot::Mutex;
 const OVERHEAD_BYTES: u64 = 64;
 
 #[derive(Debug, Default)]
-pub(crate) struct Slot(Mutex<Content>);
+pub(crate) struct ValueSlot(Mutex<Content>);
 
 #[derive(Debug, Default)]
 struct Content {
     value: Option<Bytes>,
     /// Whether the key is in the newest index.
-    counted: bool,
+    is_counted: bool,
     /// Whether the value was read since the last eviction sweep.
-    used: bool,
+    is_recently_used: bool,
     /// Whether the key's lease has changed since the stored version was written.
-    rehung: bool,
+    has_lease_changed: bool,
 }
 
 impl Content {
     /// Returns this slot's contribution to the cache's memory use.
-    fn cost(&self) -> u64 {
-        self.value.as_ref().filter(|_| self.counted).map_or(0, cost)
+    fn counted_bytes(&self) -> u64 {
+        self.value.as_ref().filter(|_| self.is_counted).map_or(0, cached_value_bytes)
     }
 }
 
-fn cost(value: &Bytes) -> u64 {
+fn cached_value_bytes(value: &Bytes) -> u64 {
     OVERHEAD_BYTES + u64::try_from(value.len()).unwrap_or(u64::MAX / 2)
 }
 
 /// A change in the total memory use of all counted slots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
-pub(crate) struct Change {
+pub(crate) struct MemoryChange {
     pub(crate) added: u64,
     pub(crate) removed: u64,
 }
 
-impl Slot {
-    pub(crate) fn full(value: Bytes) -> Self {
+impl ValueSlot {
+    pub(crate) fn with_value(value: Bytes) -> Self {
         Self(Mutex::new(Content { value: Some(value), ..Content::default() }))
     }
 
     /// Returns the cached value and marks it as recently used.
     pub(crate) fn get(&self) -> Option<Bytes> {
         let mut content = self.0.lock();
-        content.used = true;
+        content.is_recently_used = true;
         content.value.clone()
     }
 
     /// Caches a value for the next reader, unless the key has left the newest index.
-    pub(crate) fn fill(&self, value: Bytes) -> Change {
-        self.change(|content| {
-            if content.counted {
+    pub(crate) fn cache_value(&self, value: Bytes) -> MemoryChange {
+        self.update_content(|content| {
+            if content.is_counted {
                 content.value = Some(value);
             }
         })
@@ -66,14 +66,14 @@ impl Slot {
 
     /// Records that the key entered or left the newest index. A key that left keeps its value for readers that still
     /// hold it.
-    pub(crate) fn count(&self, counted: bool) -> Change {
-        self.change(|content| content.counted = counted)
+    pub(crate) fn set_counted(&self, counted: bool) -> MemoryChange {
+        self.update_content(|content| content.is_counted = counted)
     }
 
     /// Drops the value, unless it was read since the previous call.
-    pub(crate) fn evict(&self) -> Change {
-        self.change(|content| {
-            if !std::mem::take(&mut content.used) {
+    pub(crate) fn evict_if_unused(&self) -> MemoryChange {
+        self.update_content(|content| {
+            if !std::mem::take(&mut content.is_recently_used) {
                 content.value = None;
             }
         })
@@ -81,35 +81,35 @@ impl Slot {
 
     #[cfg(test)]
     pub(crate) fn counted_bytes(&self) -> u64 {
-        self.0.lock().cost()
+        self.0.lock().counted_bytes()
     }
 
     /// Returns an uncounted copy of this slot for the record that replaces this one. This slot stays counted until
     /// `count(false)`, so the total may briefly be too high.
-    pub(super) fn moved(&self) -> Self {
+    pub(super) fn copy_uncounted(&self) -> Self {
         let content = self.0.lock();
         Self(Mutex::new(Content {
             value: content.value.clone(),
-            counted: false,
-            used: content.used,
-            rehung: content.rehung,
+            is_counted: false,
+            is_recently_used: content.is_recently_used,
+            has_lease_changed: content.has_lease_changed,
         }))
     }
 
     /// Records that the key's lease no longer matches the one in its stored version.
-    pub(crate) fn rehang(&self) {
-        self.0.lock().rehung = true;
+    pub(crate) fn mark_lease_changed(&self) {
+        self.0.lock().has_lease_changed = true;
     }
 
-    pub(crate) fn is_rehung(&self) -> bool {
-        self.0.lock().rehung
+    pub(crate) fn has_lease_changed(&self) -> bool {
+        self.0.lock().has_lease_changed
     }
 
-    fn change(&self, change: impl FnOnce(&mut Content)) -> Change {
+    fn update_content(&self, change: impl FnOnce(&mut Content)) -> MemoryChange {
         let mut content = self.0.lock();
-        let before = content.cost();
+        let before = content.counted_bytes();
         change(&mut content);
-        Change { added: content.cost(), removed: before }
+        MemoryChange { added: content.counted_bytes(), removed: before }
     }
 }
 
@@ -117,32 +117,32 @@ impl Slot {
 mod tests {
     use super::*;
 
-    fn value() -> Bytes {
+    fn sample_value() -> Bytes {
         Bytes::from_static(b"0123456789")
     }
 
     #[test]
-    fn only_what_is_in_the_newest_index_is_counted_and_filled() {
-        let slot = Slot::full(value());
-        assert_eq!(slot.count(true), Change { added: 74, removed: 0 });
-        assert_eq!(slot.count(false), Change { added: 0, removed: 74 });
-        assert_eq!(slot.get(), Some(value()), "for readers of older states");
-        let empty = Slot::default();
-        assert_eq!(empty.fill(value()), Change { added: 0, removed: 0 });
+    fn only_slots_in_the_newest_index_are_counted_and_filled() {
+        let slot = ValueSlot::with_value(sample_value());
+        assert_eq!(slot.set_counted(true), MemoryChange { added: 74, removed: 0 });
+        assert_eq!(slot.set_counted(false), MemoryChange { added: 0, removed: 74 });
+        assert_eq!(slot.get(), Some(sample_value()), "for readers of older states");
+        let empty = ValueSlot::default();
+        assert_eq!(empty.cache_value(sample_value()), MemoryChange { added: 0, removed: 0 });
         assert_eq!(empty.get(), None);
-        assert_eq!(empty.count(true), Change { added: 0, removed: 0 });
-        assert_eq!(empty.fill(value()), Change { added: 74, removed: 0 });
-        assert_eq!(empty.fill(value()), Change { added: 74, removed: 74 });
+        assert_eq!(empty.set_counted(true), MemoryChange { added: 0, removed: 0 });
+        assert_eq!(empty.cache_value(sample_value()), MemoryChange { added: 74, removed: 0 });
+        assert_eq!(empty.cache_value(sample_value()), MemoryChange { added: 74, removed: 74 });
     }
 
     #[test]
-    fn a_value_that_is_read_gets_a_second_chance() {
-        let slot = Slot::full(value());
-        assert_eq!(slot.count(true).added, 74);
-        assert_eq!(slot.get(), Some(value()));
-        assert_eq!(slot.evict(), Change { added: 74, removed: 74 });
-        assert_eq!(slot.evict(), Change { added: 0, removed: 74 });
-        assert_eq!(slot.evict(), Change { added: 0, removed: 0 });
+    fn recently_read_value_survives_one_eviction_sweep() {
+        let slot = ValueSlot::with_value(sample_value());
+        assert_eq!(slot.set_counted(true).added, 74);
+        assert_eq!(slot.get(), Some(sample_value()));
+        assert_eq!(slot.evict_if_unused(), MemoryChange { added: 74, removed: 74 });
+        assert_eq!(slot.evict_if_unused(), MemoryChange { added: 0, removed: 74 });
+        assert_eq!(slot.evict_if_unused(), MemoryChange { added: 0, removed: 0 });
         assert_eq!(slot.get(), None);
     }
 }

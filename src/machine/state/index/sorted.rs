@@ -25,14 +25,14 @@ impl Keyed for Arc<KeyRecord> {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Sorted<K> {
+pub(super) struct SortedKeys<K> {
     /// The length of a prefix that all keys share. It need not be the longest one.
-    common: usize,
+    prefix_len: usize,
     digests: Vec<u64>,
     items: Vec<K>,
 }
 
-fn common_prefix(a: &[u8], b: &[u8]) -> usize {
+fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
@@ -45,22 +45,22 @@ fn digest(key: &[u8], common: usize) -> u64 {
     u64::from_be_bytes(bytes)
 }
 
-impl<K: Keyed> Sorted<K> {
+impl<K: Keyed> SortedKeys<K> {
     /// Builds the list from items in ascending order.
     pub(super) fn new(items: Vec<K>) -> Self {
-        let mut sorted = Self { common: 0, digests: Vec::new(), items };
-        sorted.digest_all();
+        let mut sorted = Self { prefix_len: 0, digests: Vec::new(), items };
+        sorted.recompute_digests();
         sorted
     }
 
-    fn digest_all(&mut self) {
-        self.common = match (self.items.first(), self.items.last()) {
-            (Some(first), Some(last)) => common_prefix(first.key(), last.key()),
+    fn recompute_digests(&mut self) {
+        self.prefix_len = match (self.items.first(), self.items.last()) {
+            (Some(first), Some(last)) => common_prefix_len(first.key(), last.key()),
             _ => 0,
         };
         self.digests.clear();
         self.digests.reserve_exact(self.items.len());
-        self.digests.extend(self.items.iter().map(|item| digest(item.key(), self.common)));
+        self.digests.extend(self.items.iter().map(|item| digest(item.key(), self.prefix_len)));
     }
 
     pub(super) fn items(&self) -> &[K] {
@@ -78,7 +78,7 @@ impl<K: Keyed> Sorted<K> {
     /// The item with exactly this key.
     pub(super) fn find(&self, key: &[u8]) -> Option<&K> {
         // A key without the common prefix may match a digest, but the full comparison rejects it.
-        let wanted = digest(key, self.common);
+        let wanted = digest(key, self.prefix_len);
         let from = self.digests.partition_point(|digest| *digest < wanted);
         let like = self.digests[from..].iter().take_while(|digest| **digest == wanted).count();
         self.items[from..from + like].iter().find(|item| item.key() == key)
@@ -87,14 +87,14 @@ impl<K: Keyed> Sorted<K> {
     /// Returns the position of `key`, or `Err` with the position at which to insert it.
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
         let Some(first) = self.items.first() else { return Err(0) };
-        let within = key.len().min(self.common);
+        let within = key.len().min(self.prefix_len);
         match key[..within].cmp(&first.key()[..within]) {
             std::cmp::Ordering::Less => return Err(0),
             std::cmp::Ordering::Greater => return Err(self.items.len()),
-            std::cmp::Ordering::Equal if within < self.common => return Err(0),
+            std::cmp::Ordering::Equal if within < self.prefix_len => return Err(0),
             std::cmp::Ordering::Equal => {}
         }
-        let wanted = digest(key, self.common);
+        let wanted = digest(key, self.prefix_len);
         let from = self.digests.partition_point(|digest| *digest < wanted);
         let like = self.digests[from..].partition_point(|digest| *digest == wanted);
         match self.items[from..from + like].binary_search_by(|item| item.key().cmp(key)) {
@@ -117,17 +117,17 @@ impl<K: Keyed> Sorted<K> {
 
     pub(super) fn insert(&mut self, at: usize, item: K) {
         let is_inside = at > 0 && at < self.items.len();
-        self.digests.insert(at, digest(item.key(), self.common));
+        self.digests.insert(at, digest(item.key(), self.prefix_len));
         self.items.insert(at, item);
         // A key between the first and the last already has their common prefix.
-        if !is_inside && self.shares_less() {
-            self.digest_all();
+        if !is_inside && self.is_common_prefix_stale() {
+            self.recompute_digests();
         }
     }
 
-    fn shares_less(&self) -> bool {
+    fn is_common_prefix_stale(&self) -> bool {
         let (Some(first), Some(last)) = (self.items.first(), self.items.last()) else { return false };
-        common_prefix(first.key(), last.key()) < self.common || self.items.len() == 1
+        common_prefix_len(first.key(), last.key()) < self.prefix_len || self.items.len() == 1
     }
 
     pub(super) fn remove(&mut self, at: usize) -> K {
@@ -137,7 +137,7 @@ impl<K: Keyed> Sorted<K> {
 
     pub(super) fn split_off(&mut self, at: usize) -> Vec<K> {
         let right = self.items.split_off(at);
-        self.digest_all();
+        self.recompute_digests();
         right
     }
 }

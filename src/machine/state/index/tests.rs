@@ -12,7 +12,7 @@ type Model = BTreeMap<u16, (Revision, bool)>;
 
 /// Maps numbers to keys in the same order. The keys share long and short prefixes, end in zeros, and are prefixes of
 /// each other.
-fn name(key: u16) -> Bytes {
+fn key_bytes(key: u16) -> Bytes {
     let stems = ["", "a", "a/long/common/beginning/", "a/long/common/beginning/of/ten/more", "b"];
     let stem = (key / 150).min(4);
     let [high, low] = (key - 150 * stem).to_be_bytes();
@@ -22,11 +22,11 @@ fn name(key: u16) -> Bytes {
 }
 
 #[test]
-fn test_keys_rise() {
-    assert!((1..6000).all(|key| name(key - 1) < name(key)));
+fn generated_keys_are_in_ascending_order() {
+    assert!((1..6000).all(|key| key_bytes(key - 1) < key_bytes(key)));
 }
 
-fn record(key: u16, main: Revision, live: bool) -> Arc<KeyRecord> {
+fn build_record(key: u16, main: Revision, live: bool) -> Arc<KeyRecord> {
     let head = Head {
         main,
         create: main,
@@ -38,16 +38,21 @@ fn record(key: u16, main: Revision, live: bool) -> Arc<KeyRecord> {
         sub: 0,
     };
     let older = Place { main: 1, sub: 0, tombstone: key.is_multiple_of(2) };
-    Arc::new(KeyRecord { key: name(key), head, history: History::default().pushed(older), slot: Slot::default() })
+    Arc::new(KeyRecord {
+        key: key_bytes(key),
+        head,
+        history: History::default().with_appended(older),
+        slot: ValueSlot::default(),
+    })
 }
 
-fn range(from: u16, to: Option<u16>) -> KeyRange {
-    KeyRange { start: name(from), end: to.map(name) }
+fn key_range(from: u16, to: Option<u16>) -> KeyRange {
+    KeyRange { start: key_bytes(from), end: to.map(key_bytes) }
 }
 
 /// Checks order, bounds, sizes, summaries and depth. Returns the depth.
-fn check(node: &Node, sum: Summary, is_root: bool) -> usize {
-    let actual = node.sum();
+fn assert_tree_invariants(node: &Node, sum: Summary, is_root: bool) -> usize {
+    let actual = node.compute_summary();
     assert_eq!((actual.entries, actual.live), (sum.entries, sum.live));
     assert!(actual.newest <= sum.newest);
     match node {
@@ -60,44 +65,48 @@ fn check(node: &Node, sum: Summary, is_root: bool) -> usize {
         Node::Inner(inner) => {
             assert!(inner.children.len() <= INNER_MAX && inner.children.len() >= if is_root { 2 } else { 1 });
             assert_eq!(inner.bounds.len() + 1, inner.children.len());
-            let depths: Vec<usize> = inner.children.iter().map(|c| check(&c.node, c.sum, false)).collect();
+            let depths: Vec<usize> =
+                inner.children.iter().map(|c| assert_tree_invariants(&c.node, c.summary, false)).collect();
             assert!(depths.windows(2).all(|pair| pair[0] == pair[1]));
             for (at, bound) in inner.bounds.items().iter().enumerate() {
-                assert!(last(&inner.children[at].node) < bound && first(&inner.children[at + 1].node) >= bound);
+                assert!(last_key(&inner.children[at].node) < bound && first_key(&inner.children[at + 1].node) >= bound);
             }
             depths[0] + 1
         }
     }
 }
 
-fn first(node: &Node) -> &Bytes {
+fn first_key(node: &Node) -> &Bytes {
     match node {
         Node::Leaf(records) => &records.items()[0].key,
-        Node::Inner(inner) => first(&inner.children[0].node),
+        Node::Inner(inner) => first_key(&inner.children[0].node),
     }
 }
 
-fn last(node: &Node) -> &Bytes {
+fn last_key(node: &Node) -> &Bytes {
     match node {
         Node::Leaf(records) => &records.items()[records.len() - 1].key,
-        Node::Inner(inner) => last(&inner.children[inner.children.len() - 1].node),
+        Node::Inner(inner) => last_key(&inner.children[inner.children.len() - 1].node),
     }
 }
 
-fn compare(index: &Index, model: &Model, bounds: &[(u16, Option<u16>, Revision)]) {
-    assert_eq!(index.entries(), model.len() as u64);
-    assert_eq!(index.live(), model.values().filter(|state| state.1).count() as u64);
+fn assert_matches_model(index: &Index, model: &Model, bounds: &[(u16, Option<u16>, Revision)]) {
+    assert_eq!(index.entry_count(), model.len() as u64);
+    assert_eq!(index.live_key_count(), model.values().filter(|state| state.1).count() as u64);
     for &(from, to, revision) in bounds {
-        let range = range(from, to);
-        let inside: Vec<(u16, (Revision, bool))> =
-            model.iter().filter(|(key, _)| range.contains(&name(**key))).map(|(key, state)| (*key, *state)).collect();
+        let range = key_range(from, to);
+        let inside: Vec<(u16, (Revision, bool))> = model
+            .iter()
+            .filter(|(key, _)| range.contains(&key_bytes(**key)))
+            .map(|(key, state)| (*key, *state))
+            .collect();
         let alive = |key: u16, (main, live): (Revision, bool)| match revision {
             revision if revision >= main => live,
             revision => revision >= 1 && !key.is_multiple_of(2),
         };
         let count = inside.iter().filter(|(key, state)| alive(*key, *state)).count();
-        assert_eq!(index.count(&range, revision), count as u64, "{range:?} at {revision}");
-        let newer = |at: Revision| inside.iter().filter(move |(_, state)| state.0 > at).map(|(key, _)| name(*key));
+        assert_eq!(index.count_at_revision(&range, revision), count as u64, "{range:?} at {revision}");
+        let newer = |at: Revision| inside.iter().filter(move |(_, state)| state.0 > at).map(|(key, _)| key_bytes(*key));
         for newer_than in [0, revision] {
             let forward: Vec<Bytes> =
                 index.iter(&range, Direction::Forward, newer_than).map(|record| record.key.clone()).collect();
@@ -106,11 +115,11 @@ fn compare(index: &Index, model: &Model, bounds: &[(u16, Option<u16>, Revision)]
                 index.iter(&range, Direction::Backward, newer_than).map(|record| record.key.clone()).collect();
             assert_eq!(backward, newer(newer_than).collect::<Vec<_>>().into_iter().rev().collect::<Vec<_>>());
         }
-        assert_eq!(index.get(&name(from)).map(|record| record.head.main), model.get(&from).map(|state| state.0));
+        assert_eq!(index.get(&key_bytes(from)).map(|record| record.head.main), model.get(&from).map(|state| state.0));
     }
 }
 
-fn bounds() -> impl Strategy<Value = Vec<(u16, Option<u16>, Revision)>> {
+fn arbitrary_bounds() -> impl Strategy<Value = Vec<(u16, Option<u16>, Revision)>> {
     proptest::collection::vec((0..700u16, proptest::option::of(0..700u16), 0..900i64), 6)
 }
 
@@ -118,30 +127,30 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: short_or_long(12, 48), ..ProptestConfig::default() })]
 
     #[test]
-    fn agrees_with_a_map_and_old_snapshots_stay_as_they_were(
+    fn index_and_its_old_snapshots_agree_with_a_btree_map(
         initial in 0..500u16,
         steps in proptest::collection::vec((0..8u8, 0..600u16, any::<bool>()), 0..800),
         snapshot_every in 1..200usize,
-        bounds in bounds(),
+        bounds in arbitrary_bounds(),
     ) {
         let mut model: Model = (0..initial).map(|key| (key, (2, true))).collect();
-        let mut index = Index::build((0..initial).map(|key| record(key, 2, true)).collect());
+        let mut index = Index::from_sorted((0..initial).map(|key| build_record(key, 2, true)).collect());
         let mut snapshots = vec![(index.clone(), model.clone())];
         for (at, (kind, key, live)) in steps.into_iter().enumerate() {
             let main = 3 + Revision::try_from(at).unwrap();
             // Runs of removals empty whole nodes.
             match kind {
                 0..=3 => {
-                    let old = index.insert(record(key, main, live));
+                    let old = index.insert(build_record(key, main, live));
                     prop_assert_eq!(old.map(|old| old.head.main), model.insert(key, (main, live)).map(|old| old.0));
                 }
                 4 | 5 => {
-                    let old = index.remove(&name(key));
+                    let old = index.remove(&key_bytes(key));
                     prop_assert_eq!(old.map(|old| old.head.main), model.remove(&key).map(|old| old.0));
                 }
                 _ => {
                     for key in key..key + 12 {
-                        index.remove(&name(key));
+                        index.remove(&key_bytes(key));
                         model.remove(&key);
                     }
                 }
@@ -152,49 +161,49 @@ proptest! {
         }
         snapshots.push((index, model));
         for (index, model) in &snapshots {
-            check(&index.root, index.sum, true);
-            compare(index, model, &bounds);
+            assert_tree_invariants(&index.root, index.summary, true);
+            assert_matches_model(index, model, &bounds);
         }
     }
 }
 
 #[test]
-fn an_unshared_tree_is_changed_in_place_and_a_shared_one_by_path() {
-    let mut index = Index::build((0..5000).map(|key| record(key, 2, true)).collect());
+fn insert_copies_nodes_only_when_the_tree_is_shared() {
+    let mut index = Index::from_sorted((0..5000).map(|key| build_record(key, 2, true)).collect());
     let leaves = |index: &Index| {
-        fn gather(node: &Arc<Node>, out: &mut Vec<*const Node>) {
+        fn collect_node_pointers(node: &Arc<Node>, out: &mut Vec<*const Node>) {
             out.push(Arc::as_ptr(node));
             if let Node::Inner(inner) = &**node {
-                inner.children.iter().for_each(|child| gather(&child.node, out));
+                inner.children.iter().for_each(|child| collect_node_pointers(&child.node, out));
             }
         }
         let mut out = Vec::new();
-        gather(&index.root, &mut out);
+        collect_node_pointers(&index.root, &mut out);
         out
     };
     let before = leaves(&index);
-    index.insert(record(77, 3, false));
+    index.insert(build_record(77, 3, false));
     assert_eq!(leaves(&index), before);
     let shared = index.clone();
-    index.insert(record(78, 4, false));
+    index.insert(build_record(78, 4, false));
     let copied = leaves(&index).iter().zip(&before).filter(|(a, b)| a != b).count();
     assert!((2..=4).contains(&copied), "{copied} nodes copied");
     assert_eq!(leaves(&shared), before);
-    assert_eq!((shared.live(), index.live()), (4999, 4998));
+    assert_eq!((shared.live_key_count(), index.live_key_count()), (4999, 4998));
 }
 
 #[test]
-fn rising_keys_fill_their_leaves() {
+fn ascending_inserts_leave_full_leaves() {
     let mut index = Index::default();
     for key in 0..3200 {
-        index.insert(record(key, 2, true));
+        index.insert(build_record(key, 2, true));
     }
-    fn count(node: &Node) -> usize {
+    fn count_leaves(node: &Node) -> usize {
         match node {
             Node::Leaf(_) => 1,
-            Node::Inner(inner) => inner.children.iter().map(|child| count(&child.node)).sum(),
+            Node::Inner(inner) => inner.children.iter().map(|child| count_leaves(&child.node)).sum(),
         }
     }
-    assert_eq!(count(&index.root), 100);
-    check(&index.root, index.sum, true);
+    assert_eq!(count_leaves(&index.root), 100);
+    assert_tree_invariants(&index.root, index.summary, true);
 }

@@ -5,7 +5,7 @@ use crate::env::ManualClock;
 use crate::machine::Outcome as Applied;
 use crate::model::LogPosition;
 use crate::model::{Batch, Caller, Command, Reply};
-use crate::raft::protocol::types::{Outcomes, log_id};
+use crate::raft::protocol::types::{Outcomes, to_log_id};
 use openraft::errors::{ForwardReason, ForwardToLeader};
 use openraft::raft::ClientWriteResponse;
 use parking_lot::Mutex;
@@ -19,62 +19,69 @@ const LONG: Duration = Duration::from_secs(60);
 
 type Write = (Batch, Callback<ClientWriteResult<Types>>);
 
-type Forward = (Vec<Forwarded>, oneshot::Sender<Result<Vec<Answer>, TransportError>>);
+type Forward = (Vec<Forwarded>, oneshot::Sender<Result<Vec<ProposalResult>, TransportError>>);
 
 /// A fake log that holds each batch until the test responds to it.
 #[derive(Default)]
-struct Held {
+struct FakeLog {
     writes: Mutex<VecDeque<Write>>,
-    came: Notify,
-    elsewhere: Mutex<Option<Route>>,
+    arrived: Notify,
+    route_override: Mutex<Option<Route>>,
     /// If set, requests for the other members' wall clocks hang.
-    silent: AtomicBool,
+    wall_clocks_hang: AtomicBool,
     /// How many more requests for a quorum's wall clocks will fail.
-    unheard: AtomicU64,
+    wall_clock_failures_left: AtomicU64,
     forwards: Mutex<VecDeque<Forward>>,
 }
 
-impl Log for Held {
+impl Log for FakeLog {
     async fn write(&self, batch: LogBatch, answer: Callback<ClientWriteResult<Types>>) {
         self.writes.lock().push_back((codec::decode("batch", &batch.bytes).unwrap(), answer));
-        self.came.notify_one();
+        self.arrived.notify_one();
     }
 
-    fn applied_ms(&self) -> u64 {
+    fn applied_log_time_ms(&self) -> u64 {
         0
     }
 
-    fn is_long(&self, _: &Command) -> bool {
+    fn is_long_command(&self, _: &Command) -> bool {
         false
     }
 
-    async fn agreed_wall_ms(&self, own_ms: u64) -> Option<u64> {
-        if self.silent.load(Ordering::Relaxed) {
+    async fn fetch_median_wall_ms(&self, own_ms: u64) -> Option<u64> {
+        if self.wall_clocks_hang.load(Ordering::Relaxed) {
             std::future::pending::<()>().await;
         }
-        let unheard = self.unheard.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
+        let unheard = self
+            .wall_clock_failures_left
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         unheard.is_err().then_some(own_ms)
     }
 
     fn route(&self) -> Route {
-        self.elsewhere.lock().clone().unwrap_or(Route::Here { term: 1 })
+        self.route_override.lock().clone().unwrap_or(Route::Here { term: 1 })
     }
 
-    async fn forward(&self, _: Peer, batch: Vec<Forwarded>, _: Duration) -> Result<Vec<Answer>, TransportError> {
+    async fn forward(
+        &self,
+        _: Peer,
+        batch: Vec<Forwarded>,
+        _: Duration,
+    ) -> Result<Vec<ProposalResult>, TransportError> {
         let (send, answer) = oneshot::channel();
         self.forwards.lock().push_back((batch, send));
-        self.came.notify_one();
+        self.arrived.notify_one();
         answer.await.unwrap()
     }
 }
 
-impl Held {
-    async fn next(&self) -> Write {
+impl FakeLog {
+    async fn next_write(&self) -> Write {
         loop {
             if let Some(write) = self.writes.lock().pop_front() {
                 return write;
             }
-            self.came.notified().await;
+            self.arrived.notified().await;
         }
     }
 
@@ -83,39 +90,39 @@ impl Held {
             if let Some(forward) = self.forwards.lock().pop_front() {
                 return forward;
             }
-            self.came.notified().await;
+            self.arrived.notified().await;
         }
     }
 
     fn set_route(&self, route: Option<Route>) {
-        *self.elsewhere.lock() = route;
+        *self.route_override.lock() = route;
     }
 }
 
-fn over_there() -> Route {
+fn remote_leader_route() -> Route {
     Route::To(Peer { id: 2, member: crate::raft::Member::default() })
 }
 
-struct Bench {
-    log: Arc<Held>,
+struct Fixture {
+    log: Arc<FakeLog>,
     clock: Arc<ManualClock>,
     batcher: Batcher,
     tasks: TaskSet,
 }
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
-        let (log, clock, tasks) = (Arc::new(Held::default()), Arc::new(ManualClock::new(1_000)), TaskSet::new());
+        let (log, clock, tasks) = (Arc::new(FakeLog::default()), Arc::new(ManualClock::new(1_000)), TaskSet::new());
         let metrics = Metrics::new(&mut Registry::default());
         let batcher = Batcher::start(log.clone(), clock.clone(), metrics, &tasks);
         Self { log, clock, batcher, tasks }
     }
 
-    fn propose(&self, bytes: u64, timeout: Duration) -> oneshot::Receiver<Answer> {
+    fn spawn_proposal(&self, bytes: u64, timeout: Duration) -> oneshot::Receiver<ProposalResult> {
         let (send, receive) = oneshot::channel();
         let batcher = self.batcher.clone();
         self.tasks.spawn("proposer", async move {
-            let answer = batcher.propose(&quota(bytes), timeout).await;
+            let answer = batcher.propose(&build_quota_proposal(bytes), timeout).await;
             drop(send.send(answer));
         });
         receive
@@ -123,17 +130,17 @@ impl Bench {
 }
 
 /// Yields until all other tasks are blocked.
-async fn others_run() {
+async fn yield_to_other_tasks() {
     for _ in 0..1_000 {
         tokio::task::yield_now().await;
     }
 }
 
-fn quota(bytes: u64) -> Proposal {
+fn build_quota_proposal(bytes: u64) -> Proposal {
     Proposal { caller: Caller::default(), idempotency: None, command: Command::SetQuota { bytes } }
 }
 
-fn outcomes(batch: &Batch) -> Outcomes {
+fn build_outcomes(batch: &Batch) -> Outcomes {
     let outcome = |proposal: &Proposal| match proposal.command {
         Command::SetQuota { bytes } => Applied { result: Ok(Reply::Quota { bytes }), replayed: false },
         _ => panic!("{proposal:?}"),
@@ -141,29 +148,29 @@ fn outcomes(batch: &Batch) -> Outcomes {
     Outcomes(batch.proposals.iter().map(outcome).collect())
 }
 
-fn accept((batch, answer): Write) {
-    let log_id = log_id(LogPosition { term: 1, node: 1, index: 1 });
-    let data = outcomes(&batch);
+fn commit_write((batch, answer): Write) {
+    let log_id = to_log_id(LogPosition { term: 1, node: 1, index: 1 });
+    let data = build_outcomes(&batch);
     openraft::raft::responder::Responder::on_complete(
         answer,
         Ok(ClientWriteResponse { log_id, data, membership: None }),
     );
 }
 
-fn refuse((_, answer): Write, leader_id: Option<u64>) {
+fn reject_write((_, answer): Write, leader_id: Option<u64>) {
     let reason = ForwardReason::LeaseExpired;
     let forward = ForwardToLeader { leader_id, leader_node: None, reason };
     openraft::raft::responder::Responder::on_complete(answer, Err(ClientWriteError::ForwardToLeader(forward)));
 }
 
-fn quota_of(answer: &Answer) -> u64 {
+fn unwrap_quota_bytes(answer: &ProposalResult) -> u64 {
     match answer {
         Ok(Applied { result: Ok(Reply::Quota { bytes }), .. }) => *bytes,
         other => panic!("{other:?}"),
     }
 }
 
-fn unavailable(answer: Answer) -> (Why, Outcome) {
+fn unwrap_unavailable(answer: ProposalResult) -> (Why, Outcome) {
     match answer {
         Err(Failure::Unavailable { why, outcome }) => (why, outcome),
         other => panic!("{other:?}"),
@@ -172,112 +179,115 @@ fn unavailable(answer: Answer) -> (Why, Outcome) {
 
 #[tokio::test(start_paused = true)]
 async fn each_proposal_gets_its_own_outcome_and_batches_grow_under_load() {
-    let bench = Bench::new();
-    let first = bench.propose(1, LONG);
-    let first_write = bench.log.next().await;
-    let second = bench.propose(2, LONG);
-    let second_write = bench.log.next().await;
+    let bench = Fixture::new();
+    let first = bench.spawn_proposal(1, LONG);
+    let first_write = bench.log.next_write().await;
+    let second = bench.spawn_proposal(2, LONG);
+    let second_write = bench.log.next_write().await;
     assert_eq!((first_write.0.proposals.len(), second_write.0.proposals.len()), (1, 1), "a lone writer does not wait");
-    let rest: Vec<_> = (3..300).map(|bytes| bench.propose(bytes, LONG)).collect();
-    others_run().await;
+    let rest: Vec<_> = (3..300).map(|bytes| bench.spawn_proposal(bytes, LONG)).collect();
+    yield_to_other_tasks().await;
     assert!(bench.log.writes.lock().is_empty(), "two are in flight");
-    accept(second_write);
-    let third_write = bench.log.next().await;
+    commit_write(second_write);
+    let third_write = bench.log.next_write().await;
     assert_eq!(third_write.0.proposals.len(), limits::BATCH_PROPOSALS_MAX);
-    accept(first_write);
-    accept(third_write);
-    accept(bench.log.next().await);
-    assert_eq!(quota_of(&first.await.unwrap()), 1);
-    assert_eq!(quota_of(&second.await.unwrap()), 2);
+    commit_write(first_write);
+    commit_write(third_write);
+    commit_write(bench.log.next_write().await);
+    assert_eq!(unwrap_quota_bytes(&first.await.unwrap()), 1);
+    assert_eq!(unwrap_quota_bytes(&second.await.unwrap()), 2);
     for (bytes, answer) in (3..300).zip(rest) {
-        assert_eq!(quota_of(&answer.await.unwrap()), bytes);
+        assert_eq!(unwrap_quota_bytes(&answer.await.unwrap()), bytes);
     }
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deadline_that_passes_in_the_queue_is_not_proposed() {
-    let bench = Bench::new();
-    let _one = bench.propose(1, LONG);
-    let held = bench.log.next().await;
-    let _two = bench.propose(2, LONG);
-    let held_too = bench.log.next().await;
-    let late = bench.propose(4, Duration::from_millis(50));
+async fn proposal_that_times_out_in_the_queue_is_not_proposed() {
+    let bench = Fixture::new();
+    let _one = bench.spawn_proposal(1, LONG);
+    let held = bench.log.next_write().await;
+    let _two = bench.spawn_proposal(2, LONG);
+    let held_too = bench.log.next_write().await;
+    let late = bench.spawn_proposal(4, Duration::from_millis(50));
     let answer = late.await.unwrap();
-    assert_eq!(unavailable(answer), (Why::Timeout, Outcome::NotProposed));
-    accept(held);
-    accept(held_too);
-    let after = bench.propose(5, LONG);
-    let write = bench.log.next().await;
-    assert!(write.0.proposals.iter().all(|proposal| *proposal != quota(4)), "the late one was proposed after all");
-    accept(write);
-    assert_eq!(quota_of(&after.await.unwrap()), 5);
+    assert_eq!(unwrap_unavailable(answer), (Why::Timeout, Outcome::NotProposed));
+    commit_write(held);
+    commit_write(held_too);
+    let after = bench.spawn_proposal(5, LONG);
+    let write = bench.log.next_write().await;
+    assert!(
+        write.0.proposals.iter().all(|proposal| *proposal != build_quota_proposal(4)),
+        "the late one was proposed after all"
+    );
+    commit_write(write);
+    assert_eq!(unwrap_quota_bytes(&after.await.unwrap()), 5);
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deadline_that_passes_after_the_proposal_is_unknown() {
-    let bench = Bench::new();
-    let answer = bench.propose(1, Duration::from_millis(50));
-    let write = bench.log.next().await;
-    assert_eq!(unavailable(answer.await.unwrap()), (Why::Timeout, Outcome::Unknown));
-    accept(write);
+async fn timeout_after_submission_has_unknown_outcome() {
+    let bench = Fixture::new();
+    let answer = bench.spawn_proposal(1, Duration::from_millis(50));
+    let write = bench.log.next_write().await;
+    assert_eq!(unwrap_unavailable(answer.await.unwrap()), (Why::Timeout, Outcome::Unknown));
+    commit_write(write);
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refusal_is_retried_until_it_is_accepted() {
-    let bench = Bench::new();
-    let answer = bench.propose(1, LONG);
+async fn rejected_batch_is_retried_until_accepted() {
+    let bench = Fixture::new();
+    let answer = bench.spawn_proposal(1, LONG);
     for _ in 0..12 {
-        refuse(bench.log.next().await, None);
+        reject_write(bench.log.next_write().await, None);
     }
-    accept(bench.log.next().await);
-    assert_eq!(quota_of(&answer.await.unwrap()), 1);
+    commit_write(bench.log.next_write().await);
+    assert_eq!(unwrap_quota_bytes(&answer.await.unwrap()), 1);
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_proposal_whose_deadline_passes_is_not_proposed() {
-    let bench = Bench::new();
-    let answer = bench.propose(1, Duration::from_secs(1));
-    let write = bench.log.next().await;
+    let bench = Fixture::new();
+    let answer = bench.spawn_proposal(1, Duration::from_secs(1));
+    let write = bench.log.next_write().await;
     bench.clock.advance(Duration::from_secs(2));
-    refuse(write, None);
-    assert_eq!(unavailable(answer.await.unwrap()), (Why::NoLeader, Outcome::NotProposed));
+    reject_write(write, None);
+    assert_eq!(unwrap_unavailable(answer.await.unwrap()), (Why::NoLeader, Outcome::NotProposed));
     assert!(bench.log.writes.lock().is_empty());
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_batch_goes_to_another_leader_as_one_message() {
-    let bench = Bench::new();
-    bench.log.set_route(Some(over_there()));
-    let first = bench.propose(1, LONG);
+async fn follower_forwards_a_batch_as_one_message() {
+    let bench = Fixture::new();
+    bench.log.set_route(Some(remote_leader_route()));
+    let first = bench.spawn_proposal(1, LONG);
     let (batch, answer) = bench.log.next_forward().await;
     assert_eq!(batch[0].remaining_ms, 60_000);
     answer.send(Ok(vec![Ok(Applied { result: Ok(Reply::Quota { bytes: 1 }), replayed: true })])).unwrap();
-    assert_eq!(quota_of(&first.await.unwrap()), 1);
-    let one = bench.propose(1, LONG);
+    assert_eq!(unwrap_quota_bytes(&first.await.unwrap()), 1);
+    let one = bench.spawn_proposal(1, LONG);
     let held = bench.log.next_forward().await;
-    let two = bench.propose(2, LONG);
+    let two = bench.spawn_proposal(2, LONG);
     let held_too = bench.log.next_forward().await;
-    let rest: Vec<_> = (3..6).map(|bytes| bench.propose(bytes, LONG)).collect();
-    others_run().await;
+    let rest: Vec<_> = (3..6).map(|bytes| bench.spawn_proposal(bytes, LONG)).collect();
+    yield_to_other_tasks().await;
     held.1.send(Err(TransportError::Failed("gone".into()))).unwrap();
     held_too.1.send(Err(TransportError::Failed("gone".into()))).unwrap();
-    assert_eq!(unavailable(one.await.unwrap()), (Why::NoLeader, Outcome::Unknown), "it was sent");
-    assert_eq!(unavailable(two.await.unwrap()), (Why::NoLeader, Outcome::Unknown), "it was sent");
+    assert_eq!(unwrap_unavailable(one.await.unwrap()), (Why::NoLeader, Outcome::Unknown), "it was sent");
+    assert_eq!(unwrap_unavailable(two.await.unwrap()), (Why::NoLeader, Outcome::Unknown), "it was sent");
     let (batch, _) = bench.log.next_forward().await;
     assert_eq!(batch.len(), rest.len());
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_not_sent_or_not_taken_is_tried_again() {
-    let bench = Bench::new();
-    bench.log.set_route(Some(over_there()));
-    let answer = bench.propose(1, LONG);
+async fn unsent_or_rejected_forward_is_retried() {
+    let bench = Fixture::new();
+    bench.log.set_route(Some(remote_leader_route()));
+    let answer = bench.spawn_proposal(1, LONG);
     let unreachable = Err(TransportError::Unreachable("nobody there".into()));
     bench.log.next_forward().await.1.send(unreachable).unwrap();
     for why in [Why::NoLeader, Why::ShuttingDown] {
@@ -287,24 +297,24 @@ async fn what_was_not_sent_or_not_taken_is_tried_again() {
     let (_, forward) = bench.log.next_forward().await;
     bench.log.set_route(None);
     forward.send(Ok(vec![Err(Failure::not_proposed(Why::NoLeader))])).unwrap();
-    accept(bench.log.next().await);
-    assert_eq!(quota_of(&answer.await.unwrap()), 1);
+    commit_write(bench.log.next_write().await);
+    assert_eq!(unwrap_quota_bytes(&answer.await.unwrap()), 1);
     assert!(bench.tasks.stop(LONG).await);
 }
 
 /// After a leader change, the old and the new leader have both of their in-flight slots filled with batches forwarded
 /// to each other. They must not deadlock.
 #[tokio::test(start_paused = true)]
-async fn members_that_exchange_the_lead_do_not_wait_for_each_other() {
-    let (old, new) = (Bench::new(), Bench::new());
+async fn old_and_new_leader_do_not_deadlock_on_forwarded_batches() {
+    let (old, new) = (Fixture::new(), Fixture::new());
     // The new leader's batches are queued at the old leader, whose own slots hold batches for the new one.
-    old.log.set_route(Some(over_there()));
-    new.log.set_route(Some(over_there()));
+    old.log.set_route(Some(remote_leader_route()));
+    new.log.set_route(Some(remote_leader_route()));
     let mut forwards = Vec::new();
     let mut waiting = Vec::new();
     for bench in [&old, &new] {
         for bytes in 1..=2 {
-            waiting.push(bench.propose(bytes, LONG));
+            waiting.push(bench.spawn_proposal(bytes, LONG));
             forwards.push(bench.log.next_forward().await);
         }
     }
@@ -318,10 +328,10 @@ async fn members_that_exchange_the_lead_do_not_wait_for_each_other() {
     lead.send_replace(None);
     for (answers, (_, forward)) in answers.await.into_iter().zip(from_new) {
         let refused = (Why::NoLeader, Outcome::NotProposed);
-        assert!(answers.iter().all(|answer| unavailable(answer.clone()) == refused), "{answers:?}");
+        assert!(answers.iter().all(|answer| unwrap_unavailable(answer.clone()) == refused), "{answers:?}");
         new.log.set_route(None);
         forward.send(Ok(answers)).unwrap();
-        accept(new.log.next().await);
+        commit_write(new.log.next_write().await);
     }
     for proposed in waiting.split_off(2) {
         assert!(proposed.await.unwrap().is_ok());
@@ -331,22 +341,23 @@ async fn members_that_exchange_the_lead_do_not_wait_for_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_forwarded_proposal_goes_no_further() {
-    let bench = Bench::new();
-    let forwarded = || vec![Forwarded { remaining_ms: 1_000, encoded: codec::encode(&quota(1)).unwrap().into() }];
-    bench.log.set_route(Some(over_there()));
+async fn forwarded_proposal_is_not_forwarded_again() {
+    let bench = Fixture::new();
+    let forwarded =
+        || vec![Forwarded { remaining_ms: 1_000, encoded: codec::encode(&build_quota_proposal(1)).unwrap().into() }];
+    bench.log.set_route(Some(remote_leader_route()));
     let answers = bench.batcher.propose_forwarded(forwarded()).await;
-    assert_eq!(unavailable(answers.into_iter().next().unwrap()), (Why::NoLeader, Outcome::NotProposed));
+    assert_eq!(unwrap_unavailable(answers.into_iter().next().unwrap()), (Why::NoLeader, Outcome::NotProposed));
     bench.log.set_route(Some(Route::Nowhere));
     let answers = bench.batcher.propose_forwarded(forwarded()).await;
-    assert_eq!(unavailable(answers.into_iter().next().unwrap()), (Why::NoLeader, Outcome::NotProposed));
+    assert_eq!(unwrap_unavailable(answers.into_iter().next().unwrap()), (Why::NoLeader, Outcome::NotProposed));
     assert!(bench.log.forwards.lock().is_empty());
     bench.log.set_route(None);
     let batcher = bench.batcher.clone();
     let (answers, ()) = tokio::join!(batcher.propose_forwarded(forwarded()), async {
-        accept(bench.log.next().await);
+        commit_write(bench.log.next_write().await);
     });
-    assert_eq!(quota_of(&answers[0]), 1);
+    assert_eq!(unwrap_quota_bytes(&answers[0]), 1);
     let garbage = vec![Forwarded { remaining_ms: 1_000, encoded: Bytes::from_static(&[1, 255, 255]) }];
     let answers = bench.batcher.propose_forwarded(garbage).await;
     assert!(matches!(answers[0], Err(Failure::Fault(_))), "unreadable bytes must not reach the log: {answers:?}");
@@ -355,110 +366,110 @@ async fn a_forwarded_proposal_goes_no_further() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_deadline_without_a_leader_is_blamed_on_that() {
-    let bench = Bench::new();
+async fn timeout_without_a_leader_reports_no_leader() {
+    let bench = Fixture::new();
     bench.log.set_route(Some(Route::Nowhere));
-    let answer = bench.propose(1, Duration::from_millis(300));
-    assert_eq!(unavailable(answer.await.unwrap()), (Why::NoLeader, Outcome::NotProposed));
+    let answer = bench.spawn_proposal(1, Duration::from_millis(300));
+    assert_eq!(unwrap_unavailable(answer.await.unwrap()), (Why::NoLeader, Outcome::NotProposed));
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_raft_discards_or_loses_is_unknown() {
-    let bench = Bench::new();
-    let discarded = bench.propose(1, LONG);
-    let (_, answer) = bench.log.next().await;
+async fn discarded_or_lost_write_has_unknown_outcome() {
+    let bench = Fixture::new();
+    let discarded = bench.spawn_proposal(1, LONG);
+    let (_, answer) = bench.log.next_write().await;
     let forward = ForwardToLeader { leader_id: None, leader_node: None, reason: ForwardReason::NotLeader };
     openraft::raft::responder::Responder::on_complete(answer, Err(ClientWriteError::LogEntryDiscarded(forward)));
-    assert_eq!(unavailable(discarded.await.unwrap()).1, Outcome::Unknown);
-    let lost = bench.propose(2, LONG);
-    drop(bench.log.next().await);
-    assert_eq!(unavailable(lost.await.unwrap()).1, Outcome::Unknown);
+    assert_eq!(unwrap_unavailable(discarded.await.unwrap()).1, Outcome::Unknown);
+    let lost = bench.spawn_proposal(2, LONG);
+    drop(bench.log.next_write().await);
+    assert_eq!(unwrap_unavailable(lost.await.unwrap()).1, Outcome::Unknown);
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_caller_that_goes_away_cancels_nothing() {
-    let bench = Bench::new();
+async fn dropped_caller_does_not_cancel_its_proposal() {
+    let bench = Fixture::new();
     {
-        let proposal = quota(1);
+        let proposal = build_quota_proposal(1);
         let proposing = bench.batcher.propose(&proposal, LONG);
         tokio::pin!(proposing);
         assert!(futures_util::poll!(&mut proposing).is_pending());
     }
-    let write = bench.log.next().await;
-    assert_eq!(write.0.proposals, [quota(1)]);
-    accept(write);
+    let write = bench.log.next_write().await;
+    assert_eq!(write.0.proposals, [build_quota_proposal(1)]);
+    commit_write(write);
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stop_ends_what_is_queued_as_not_proposed() {
-    let bench = Bench::new();
-    let _one = bench.propose(1, LONG);
-    let _held = bench.log.next().await;
-    let _two = bench.propose(2, LONG);
-    let _held_too = bench.log.next().await;
-    let queued = bench.propose(4, LONG);
-    others_run().await;
+async fn stop_fails_queued_proposals_as_not_proposed() {
+    let bench = Fixture::new();
+    let _one = bench.spawn_proposal(1, LONG);
+    let _held = bench.log.next_write().await;
+    let _two = bench.spawn_proposal(2, LONG);
+    let _held_too = bench.log.next_write().await;
+    let queued = bench.spawn_proposal(4, LONG);
+    yield_to_other_tasks().await;
     bench.tasks.stopping().cancel();
-    assert_eq!(unavailable(queued.await.unwrap()), (Why::ShuttingDown, Outcome::NotProposed));
+    assert_eq!(unwrap_unavailable(queued.await.unwrap()), (Why::ShuttingDown, Outcome::NotProposed));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_waits_for_what_is_under_way_and_refuses_the_rest() {
-    let bench = Bench::new();
-    let (one, two) = (bench.propose(1, LONG), bench.propose(2, LONG));
-    let held = bench.log.next().await;
-    let queued = bench.propose(4, LONG);
+async fn drain_waits_for_batches_in_flight_and_rejects_the_rest() {
+    let bench = Fixture::new();
+    let (one, two) = (bench.spawn_proposal(1, LONG), bench.spawn_proposal(2, LONG));
+    let held = bench.log.next_write().await;
+    let queued = bench.spawn_proposal(4, LONG);
     let batcher = bench.batcher.clone();
     let drained = batcher.drain(LONG);
     tokio::pin!(drained);
     assert!(futures_util::poll!(&mut drained).is_pending());
     let refused = (Why::ShuttingDown, Outcome::NotProposed);
-    assert_eq!(unavailable(queued.await.unwrap()), refused);
-    assert_eq!(unavailable(bench.propose(5, LONG).await.unwrap()), refused);
+    assert_eq!(unwrap_unavailable(queued.await.unwrap()), refused);
+    assert_eq!(unwrap_unavailable(bench.spawn_proposal(5, LONG).await.unwrap()), refused);
     assert!(futures_util::poll!(&mut drained).is_pending());
-    accept(held);
+    commit_write(held);
     drained.await;
-    assert_eq!(quota_of(&one.await.unwrap()), 1);
-    assert_eq!(quota_of(&two.await.unwrap()), 2);
+    assert_eq!(unwrap_quota_bytes(&one.await.unwrap()), 1);
+    assert_eq!(unwrap_quota_bytes(&two.await.unwrap()), 2);
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_tries_nothing_again() {
-    let bench = Bench::new();
-    let one = bench.propose(1, LONG);
-    let held = bench.log.next().await;
+async fn drain_does_not_retry_rejected_batches() {
+    let bench = Fixture::new();
+    let one = bench.spawn_proposal(1, LONG);
+    let held = bench.log.next_write().await;
     let drained = bench.batcher.drain(LONG);
     tokio::pin!(drained);
     assert!(futures_util::poll!(&mut drained).is_pending());
-    refuse(held, None);
+    reject_write(held, None);
     drained.await;
-    assert_eq!(unavailable(one.await.unwrap()), (Why::ShuttingDown, Outcome::NotProposed));
+    assert_eq!(unwrap_unavailable(one.await.unwrap()), (Why::ShuttingDown, Outcome::NotProposed));
     assert!(bench.log.writes.lock().is_empty());
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_drain_does_not_wait_for_a_leader() {
-    let bench = Bench::new();
+    let bench = Fixture::new();
     bench.log.set_route(Some(Route::Nowhere));
-    let one = bench.propose(1, LONG);
-    others_run().await;
+    let one = bench.spawn_proposal(1, LONG);
+    yield_to_other_tasks().await;
     let begun = tokio::time::Instant::now();
     bench.batcher.drain(LONG).await;
     assert!(begun.elapsed() <= BACKOFF_MAX);
-    assert_eq!(unavailable(one.await.unwrap()), (Why::ShuttingDown, Outcome::NotProposed));
+    assert_eq!(unwrap_unavailable(one.await.unwrap()), (Why::ShuttingDown, Outcome::NotProposed));
     assert!(bench.tasks.stop(LONG).await);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_drain_is_bounded() {
-    let bench = Bench::new();
-    let _one = bench.propose(1, LONG);
-    let _held = bench.log.next().await;
+async fn drain_returns_at_its_timeout() {
+    let bench = Fixture::new();
+    let _one = bench.spawn_proposal(1, LONG);
+    let _held = bench.log.next_write().await;
     let begun = tokio::time::Instant::now();
     bench.batcher.drain(Duration::from_secs(3)).await;
     assert_eq!(begun.elapsed(), Duration::from_secs(3));
@@ -466,31 +477,31 @@ async fn a_drain_is_bounded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_waits_for_the_wall_clocks_is_not_proposed_yet() {
-    let bench = Bench::new();
-    bench.log.silent.store(true, Ordering::Relaxed);
-    let answer = bench.propose(1, Duration::from_millis(50));
-    assert_eq!(unavailable(answer.await.unwrap()), (Why::Timeout, Outcome::NotProposed));
-    let (late, _later) = (bench.propose(2, LONG), bench.propose(3, LONG));
-    others_run().await;
+async fn proposal_waiting_for_wall_clocks_fails_as_not_proposed() {
+    let bench = Fixture::new();
+    bench.log.wall_clocks_hang.store(true, Ordering::Relaxed);
+    let answer = bench.spawn_proposal(1, Duration::from_millis(50));
+    assert_eq!(unwrap_unavailable(answer.await.unwrap()), (Why::Timeout, Outcome::NotProposed));
+    let (late, _later) = (bench.spawn_proposal(2, LONG), bench.spawn_proposal(3, LONG));
+    yield_to_other_tasks().await;
     bench.tasks.stopping().cancel();
-    assert_eq!(unavailable(late.await.unwrap()), (Why::ShuttingDown, Outcome::NotProposed));
+    assert_eq!(unwrap_unavailable(late.await.unwrap()), (Why::ShuttingDown, Outcome::NotProposed));
     assert!(bench.log.writes.lock().is_empty());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_term_does_not_begin_before_a_quorum_has_told_the_time() {
-    let bench = Bench::new();
-    bench.log.unheard.store(u64::MAX, Ordering::Relaxed);
-    let answer = bench.propose(1, Duration::from_millis(50));
-    let refused = unavailable(answer.await.unwrap());
+async fn first_entry_of_a_term_waits_for_a_quorum_of_clocks() {
+    let bench = Fixture::new();
+    bench.log.wall_clock_failures_left.store(u64::MAX, Ordering::Relaxed);
+    let answer = bench.spawn_proposal(1, Duration::from_millis(50));
+    let refused = unwrap_unavailable(answer.await.unwrap());
     assert_eq!(refused, (Why::NoLeader, Outcome::NotProposed), "VIOLATION: a term began, and nobody had told the time");
-    bench.log.unheard.store(3, Ordering::Relaxed);
-    let late = bench.propose(2, LONG);
-    let write = bench.log.next().await;
+    bench.log.wall_clock_failures_left.store(3, Ordering::Relaxed);
+    let late = bench.spawn_proposal(2, LONG);
+    let write = bench.log.next_write().await;
     assert_eq!((write.0.proposed_at_ms, write.0.proposals.len()), (bench.clock.wall_ms(), 1));
-    accept(write);
-    assert_eq!(quota_of(&late.await.unwrap()), 2);
+    commit_write(write);
+    assert_eq!(unwrap_quota_bytes(&late.await.unwrap()), 2);
     assert!(bench.tasks.stop(LONG).await);
 }
 
@@ -498,10 +509,10 @@ proptest! {
     /// A batch assembled from separately encoded proposals must equal the codec's encoding of the whole batch.
     #[test]
     fn a_batch_is_encoded_as_the_codec_does(at: u64, wall: u64, quotas in proptest::collection::vec(any::<u64>(), 1..300)) {
-        let proposals: Vec<_> = quotas.into_iter().map(quota).collect();
+        let proposals: Vec<_> = quotas.into_iter().map(build_quota_proposal).collect();
         let queued: Vec<_> = proposals
             .iter()
-            .map(|proposal| Queued { encoded: codec::encode(proposal).unwrap().into(), deadline: Duration::ZERO, ticket: slot().0, forwarded: false, namespace: 0, is_long: false })
+            .map(|proposal| QueuedProposal { encoded: codec::encode(proposal).unwrap().into(), deadline: Duration::ZERO, ticket: result_channel().0, forwarded: false, namespace: 0, is_long: false })
             .collect();
         let batch = Batch { proposed_at_ms: at, wall_ms: wall, proposals };
         prop_assert_eq!(encode_batch(at, wall, &queued).unwrap(), codec::encode(&batch).unwrap());

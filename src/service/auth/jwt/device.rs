@@ -2,7 +2,7 @@
 //!
 //! Invariant: a member keeps no state between the steps, so any member can handle the next one. It must not know HTTP.
 
-pub(crate) use super::provider::Relay;
+pub(crate) use super::provider::ProviderClient;
 
 use super::Provider;
 use serde::Deserialize;
@@ -22,7 +22,7 @@ pub(crate) struct Challenge {
     pub(crate) interval: Option<u64>,
 }
 
-pub(crate) enum Progress {
+pub(crate) enum SignInStatus {
     Pending,
     SlowDown,
     Confirmed { token: String },
@@ -30,42 +30,47 @@ pub(crate) enum Progress {
 }
 
 impl Provider {
-    pub(crate) fn set_relay(&self, relay: Box<dyn Relay>) {
-        self.relay.get_or_init(|| relay);
+    pub(crate) fn set_http_client(&self, relay: Box<dyn ProviderClient>) {
+        self.http_client.get_or_init(|| relay);
     }
 
     pub(crate) async fn begin_sign_in(&self) -> Result<Challenge, String> {
-        let description = self.relay()?.fetch_description().await?;
+        let description = self.require_http_client()?.fetch_discovery_document().await?;
         let offered = description["scopes_supported"].as_array().map(Vec::as_slice).unwrap_or_default();
         let scopes: Vec<&str> = SCOPES
             .into_iter()
             .filter(|scope| *scope == "openid" || offered.iter().any(|offer| offer == scope))
             .collect();
-        let answer = self.post(&description["device_authorization_endpoint"], &[("scope", &scopes.join(" "))]).await?;
+        let answer = self
+            .post_with_client_id(&description["device_authorization_endpoint"], &[("scope", &scopes.join(" "))])
+            .await?;
         Challenge::deserialize(&answer).map_err(|_| describe_error(&answer))
     }
 
-    pub(crate) async fn poll_sign_in(&self, device_code: &str) -> Result<Progress, String> {
-        let description = self.relay()?.fetch_description().await?;
+    pub(crate) async fn poll_sign_in(&self, device_code: &str) -> Result<SignInStatus, String> {
+        let description = self.require_http_client()?.fetch_discovery_document().await?;
         let answer = self
-            .post(&description["token_endpoint"], &[("grant_type", GRANT_TYPE), ("device_code", device_code)])
+            .post_with_client_id(
+                &description["token_endpoint"],
+                &[("grant_type", GRANT_TYPE), ("device_code", device_code)],
+            )
             .await?;
         Ok(match (answer["id_token"].as_str(), answer["error"].as_str()) {
-            (Some(token), _) => Progress::Confirmed { token: token.to_owned() },
-            (_, Some("authorization_pending")) => Progress::Pending,
-            (_, Some("slow_down")) => Progress::SlowDown,
-            _ => Progress::Denied { reason: describe_error(&answer) },
+            (Some(token), _) => SignInStatus::Confirmed { token: token.to_owned() },
+            (_, Some("authorization_pending")) => SignInStatus::Pending,
+            (_, Some("slow_down")) => SignInStatus::SlowDown,
+            _ => SignInStatus::Denied { reason: describe_error(&answer) },
         })
     }
 
-    fn relay(&self) -> Result<&dyn Relay, String> {
-        self.relay.get().map(Box::as_ref).ok_or_else(|| "this member cannot call it".to_owned())
+    fn require_http_client(&self) -> Result<&dyn ProviderClient, String> {
+        self.http_client.get().map(Box::as_ref).ok_or_else(|| "this member cannot call it".to_owned())
     }
 
-    async fn post(&self, endpoint: &Value, fields: &[(&str, &str)]) -> Result<Value, String> {
+    async fn post_with_client_id(&self, endpoint: &Value, fields: &[(&str, &str)]) -> Result<Value, String> {
         let url = endpoint.as_str().ok_or("it does not offer the device flow")?;
         let client_id = self.settings().client_ids.first().map_or("", String::as_str);
-        self.relay()?.post_form(url, &[&[("client_id", client_id)], fields].concat()).await
+        self.require_http_client()?.post_form(url, &[&[("client_id", client_id)], fields].concat()).await
     }
 }
 

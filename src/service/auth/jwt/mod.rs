@@ -13,6 +13,8 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use crate::compat::renamed::service_auth_jwt::*;
 pub use own::{OwnTokens, SignMethod};
 pub use provider::{Provider, ProviderKeys, Settings as ProviderSettings};
 pub use rules::{Rules, RulesError};
@@ -23,7 +25,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
 /// How far a provider's clock may be ahead of ours.
-const AHEAD_S: u64 = 60;
+const CLOCK_SKEW_S: u64 = 60;
 
 /// The caller that a token identifies, and the token's expiry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,25 +47,25 @@ const NAMESPACE: &str = "tenure_namespace";
 
 /// How a token identifies its namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OfNamespace<'a> {
+pub enum TokenNamespace<'a> {
     Named(&'a str),
     Numbered(NamespaceId),
 }
 
 /// Reads the namespace claim without verifying the token. It is then verified in that namespace.
 #[must_use]
-pub fn namespace_of(token: &str) -> Option<NamespaceId> {
+pub fn read_namespace_claim(token: &str) -> Option<NamespaceId> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     let claims: Value = serde_json::from_slice(&claims).ok()?;
     claims.get(NAMESPACE)?.as_u64()
 }
 
-fn unacceptable<T>(why: impl Into<String>) -> Result<T, AuthRefusal> {
+fn reject_token<T>(why: impl Into<String>) -> Result<T, AuthRefusal> {
     Err(AuthRefusal::Unacceptable(why.into()))
 }
 
 /// Checks the token's time claims, and returns its expiry if it is valid now.
-fn end_ms(claims: &Map<String, Value>, now_ms: u64) -> Result<u64, AuthRefusal> {
+fn validate_time_claims(claims: &Map<String, Value>, now_ms: u64) -> Result<u64, AuthRefusal> {
     let seconds = |name: &'static str| match claims.get(name) {
         None => Ok(None),
         // Some providers write fractional seconds.
@@ -76,15 +78,15 @@ fn end_ms(claims: &Map<String, Value>, now_ms: u64) -> Result<u64, AuthRefusal> 
     let times = || Ok::<_, &str>((seconds("exp")?, seconds("nbf")?, seconds("iat")?));
     let (exp, nbf, iat) = match times() {
         Ok(times) => times,
-        Err(name) => return unacceptable(format!("its `{name}` is no time")),
+        Err(name) => return reject_token(format!("its `{name}` is no time")),
     };
-    let Some(exp) = exp else { return unacceptable("it has no end (`exp`)") };
+    let Some(exp) = exp else { return reject_token("it has no end (`exp`)") };
     let ends_ms = exp.saturating_mul(1000);
     if ends_ms <= now_ms {
-        return unacceptable("it has run out");
+        return reject_token("it has run out");
     }
-    let begins = nbf.max(iat).unwrap_or_default().saturating_sub(AHEAD_S).saturating_mul(1000);
-    if begins > now_ms { unacceptable("it does not count yet: compare the clocks") } else { Ok(ends_ms) }
+    let begins = nbf.max(iat).unwrap_or_default().saturating_sub(CLOCK_SKEW_S).saturating_mul(1000);
+    if begins > now_ms { reject_token("it does not count yet: compare the clocks") } else { Ok(ends_ms) }
 }
 
 #[cfg(test)]
@@ -93,8 +95,8 @@ mod times {
     use serde_json::json;
 
     #[test]
-    fn times_are_numbers_and_compared_with_the_clock() {
-        let end = |claims: Value| end_ms(claims.as_object().unwrap(), 1_000_000);
+    fn time_claims_must_be_numeric_and_currently_valid() {
+        let end = |claims: Value| validate_time_claims(claims.as_object().unwrap(), 1_000_000);
         assert_eq!(end(json!({"exp": 1001})), Ok(1_001_000));
         assert_eq!(end(json!({"exp": 1001.9, "nbf": 1059, "iat": 1000})), Ok(1_001_000));
         for wrong in [

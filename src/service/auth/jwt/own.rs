@@ -3,7 +3,7 @@
 //! Invariant: a token stays valid as long as neither its user nor the password has changed. Changes to other users do
 //! not affect it.
 
-use super::{Bearer, NAMESPACE, crypto, end_ms, unacceptable};
+use super::{Bearer, NAMESPACE, crypto, reject_token, validate_time_claims};
 use crate::model::{AuthRefusal, Caller};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, EncodingKey, Header, Validation, decode, encode};
 use serde_json::{Map, Value, json};
@@ -29,8 +29,8 @@ impl FromStr for SignMethod {
 pub struct OwnTokens {
     algorithm: Algorithm,
     /// The signing key. Without it, tokens are accepted but not issued.
-    signing: Option<EncodingKey>,
-    verifying: DecodingKey,
+    signing_key: Option<EncodingKey>,
+    verifying_key: DecodingKey,
     ttl: Duration,
 }
 
@@ -51,12 +51,12 @@ impl OwnTokens {
         private: Option<&[u8]>,
         ttl: Duration,
     ) -> Result<Self, String> {
-        crypto::install();
+        crypto::install_provider();
         let wrong = |what: &str, error: &dyn fmt::Display| format!("{what} is no key for {algorithm:?}: {error}");
         let signing = private.map(|pem| match algorithm.family() {
             AlgorithmFamily::Hmac => EncodingKey::from_secret(pem),
             AlgorithmFamily::Rsa => EncodingKey::from_rsa_pem(pem),
-            AlgorithmFamily::Ec => match crypto::plain_curve_key(algorithm, pem) {
+            AlgorithmFamily::Ec => match crypto::convert_sec1_to_pkcs8(algorithm, pem) {
                 Some(der) => Ok(EncodingKey::from_ec_der(&der)),
                 None => EncodingKey::from_ec_pem(pem),
             },
@@ -73,15 +73,15 @@ impl OwnTokens {
         let verifying = match (given, &signing) {
             (Some(public), _) => public,
             (None, Some(private)) => {
-                crypto::public_of(algorithm, private).map_err(|error| wrong("priv-key", &error))?
+                crypto::derive_verification_key(algorithm, private).map_err(|error| wrong("priv-key", &error))?
             }
             (None, None) => return Err("it takes a priv-key, or a pub-key to take tokens of others only".to_owned()),
         };
-        let own = Self { algorithm, signing, verifying, ttl };
-        if own.signing.is_some() {
+        let own = Self { algorithm, signing_key: signing, verifying_key: verifying, ttl };
+        if own.signing_key.is_some() {
             let nobody = Caller::User { name: String::new(), auth_revision: 0 };
             let token = own.issue(&nobody, 0).map_err(|error| wrong("priv-key", &error))?;
-            own.claims(&token).ok_or("priv-key and pub-key do not fit together")?;
+            own.decode_claims(&token).ok_or("priv-key and pub-key do not fit together")?;
         }
         Ok(own)
     }
@@ -91,7 +91,7 @@ impl OwnTokens {
     /// # Errors
     /// This member has no private key.
     pub(in crate::service::auth) fn issue(&self, caller: &Caller, now_ms: u64) -> Result<String, String> {
-        let key = self.signing.as_ref().ok_or("this member has no priv-key to sign tokens with")?;
+        let key = self.signing_key.as_ref().ok_or("this member has no priv-key to sign tokens with")?;
         let exp = now_ms / 1000 + self.ttl.as_secs();
         let claims = match caller {
             Caller::User { name, auth_revision } => json!({"username": name, "revision": auth_revision, "exp": exp}),
@@ -104,25 +104,25 @@ impl OwnTokens {
     }
 
     /// Verifies a token and returns its bearer. Returns `None` if it was not signed with this cluster's key.
-    pub(in crate::service::auth) fn bearer(&self, token: &str, now_ms: u64) -> Option<Result<Bearer, AuthRefusal>> {
-        let claims = self.claims(token)?;
+    pub(in crate::service::auth) fn verify(&self, token: &str, now_ms: u64) -> Option<Result<Bearer, AuthRefusal>> {
+        let claims = self.decode_claims(token)?;
         let (name, revision) = (claims.get("username").and_then(Value::as_str), claims.get("revision"));
         let (Some(name), Some(auth_revision)) = (name, revision.and_then(Value::as_i64)) else {
-            return Some(unacceptable("it takes a `username` and a `revision`"));
+            return Some(reject_token("it takes a `username` and a `revision`"));
         };
         let name = name.to_owned();
         let caller = match claims.get(NAMESPACE).map(Value::as_u64) {
             None => Caller::User { name, auth_revision },
             Some(Some(namespace)) => Caller::Tenant { namespace, name, auth_revision },
-            Some(None) => return Some(unacceptable(format!("its `{NAMESPACE}` is no number"))),
+            Some(None) => return Some(reject_token(format!("its `{NAMESPACE}` is no number"))),
         };
-        Some(end_ms(&claims, now_ms).map(|ends_ms| Bearer { caller, ends_ms: Some(ends_ms) }))
+        Some(validate_time_claims(&claims, now_ms).map(|ends_ms| Bearer { caller, ends_ms: Some(ends_ms) }))
     }
 
-    fn claims(&self, token: &str) -> Option<Map<String, Value>> {
+    fn decode_claims(&self, token: &str) -> Option<Map<String, Value>> {
         let mut validation = Validation::new(self.algorithm);
         validation.required_spec_claims.clear();
         (validation.validate_exp, validation.validate_aud) = (false, false);
-        decode(token, &self.verifying, &validation).ok().map(|token| token.claims)
+        decode(token, &self.verifying_key, &validation).ok().map(|token| token.claims)
     }
 }

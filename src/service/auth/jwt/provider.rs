@@ -3,7 +3,7 @@
 //! Invariants: the keys in use are those fetched last; an outage of the provider removes no keys. A token signed by an
 //! unknown key triggers a fetch and waits for it.
 
-use super::{Bearer, Rules, crypto, end_ms, unacceptable};
+use super::{Bearer, Rules, crypto, reject_token, validate_time_claims};
 use crate::model::reserved::SEPARATOR;
 use crate::model::{AuthRefusal, Caller, limits};
 use futures_util::future::BoxFuture;
@@ -17,11 +17,11 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 
 /// How long a request waits for the provider's keys to be fetched.
-const LOOK: Duration = Duration::from_secs(4);
+const KEY_FETCH_WAIT: Duration = Duration::from_secs(4);
 
 /// Calls the provider.
-pub(crate) trait Relay: std::fmt::Debug + Send + Sync {
-    fn fetch_description(&self) -> BoxFuture<'_, Result<Value, String>>;
+pub(crate) trait ProviderClient: std::fmt::Debug + Send + Sync {
+    fn fetch_discovery_document(&self) -> BoxFuture<'_, Result<Value, String>>;
     fn post_form<'a>(&'a self, url: &'a str, form: &'a [(&'a str, &'a str)]) -> BoxFuture<'a, Result<Value, String>>;
 }
 
@@ -50,7 +50,7 @@ struct Key {
 pub struct ProviderKeys(Arc<Vec<Key>>);
 
 impl Key {
-    fn of(jwk: &Jwk) -> Option<Self> {
+    fn from_jwk(jwk: &Jwk) -> Option<Self> {
         let signs =
             jwk.common.public_key_use.as_ref().is_none_or(|to| *to == jsonwebtoken::jwk::PublicKeyUse::Signature);
         let key = DecodingKey::from_jwk(jwk).ok()?;
@@ -77,7 +77,7 @@ impl FromStr for ProviderKeys {
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
         let set: JwkSet = serde_json::from_str(text).map_err(|error| format!("no key set (JWKS): {error}"))?;
-        let keys: Vec<Key> = set.keys.iter().filter_map(Key::of).collect();
+        let keys: Vec<Key> = set.keys.iter().filter_map(Key::from_jwk).collect();
         if keys.is_empty() { Err("no key in it signs tokens".to_owned()) } else { Ok(Self(Arc::new(keys))) }
     }
 }
@@ -87,19 +87,19 @@ pub struct Provider {
     settings: Settings,
     /// The current keys. Receivers are notified after every fetch, even a failed one.
     keys: watch::Sender<ProviderKeys>,
-    wanted: Notify,
-    pub(super) relay: OnceLock<Box<dyn Relay>>,
+    refresh_requested: Notify,
+    pub(super) http_client: OnceLock<Box<dyn ProviderClient>>,
 }
 
 impl Provider {
     #[must_use]
     pub fn new(settings: Settings) -> Self {
-        crypto::install();
+        crypto::install_provider();
         Self {
             settings,
             keys: watch::channel(ProviderKeys::default()).0,
-            wanted: Notify::new(),
-            relay: OnceLock::new(),
+            refresh_requested: Notify::new(),
+            http_client: OnceLock::new(),
         }
     }
 
@@ -109,13 +109,13 @@ impl Provider {
     }
 
     /// Waits until a token arrives that is signed by an unknown key.
-    pub async fn wanted(&self) {
-        self.wanted.notified().await;
+    pub async fn wait_for_refresh_request(&self) {
+        self.refresh_requested.notified().await;
     }
 
     /// Stores the result of fetching the provider's keys. `None` means that the fetch failed, and keeps the current
     /// keys.
-    pub fn looked(&self, found: Option<ProviderKeys>) {
+    pub fn store_fetched_keys(&self, found: Option<ProviderKeys>) {
         self.keys.send_modify(|keys| {
             if let Some(found) = found {
                 *keys = found;
@@ -127,18 +127,18 @@ impl Provider {
     ///
     /// # Errors
     /// `Unacceptable`, with the reason.
-    pub(in crate::service::auth) async fn bearer(&self, token: &str, now_ms: u64) -> Result<Bearer, AuthRefusal> {
-        let Ok(header) = decode_header(token) else { return unacceptable("it is no JWT with a known algorithm") };
+    pub(in crate::service::auth) async fn verify_token(&self, token: &str, now_ms: u64) -> Result<Bearer, AuthRefusal> {
+        let Ok(header) = decode_header(token) else { return reject_token("it is no JWT with a known algorithm") };
         let id = header.kid.as_deref();
         if header.alg.family() == AlgorithmFamily::Hmac {
-            return unacceptable("a provider's tokens are signed by a key, not by a secret");
+            return reject_token("a provider's tokens are signed by a key, not by a secret");
         }
         let mut looks = self.keys.subscribe();
         let knows = |keys: &ProviderKeys| keys.0.iter().any(|key| key.may_have_signed(header.alg, id));
         if !knows(&looks.borrow_and_update()) {
-            self.wanted.notify_one();
+            self.refresh_requested.notify_one();
             // Whether or not the fetch succeeds, continue with the keys known afterwards.
-            tokio::time::timeout(LOOK, looks.changed()).await.ok();
+            tokio::time::timeout(KEY_FETCH_WAIT, looks.changed()).await.ok();
         }
         let keys = looks.borrow().clone();
         let mut validation = Validation::new(header.alg);
@@ -151,35 +151,36 @@ impl Provider {
                 Ok(token) => token.claims,
                 Err(error) => match error.kind() {
                     ErrorKind::InvalidSignature => continue,
-                    ErrorKind::InvalidIssuer => return unacceptable("it is of another provider (`iss`)"),
-                    ErrorKind::InvalidAudience => return unacceptable("it is for somebody else (`aud`)"),
-                    other => return unacceptable(format!("{other:?}")),
+                    ErrorKind::InvalidIssuer => return reject_token("it is of another provider (`iss`)"),
+                    ErrorKind::InvalidAudience => return reject_token("it is for somebody else (`aud`)"),
+                    other => return reject_token(format!("{other:?}")),
                 },
             };
-            let ends_ms = end_ms(&claims, now_ms)?;
-            let caller = Caller::External { name: self.name(&claims)?, roles: self.roles(&claims)? };
+            let ends_ms = validate_time_claims(&claims, now_ms)?;
+            let caller =
+                Caller::External { name: self.read_user_name(&claims)?, roles: self.map_claims_to_roles(&claims)? };
             return Ok(Bearer { caller, ends_ms: Some(ends_ms) });
         }
-        unacceptable("it is signed by no key of the provider's")
+        reject_token("it is signed by no key of the provider's")
     }
 
-    fn name(&self, claims: &Map<String, Value>) -> Result<String, AuthRefusal> {
+    fn read_user_name(&self, claims: &Map<String, Value>) -> Result<String, AuthRefusal> {
         let Settings { user_claim: claim, user_prefix: prefix, .. } = &self.settings;
         let Some(name) = claims.get(claim).and_then(Value::as_str).filter(|name| !name.is_empty()) else {
-            return unacceptable(format!("it does not say who it is of (`{claim}`)"));
+            return reject_token(format!("it does not say who it is of (`{claim}`)"));
         };
         if claim == "email" && claims.get("email_verified") == Some(&Value::Bool(false)) {
-            return unacceptable("its address was never verified (`email_verified`)");
+            return reject_token("its address was never verified (`email_verified`)");
         }
         let name = format!("{prefix}{name}");
-        if name.len() > limits::AUTH_NAME_BYTES_MAX { unacceptable("its user's name is too long") } else { Ok(name) }
+        if name.len() > limits::AUTH_NAME_BYTES_MAX { reject_token("its user's name is too long") } else { Ok(name) }
     }
 
-    fn roles(&self, claims: &Map<String, Value>) -> Result<Vec<String>, AuthRefusal> {
-        let roles = self.settings.rules.roles(claims);
+    fn map_claims_to_roles(&self, claims: &Map<String, Value>) -> Result<Vec<String>, AuthRefusal> {
+        let roles = self.settings.rules.map_to_roles(claims);
         let count = roles.iter().filter(|role| !role.contains(SEPARATOR)).count();
         if count > ROLES_MAX {
-            return unacceptable(format!("its claims give {count} roles, of at most {ROLES_MAX}"));
+            return reject_token(format!("its claims give {count} roles, of at most {ROLES_MAX}"));
         }
         Ok(roles)
     }

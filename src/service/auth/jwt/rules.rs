@@ -21,8 +21,8 @@ struct Rule {
 /// Text with one `*` at most.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Pattern {
-    before: String,
-    after: Option<String>,
+    prefix: String,
+    suffix: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -36,34 +36,34 @@ pub enum RulesError {
 }
 
 impl Pattern {
-    fn new(text: &str) -> Result<Self, RulesError> {
+    fn parse(text: &str) -> Result<Self, RulesError> {
         let (before, after) = match text.split_once('*') {
             Some((_, after)) if after.contains('*') => return Err(RulesError::Stars(text.to_owned())),
             Some((before, after)) => (before, Some(after.to_owned())),
             None => (text, None),
         };
-        Ok(Self { before: before.to_owned(), after })
+        Ok(Self { prefix: before.to_owned(), suffix: after })
     }
 
     /// Returns the text that the `*` matches, which is empty if there is no `*`. Returns `None` if `text` does not
     /// match.
-    fn matched<'a>(&self, text: &'a str) -> Option<&'a str> {
-        match &self.after {
-            None => (text == self.before).then_some(""),
-            Some(after) => text.strip_prefix(&*self.before)?.strip_suffix(&**after),
+    fn capture_wildcard<'a>(&self, text: &'a str) -> Option<&'a str> {
+        match &self.suffix {
+            None => (text == self.prefix).then_some(""),
+            Some(after) => text.strip_prefix(&*self.prefix)?.strip_suffix(&**after),
         }
     }
 
     /// Fills in the `*` of a role. A claim's text can neither make that `root` nor add a namespace to it.
-    fn name_role(&self, matched: &str) -> Option<String> {
-        let role = self.with(matched);
-        let is_literal = self.after.is_none() || self.before.contains(SEPARATOR);
+    fn build_role_name(&self, matched: &str) -> Option<String> {
+        let role = self.fill_wildcard(matched);
+        let is_literal = self.suffix.is_none() || self.prefix.contains(SEPARATOR);
         let is_safe = !matched.contains(SEPARATOR) && (is_literal || role.split(SEPARATOR).next() != Some(ROOT));
         (is_safe && (1..=limits::AUTH_NAME_BYTES_MAX).contains(&role.len())).then_some(role)
     }
 
-    fn with(&self, matched: &str) -> String {
-        self.after.as_ref().map_or_else(|| self.before.clone(), |after| format!("{}{matched}{after}", self.before))
+    fn fill_wildcard(&self, matched: &str) -> String {
+        self.suffix.as_ref().map_or_else(|| self.prefix.clone(), |after| format!("{}{matched}{after}", self.prefix))
     }
 }
 
@@ -81,11 +81,11 @@ impl FromStr for Rules {
                 return Err(RulesError::Form(rule.to_owned()));
             };
             let in_namespace = role.trim().rsplit_once('@').map(|(role, namespace)| qualify_name(role, namespace));
-            let (value, role) = (Pattern::new(value.trim())?, Pattern::new(role.trim())?);
-            if role.after.is_some() && value.after.is_none() {
+            let (value, role) = (Pattern::parse(value.trim())?, Pattern::parse(role.trim())?);
+            if role.suffix.is_some() && value.suffix.is_none() {
                 return Err(RulesError::NothingToStandFor(rule.to_owned()));
             }
-            let roles = [role].into_iter().chain(in_namespace.as_deref().map(Pattern::new).transpose()?).collect();
+            let roles = [role].into_iter().chain(in_namespace.as_deref().map(Pattern::parse).transpose()?).collect();
             Ok(Rule { claim: claim.trim().to_owned(), value, roles })
         });
         parsed.collect::<Result<_, _>>().map(Self)
@@ -95,11 +95,13 @@ impl FromStr for Rules {
 impl Rules {
     /// Returns the roles for these claims, sorted and deduplicated. `root` is granted only by a rule that spells it
     /// out, never through a `*`.
-    pub(super) fn roles(&self, claims: &Map<String, Value>) -> Vec<String> {
+    pub(super) fn map_to_roles(&self, claims: &Map<String, Value>) -> Vec<String> {
         let mut roles = Vec::new();
         for rule in &self.0 {
-            for matched in values(claims, &rule.claim).into_iter().filter_map(|text| rule.value.matched(text)) {
-                roles.extend(rule.roles.iter().filter_map(|role| role.name_role(matched)));
+            for matched in
+                read_claim_values(claims, &rule.claim).into_iter().filter_map(|text| rule.value.capture_wildcard(text))
+            {
+                roles.extend(rule.roles.iter().filter_map(|role| role.build_role_name(matched)));
             }
         }
         roles.sort();
@@ -110,12 +112,11 @@ impl Rules {
     /// Lists the claims that grant a role, as `CLAIM=VALUE`.
     pub(in crate::service::auth) fn list_claims_for(&self, role: &str) -> Vec<String> {
         let describe = |rule: &Rule| {
-            let pattern = rule
-                .roles
-                .iter()
-                .find(|pattern| pattern.matched(role).and_then(|matched| pattern.name_role(matched)).is_some())?;
-            let matched = if pattern.after.is_some() { pattern.matched(role)? } else { "*" };
-            Some(format!("{}={}", rule.claim, rule.value.with(matched)))
+            let pattern = rule.roles.iter().find(|pattern| {
+                pattern.capture_wildcard(role).and_then(|matched| pattern.build_role_name(matched)).is_some()
+            })?;
+            let matched = if pattern.suffix.is_some() { pattern.capture_wildcard(role)? } else { "*" };
+            Some(format!("{}={}", rule.claim, rule.value.fill_wildcard(matched)))
         };
         self.0.iter().filter_map(describe).collect()
     }
@@ -123,16 +124,16 @@ impl Rules {
     /// Whether rules or roles seem to be separated by commas. A value may contain commas, so this is not an error.
     pub(crate) fn has_stray_comma(&self) -> bool {
         self.0.iter().any(|Rule { value, roles, .. }| {
-            let value = value.with("*");
+            let value = value.fill_wildcard("*");
             let next_rule = value.split_once(':').and_then(|(_, rest)| rest.split_once(','));
             next_rule.is_some_and(|(_, rule)| rule.contains('='))
-                || roles.iter().any(|role| role.with("").contains(','))
+                || roles.iter().any(|role| role.fill_wildcard("").contains(','))
         })
     }
 }
 
 /// Returns the string values of a claim. If no claim has that name, it is read as a path, such as `realm_access.roles`.
-fn values<'a>(claims: &'a Map<String, Value>, name: &str) -> Vec<&'a str> {
+fn read_claim_values<'a>(claims: &'a Map<String, Value>, name: &str) -> Vec<&'a str> {
     let by_way = || {
         let mut parts = name.split('.');
         let first = claims.get(parts.next()?)?;
@@ -153,41 +154,47 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn roles(rules: &str, claims: &Value) -> Vec<String> {
-        rules.parse::<Rules>().unwrap().roles(claims.as_object().unwrap())
+    fn apply_rules(rules: &str, claims: &Value) -> Vec<String> {
+        rules.parse::<Rules>().unwrap().map_to_roles(claims.as_object().unwrap())
     }
 
     #[test]
-    fn claims_give_roles_by_rules() {
+    fn rules_map_claims_to_roles() {
         let claims = json!({
             "sub": "1", "groups": ["platform", "tenure-app", "tenure-", "tenure-root", "CN=ops,OU=groups", 7],
             "realm_access": {"roles": ["admin"]}, "https://example.com/team": "a:b", "scope": "openid read",
         });
-        assert_eq!(roles("groups=platform:root", &claims), ["root"]);
+        assert_eq!(apply_rules("groups=platform:root", &claims), ["root"]);
         assert_eq!(
-            roles(" groups = tenure-*:*-writer ;\n sub=*:reader;", &claims),
+            apply_rules(" groups = tenure-*:*-writer ;\n sub=*:reader;", &claims),
             ["-writer", "app-writer", "reader", "root-writer"]
         );
-        assert_eq!(roles("groups=tenure-*:*", &claims), ["app"], "root is not given by what somebody else is called");
-        assert_eq!(roles("groups=CN=ops,OU=groups:operator", &claims), ["operator"]);
-        assert_eq!(roles("realm_access.roles=admin:root; realm_access.roles=admin:root", &claims), ["root"]);
-        assert_eq!(roles("https://example.com/team=a:b:x; scope=read:y", &claims), ["x", "y"]);
-        assert!(roles("groups=plat:a; nothing=*:b; sub.x=*:c; groups.x=*:d; realm_access=*:e", &claims).is_empty());
-        assert!(roles("", &claims).is_empty());
+        assert_eq!(
+            apply_rules("groups=tenure-*:*", &claims),
+            ["app"],
+            "root is not given by what somebody else is called"
+        );
+        assert_eq!(apply_rules("groups=CN=ops,OU=groups:operator", &claims), ["operator"]);
+        assert_eq!(apply_rules("realm_access.roles=admin:root; realm_access.roles=admin:root", &claims), ["root"]);
+        assert_eq!(apply_rules("https://example.com/team=a:b:x; scope=read:y", &claims), ["x", "y"]);
+        assert!(
+            apply_rules("groups=plat:a; nothing=*:b; sub.x=*:c; groups.x=*:d; realm_access=*:e", &claims).is_empty()
+        );
+        assert!(apply_rules("", &claims).is_empty());
     }
 
     #[test]
-    fn rules_that_say_nothing_are_refused() {
+    fn malformed_rules_are_rejected() {
         for wrong in ["groups", "groups=x", "=x:y", "groups=:y", "groups=x:", "a=*b*:x", "a=b:*", "a=b:x; c"] {
             assert!(wrong.parse::<Rules>().is_err(), "{wrong}");
         }
     }
 
     #[test]
-    fn only_a_rule_can_name_a_namespace_or_its_root() {
+    fn claim_value_cannot_inject_a_namespace_or_the_root_role() {
         let rules: Rules = "groups=any-*:*; groups=b-*:*@team-b; groups=own-*:root@*".parse().unwrap();
         let given = |group: &str| {
-            let roles = rules.roles(serde_json::json!({"groups": [group]}).as_object().unwrap());
+            let roles = rules.map_to_roles(serde_json::json!({"groups": [group]}).as_object().unwrap());
             roles.into_iter().find(|role| role.contains(SEPARATOR))
         };
         assert_eq!(given("b-dev"), Some(qualify_name("dev", "team-b")));

@@ -16,25 +16,25 @@ const NOW_MS: u64 = 1_000_000;
 const ISSUER: &str = "https://id.example";
 
 /// A private key, and its public part as providers publish it.
-struct Pair {
+struct TestKeyPair {
     der: Vec<u8>,
     public: Vec<u8>,
 }
 
-fn curve() -> Pair {
+fn generate_p256_key() -> TestKeyPair {
     let random = SystemRandom::new();
     let der = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap().as_ref().to_vec();
     let pair = EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &der, &random).unwrap();
-    Pair { public: pair.public_key().as_ref().to_vec(), der }
+    TestKeyPair { public: pair.public_key().as_ref().to_vec(), der }
 }
 
-fn edwards() -> Pair {
+fn generate_ed25519_key() -> TestKeyPair {
     let der = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).unwrap().as_ref().to_vec();
     let pair = Ed25519KeyPair::from_pkcs8(&der).unwrap();
-    Pair { public: pair.public_key().as_ref().to_vec(), der }
+    TestKeyPair { public: pair.public_key().as_ref().to_vec(), der }
 }
 
-fn jwk(kid: &str, pair: &Pair) -> Value {
+fn build_jwk(kid: &str, pair: &TestKeyPair) -> Value {
     let text = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
     match pair.public.len() {
         32 => json!({"kty": "OKP", "crv": "Ed25519", "kid": kid, "x": text(&pair.public)}),
@@ -43,11 +43,11 @@ fn jwk(kid: &str, pair: &Pair) -> Value {
     }
 }
 
-fn keys(all: &[Value]) -> ProviderKeys {
+fn build_key_set(all: &[Value]) -> ProviderKeys {
     format!("\u{feff}{}", json!({"keys": all})).parse().unwrap()
 }
 
-fn provider() -> Provider {
+fn build_provider() -> Provider {
     Provider::new(Settings {
         issuer: ISSUER.into(),
         client_ids: vec!["tenure".into(), "ci".into()],
@@ -57,11 +57,11 @@ fn provider() -> Provider {
     })
 }
 
-fn claims() -> Value {
+fn valid_claims() -> Value {
     json!({"iss": ISSUER, "aud": ["other", "ci"], "exp": 1100, "email": "ann@example.com", "groups": ["ops"]})
 }
 
-fn signed(kid: Option<&str>, pair: &Pair, claims: &Value) -> String {
+fn sign_token(kid: Option<&str>, pair: &TestKeyPair, claims: &Value) -> String {
     let (algorithm, key) = match pair.public.len() {
         32 => (Algorithm::EdDSA, EncodingKey::from_ed_der(&pair.der)),
         _ => (Algorithm::ES256, EncodingKey::from_ec_der(&pair.der)),
@@ -69,60 +69,64 @@ fn signed(kid: Option<&str>, pair: &Pair, claims: &Value) -> String {
     encode(&Header { kid: kid.map(str::to_owned), ..Header::new(algorithm) }, claims, &key).unwrap()
 }
 
-fn ann() -> Bearer {
+fn expected_bearer() -> Bearer {
     let caller =
         Caller::External { name: "oidc:ann@example.com".into(), roles: vec!["operator".into(), "reader".into()] };
     Bearer { caller, ends_ms: Some(1_100_000) }
 }
 
-async fn refused(provider: &Provider, token: &str, why: &str) {
-    match provider.bearer(token, NOW_MS).await {
+async fn assert_rejected(provider: &Provider, token: &str, why: &str) {
+    match provider.verify_token(token, NOW_MS).await {
         Err(AuthRefusal::Unacceptable(said)) => assert!(said.contains(why), "{said}, not {why}"),
         other => panic!("{why}: {other:?}"),
     }
 }
 
-fn with(name: &str, value: Value) -> Value {
-    let mut claims = claims();
+fn claims_with_override(name: &str, value: Value) -> Value {
+    let mut claims = valid_claims();
     claims[name] = value;
     claims
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_providers_tokens_count_for_whom_and_as_long_as_they_say() {
-    let (provider, one, two) = (provider(), curve(), edwards());
-    provider.looked(Some(keys(&[jwk("one", &one), jwk("two", &two)])));
+async fn provider_token_needs_valid_issuer_audience_times_and_user() {
+    let (provider, one, two) = (build_provider(), generate_p256_key(), generate_ed25519_key());
+    provider.store_fetched_keys(Some(build_key_set(&[build_jwk("one", &one), build_jwk("two", &two)])));
     for (kid, pair) in [(Some("one"), &one), (Some("two"), &two), (None, &one), (None, &two)] {
-        assert_eq!(provider.bearer(&signed(kid, pair, &claims()), NOW_MS).await, Ok(ann()));
+        assert_eq!(provider.verify_token(&sign_token(kid, pair, &valid_claims()), NOW_MS).await, Ok(expected_bearer()));
     }
     for (claims, why) in [
-        (with("iss", json!("https://other.example")), "another provider"),
-        (with("iss", Value::Null), "iss"),
-        (with("aud", json!("others")), "somebody else"),
-        (with("aud", json!([])), "somebody else"),
-        (with("exp", json!(1000)), "run out"),
-        (with("exp", json!("1100")), "no time"),
-        (with("nbf", json!(1090)), "not count yet"),
-        (with("email", json!("")), "who it is of"),
-        (with("email", json!(["ann"])), "who it is of"),
-        (with("email", json!("x".repeat(300))), "too long"),
-        (with("email_verified", json!(false)), "verified"),
+        (claims_with_override("iss", json!("https://other.example")), "another provider"),
+        (claims_with_override("iss", Value::Null), "iss"),
+        (claims_with_override("aud", json!("others")), "somebody else"),
+        (claims_with_override("aud", json!([])), "somebody else"),
+        (claims_with_override("exp", json!(1000)), "run out"),
+        (claims_with_override("exp", json!("1100")), "no time"),
+        (claims_with_override("nbf", json!(1090)), "not count yet"),
+        (claims_with_override("email", json!("")), "who it is of"),
+        (claims_with_override("email", json!(["ann"])), "who it is of"),
+        (claims_with_override("email", json!("x".repeat(300))), "too long"),
+        (claims_with_override("email_verified", json!(false)), "verified"),
     ] {
-        refused(&provider, &signed(Some("one"), &one, &claims), why).await;
+        assert_rejected(&provider, &sign_token(Some("one"), &one, &claims), why).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_other_signature_is_taken_for_the_providers() {
-    let (provider, one, other) = (provider(), curve(), curve());
-    provider.looked(Some(keys(&[jwk("one", &one)])));
-    let good = signed(Some("one"), &one, &claims());
+async fn token_not_signed_by_a_provider_key_is_rejected() {
+    let (provider, one, other) = (build_provider(), generate_p256_key(), generate_p256_key());
+    provider.store_fetched_keys(Some(build_key_set(&[build_jwk("one", &one)])));
+    let good = sign_token(Some("one"), &one, &valid_claims());
     let parts: Vec<&str> = good.split('.').collect();
     let text = |json: Value| URL_SAFE_NO_PAD.encode(json.to_string());
     for alg in ["none", "None", "NONE", ""] {
         for end in ["", parts[2]] {
-            refused(&provider, &format!("{}.{}.{end}", text(json!({"alg": alg, "kid": "one"})), parts[1]), "known")
-                .await;
+            assert_rejected(
+                &provider,
+                &format!("{}.{}.{end}", text(json!({"alg": alg, "kid": "one"})), parts[1]),
+                "known",
+            )
+            .await;
         }
     }
     // A public key must not be accepted as an HMAC secret.
@@ -130,70 +134,77 @@ async fn no_other_signature_is_taken_for_the_providers() {
     for secret in [&one.public[..], public.as_bytes()] {
         let key = EncodingKey::from_secret(secret).unwrap();
         let header = Header { kid: Some("one".into()), ..Header::new(Algorithm::HS256) };
-        refused(&provider, &encode(&header, &claims(), &key).unwrap(), "not by a secret").await;
+        assert_rejected(&provider, &encode(&header, &valid_claims(), &key).unwrap(), "not by a secret").await;
     }
-    refused(&provider, &signed(Some("one"), &other, &claims()), "no key").await;
-    refused(&provider, &signed(Some("one"), &edwards(), &claims()), "no key").await;
-    refused(&provider, &format!("{}.{}.{}", parts[0], text(with("email", json!("root"))), parts[2]), "no key").await;
-    refused(&provider, &format!("{}.{}.", parts[0], parts[1]), "no key").await;
+    assert_rejected(&provider, &sign_token(Some("one"), &other, &valid_claims()), "no key").await;
+    assert_rejected(&provider, &sign_token(Some("one"), &generate_ed25519_key(), &valid_claims()), "no key").await;
+    assert_rejected(
+        &provider,
+        &format!("{}.{}.{}", parts[0], text(claims_with_override("email", json!("root"))), parts[2]),
+        "no key",
+    )
+    .await;
+    assert_rejected(&provider, &format!("{}.{}.", parts[0], parts[1]), "no key").await;
     // A key set with only an encryption key and an HMAC secret is refused.
-    let mut encrypts = jwk("one", &one);
+    let mut encrypts = build_jwk("one", &one);
     encrypts["use"] = json!("enc");
     let secret = json!({"kty": "oct", "kid": "one", "k": "c2VjcmV0"});
     assert!(json!({"keys": [encrypts, secret]}).to_string().parse::<ProviderKeys>().is_err());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_key_is_looked_up_and_an_outage_takes_none_away() {
-    let (provider, old, new) = (Arc::new(provider()), curve(), curve());
-    provider.looked(Some(keys(&[jwk("old", &old)])));
+async fn unknown_key_triggers_a_fetch_and_failed_fetch_keeps_the_keys() {
+    let (provider, old, new) = (Arc::new(build_provider()), generate_p256_key(), generate_p256_key());
+    provider.store_fetched_keys(Some(build_key_set(&[build_jwk("old", &old)])));
     let looks = {
-        let (provider, found) = (Arc::clone(&provider), keys(&[jwk("new", &new)]));
+        let (provider, found) = (Arc::clone(&provider), build_key_set(&[build_jwk("new", &new)]));
         async move {
-            provider.wanted().await;
-            provider.looked(Some(found));
+            provider.wait_for_refresh_request().await;
+            provider.store_fetched_keys(Some(found));
         }
     };
-    let token = signed(Some("new"), &new, &claims());
-    let (found, ()) = tokio::join!(provider.bearer(&token, NOW_MS), looks);
-    assert_eq!(found, Ok(ann()));
-    provider.looked(None);
-    assert_eq!(provider.bearer(&token, NOW_MS).await, Ok(ann()));
+    let token = sign_token(Some("new"), &new, &valid_claims());
+    let (found, ()) = tokio::join!(provider.verify_token(&token, NOW_MS), looks);
+    assert_eq!(found, Ok(expected_bearer()));
+    provider.store_fetched_keys(None);
+    assert_eq!(provider.verify_token(&token, NOW_MS).await, Ok(expected_bearer()));
     // A key that the provider has dropped is no longer accepted, and the request waits only for a bounded time.
-    refused(&provider, &signed(Some("old"), &old, &claims()), "no key").await;
+    assert_rejected(&provider, &sign_token(Some("old"), &old, &valid_claims()), "no key").await;
 }
 
 #[test]
-fn etcds_tokens_name_a_user_and_a_revision() {
-    let pem = |pair: &Pair| {
+fn etcd_style_jwt_carries_user_and_auth_revision() {
+    let pem = |pair: &TestKeyPair| {
         format!("-----BEGIN PRIVATE KEY-----\n{}\n-----END PRIVATE KEY-----\n", STANDARD.encode(&pair.der))
     };
     let own = |method: &str, key: &str| {
         OwnTokens::new(method.parse().unwrap(), None, Some(key.as_bytes()), Duration::from_secs(60))
     };
-    for (method, key) in
-        [("ES256", pem(&curve())), ("EdDSA", pem(&edwards())), ("HS256", "any text is a secret".into())]
-    {
+    for (method, key) in [
+        ("ES256", pem(&generate_p256_key())),
+        ("EdDSA", pem(&generate_ed25519_key())),
+        ("HS256", "any text is a secret".into()),
+    ] {
         let (tokens, other) = (own(method, &key).unwrap(), own("HS256", "another").unwrap());
         let caller = Caller::User { name: "ann".into(), auth_revision: 7 };
         let token = tokens.issue(&caller, NOW_MS).unwrap();
-        assert!(super::is_signed(&token) && super::namespace_of(&token).is_none());
-        assert_eq!(tokens.bearer(&token, NOW_MS), Some(Ok(Bearer { caller, ends_ms: Some(1_060_000) })));
+        assert!(super::is_signed(&token) && super::read_namespace_claim(&token).is_none());
+        assert_eq!(tokens.verify(&token, NOW_MS), Some(Ok(Bearer { caller, ends_ms: Some(1_060_000) })));
         let tenant = Caller::Tenant { namespace: 3, name: "ann".into(), auth_revision: 7 };
         let theirs = tokens.issue(&tenant, NOW_MS).unwrap();
-        assert_eq!(super::namespace_of(&theirs), Some(3));
-        assert_eq!(tokens.bearer(&theirs, NOW_MS).unwrap().unwrap().caller, tenant);
-        assert!(tokens.bearer(&token, NOW_MS + 60_000).unwrap().is_err(), "it has run out");
-        assert!(other.bearer(&token, NOW_MS).is_none());
+        assert_eq!(super::read_namespace_claim(&theirs), Some(3));
+        assert_eq!(tokens.verify(&theirs, NOW_MS).unwrap().unwrap().caller, tenant);
+        assert!(tokens.verify(&token, NOW_MS + 60_000).unwrap().is_err(), "it has run out");
+        assert!(other.verify(&token, NOW_MS).is_none());
     }
     let ann = Caller::User { name: "ann".into(), auth_revision: 7 };
     // The SEC 1 key is the last part of the PKCS #8 document.
-    let key = curve();
+    let key = generate_p256_key();
     let (parameters, plain) = ("-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n", 109);
     let plain = STANDARD.encode(&key.der[key.der.len() - plain..]);
     let plain = format!("{parameters}-----BEGIN EC PRIVATE KEY-----\n{plain}\n-----END EC PRIVATE KEY-----\n");
     let token = own("ES256", &plain).unwrap().issue(&ann, NOW_MS).unwrap();
-    assert!(own("ES256", &pem(&key)).unwrap().bearer(&token, NOW_MS).unwrap().is_ok());
+    assert!(own("ES256", &pem(&key)).unwrap().verify(&token, NOW_MS).unwrap().is_ok());
     let secret = EncodingKey::from_secret(b"s").unwrap();
     let tokens = own("HS256", "s").unwrap();
     for claims in [
@@ -202,10 +213,10 @@ fn etcds_tokens_name_a_user_and_a_revision() {
         json!({"username": 1, "revision": 1, "exp": 1100}),
     ] {
         let token = encode(&Header::new(Algorithm::HS256), &claims, &secret).unwrap();
-        assert!(tokens.bearer(&token, NOW_MS).unwrap().is_err(), "{claims}");
+        assert!(tokens.verify(&token, NOW_MS).unwrap().is_err(), "{claims}");
     }
     assert!("none".parse::<SignMethod>().is_err());
-    assert!(own("RS256", &pem(&curve())).is_err());
-    assert!(own("ES384", &pem(&curve())).is_err());
+    assert!(own("RS256", &pem(&generate_p256_key())).is_err());
+    assert!(own("ES384", &pem(&generate_p256_key())).is_err());
     assert!(OwnTokens::new("HS256".parse().unwrap(), None, None, Duration::from_secs(60)).is_err());
 }

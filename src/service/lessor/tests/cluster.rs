@@ -6,54 +6,54 @@ use crate::model::{
 };
 use crate::raft::tests::{LONG, eventually};
 use crate::service::LeaseGrant;
-use crate::service::tests::{Members, context};
+use crate::service::tests::{ServiceCluster, anonymous_context};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const TTL: Duration = Duration::from_secs(2);
 
-fn grant(id: i64, ttl: Duration) -> LeaseGrant {
+fn build_grant(id: i64, ttl: Duration) -> LeaseGrant {
     LeaseGrant { id: Some(id), ttl_ms: ttl.as_millis().try_into().unwrap(), ..LeaseGrant::default() }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_gives_every_lease_its_whole_ttl_and_the_old_one_ends_and_renews_none() {
-    let members = Members::start().await;
+async fn new_leader_restarts_ttls_and_old_leader_cannot_expire_or_renew() {
+    let members = ServiceCluster::start().await;
     let first = &members.services[&1];
     for (id, key) in [(7, "silent"), (8, "kept")] {
-        first.lease().grant(&context(LONG), grant(id, TTL), None).await.unwrap();
-        members.put(1, key, LeaseChoice::Attach(id)).await;
+        first.lease().grant(&anonymous_context(LONG), build_grant(id, TTL), None).await.unwrap();
+        members.put_key(1, key, LeaseChoice::Attach(id)).await;
     }
-    first.lease().keep_alive(&context(LONG), 8).await.unwrap();
+    first.lease().keep_alive(&anonymous_context(LONG), 8).await.unwrap();
     for id in 2..=3 {
-        eventually("followers apply", || members.has(id, "kept")).await;
+        eventually("followers apply", || members.has_key(id, "kept")).await;
     }
     tokio::time::sleep(TTL * 3 / 4).await;
     let cut = Instant::now();
-    members.cluster.net.cut.lock().insert(1);
+    members.cluster.net.partitioned.lock().insert(1);
     // The old leader does not know yet, but must not answer a renewal that it cannot confirm.
-    let stale = first.lease().keep_alive(&context(Duration::from_secs(1)), 7).await;
+    let stale = first.lease().keep_alive(&anonymous_context(Duration::from_secs(1)), 7).await;
     assert!(stale.is_err(), "{stale:?}");
-    let leader = members.cluster.leader_among(&[2, 3]).await;
+    let leader = members.cluster.wait_for_leader_among(&[2, 3]).await;
     let second = &members.services[&leader];
-    second.lease().keep_alive(&context(LONG), 8).await.unwrap();
+    second.lease().keep_alive(&anonymous_context(LONG), 8).await.unwrap();
     let mut kept = Instant::now();
-    while members.has(leader, "silent") {
+    while members.has_key(leader, "silent") {
         assert!(cut.elapsed() < LONG, "the lease never ended");
         let sent = Instant::now();
-        second.lease().keep_alive(&context(LONG), 8).await.unwrap();
+        second.lease().keep_alive(&anonymous_context(LONG), 8).await.unwrap();
         kept = sent;
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert!(cut.elapsed() >= TTL, "ended {:?} after the old leader could still have renewed it", cut.elapsed());
-    assert!(members.has(leader, "kept"), "a renewed lease ended with the other");
-    eventually("the other ends too", || !members.has(leader, "kept")).await;
+    assert!(members.has_key(leader, "kept"), "a renewed lease ended with the other");
+    eventually("the other ends too", || !members.has_key(leader, "kept")).await;
     assert!(kept.elapsed() >= TTL, "ended {:?} after it was renewed", kept.elapsed());
     // By the old leader's clock its leases ran out long ago, but it could not expire them.
-    assert!(members.has(1, "silent") && members.has(1, "kept"));
-    members.cluster.net.cut.lock().clear();
-    eventually("the old leader follows", || !members.has(1, "kept")).await;
+    assert!(members.has_key(1, "silent") && members.has_key(1, "kept"));
+    members.cluster.net.partitioned.lock().clear();
+    eventually("the old leader follows", || !members.has_key(1, "kept")).await;
     let hashes = || {
         let views = members.cluster.nodes.values().map(|node| node.consensus.reader().view());
         views.map(|view| (view.applied().map(|at| at.index), view.state_hash())).collect::<Vec<_>>()
@@ -63,11 +63,11 @@ async fn a_new_leader_gives_every_lease_its_whole_ttl_and_the_old_one_ends_and_r
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_former_leader_proposes_ends_nothing() {
-    let members = Members::start().await;
+async fn expiry_with_stale_term_or_generation_expires_nothing() {
+    let members = ServiceCluster::start().await;
     let first = &members.services[&1];
-    first.lease().grant(&context(LONG), grant(7, LONG), None).await.unwrap();
-    members.put(1, "key", LeaseChoice::Attach(7)).await;
+    first.lease().grant(&anonymous_context(LONG), build_grant(7, LONG), None).await.unwrap();
+    members.put_key(1, "key", LeaseChoice::Attach(7)).await;
     let consensus = &members.cluster.nodes[&1].consensus;
     let term = consensus.state().term;
     let start = |generation| crate::model::LeaseStart { id: 7, generation };
@@ -81,10 +81,10 @@ async fn what_a_former_leader_proposes_ends_nothing() {
     assert_eq!(refused, Err(Rejection::StaleTerm { proposed: term - 1, current: term }));
     let passed_over = expire(term, generation + 1).await;
     assert!(matches!(passed_over, Ok(Reply::LeasesExpired { leases: 0, deleted: 0, .. })), "{passed_over:?}");
-    assert!(members.has(1, "key"));
+    assert!(members.has_key(1, "key"));
     let ended = expire(term, generation).await;
     assert!(matches!(ended, Ok(Reply::LeasesExpired { leases: 1, deleted: 1, .. })), "{ended:?}");
-    let range = RangeOp::newest(KeyRange::all());
+    let range = RangeOp::at_latest_revision(KeyRange::all());
     assert_eq!(consensus.reader().view().range(&Caller::Anonymous, &range).unwrap().count, 0);
     let events = consensus.reader().view().events(2, 100).unwrap();
     assert_eq!(events.last().unwrap().events[0].kind, EventKind::Delete(DeleteReason::Expired));
@@ -92,8 +92,8 @@ async fn what_a_former_leader_proposes_ends_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_renewal_waits_for_a_long_command_and_its_lease_does_not_expire_meanwhile() {
-    let members = Members::start().await;
+async fn lease_stays_alive_while_its_renewal_waits_for_a_long_command() {
+    let members = ServiceCluster::start().await;
     let consensus = &members.cluster.nodes[&1].consensus;
     let propose = async |command| {
         let proposal = Proposal { caller: Caller::System, idempotency: None, command };
@@ -110,13 +110,13 @@ async fn a_renewal_waits_for_a_long_command_and_its_lease_does_not_expire_meanwh
     for first in (0..8200).step_by(100) {
         propose(txn((first..first + 100).map(put).collect())).await;
     }
-    let (leases, context) = (members.services[&1].lease(), context(LONG));
-    leases.grant(&context, grant(7, TTL), None).await.unwrap();
+    let (leases, context) = (members.services[&1].lease(), anonymous_context(LONG));
+    leases.grant(&context, build_grant(7, TTL), None).await.unwrap();
 
     members.is_gate_closed.store(true, Ordering::SeqCst);
     let delete = Box::pin(propose(txn(vec![Op::Delete { range: KeyRange::all(), prev_kv: false }])));
     let renew = Box::pin(async {
-        eventually("the delete is under way", || consensus.reads().is_behind(0)).await;
+        eventually("the delete is under way", || consensus.reads().is_applying_long_command(0)).await;
         let mut renewal = Box::pin(leases.keep_alive(&context, 7));
         let early = tokio::time::timeout(TTL * 3 / 2, &mut renewal).await;
         let remaining_ms = leases.remaining_ms(7);

@@ -4,7 +4,7 @@ use super::*;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 /// Returns a store that sends its faults to a channel instead of ending the process.
-pub(super) fn failing_store(engine: Arc<dyn Engine>) -> (BlockStore, Receiver<Fault>) {
+pub(super) fn store_with_fault_channel(engine: Arc<dyn Engine>) -> (BlockStore, Receiver<Fault>) {
     let (tell, told) = sync_channel(99);
     let fatal: Fatal = Arc::new(move |fault: &Fault| tell.send(fault.clone()).unwrap());
     let options = BlockOptions { pending_bytes_max: 100_000, ..BlockOptions::new(fatal) };
@@ -12,20 +12,20 @@ pub(super) fn failing_store(engine: Arc<dyn Engine>) -> (BlockStore, Receiver<Fa
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Break {
-    Refuse,
+enum FailureMode {
+    ReturnError,
     Panic,
 }
 
 /// An engine that breaks after a given number of commits.
 #[derive(Debug)]
-struct Breaking {
+struct FailingEngine {
     engine: MemoryEngine,
     commits_left: AtomicU64,
-    how: Break,
+    how: FailureMode,
 }
 
-impl Engine for Breaking {
+impl Engine for FailingEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.engine.get(key)
     }
@@ -33,8 +33,8 @@ impl Engine for Breaking {
         let left = self.commits_left.load(Ordering::Relaxed);
         if left == 0 {
             match self.how {
-                Break::Refuse => return Err(Fault::io("commit", &std::io::Error::other("EIO"))),
-                Break::Panic => panic!("a bug in the engine"),
+                FailureMode::ReturnError => return Err(Fault::io("commit", &std::io::Error::other("EIO"))),
+                FailureMode::Panic => panic!("a bug in the engine"),
             }
         }
         self.commits_left.store(left - 1, Ordering::Relaxed);
@@ -46,42 +46,42 @@ impl Engine for Breaking {
 }
 
 #[test]
-fn a_failed_commit_ends_the_store_and_wakes_who_waits_for_it() {
-    for how in [Break::Refuse, Break::Panic] {
-        let engine = Breaking { engine: MemoryEngine::new(), commits_left: AtomicU64::new(3), how };
-        let (store, told) = failing_store(Arc::new(engine));
+fn failed_commit_fails_the_store_and_wakes_blocked_appends() {
+    for how in [FailureMode::ReturnError, FailureMode::Panic] {
+        let engine = FailingEngine { engine: MemoryEngine::new(), commits_left: AtomicU64::new(3), how };
+        let (store, told) = store_with_fault_channel(Arc::new(engine));
         // This is far more than may be pending, so the last appends can only return because the store failed.
-        let refused = (1..=5000).find_map(|main| store.append(vec![record(main, 0, 1000)]).err()).unwrap();
+        let refused = (1..=5000).find_map(|main| store.append(vec![make_record(main, 0, 1000)]).err()).unwrap();
         let fault = told.recv().unwrap();
         assert_eq!(refused.to_string(), fault.to_string());
-        assert!(store.settle().is_err() && store.get(1, 0).is_err() && store.walk(1, 1).is_err());
+        assert!(store.wait_until_idle().is_err() && store.get(1, 0).is_err() && store.walk(1, 1).is_err());
         assert!(store.trim(9, &|_, _, _| true, 9).is_err());
         store.close();
         assert!(told.try_recv().is_err(), "told once");
     }
 }
 
-fn stored(main_max: i64) -> (Arc<MemoryEngine>, BlockStore, Receiver<Fault>) {
+fn store_with_written_records(main_max: i64) -> (Arc<MemoryEngine>, BlockStore, Receiver<Fault>) {
     let engine = Arc::new(MemoryEngine::new());
-    let (store, told) = failing_store(Arc::clone(&engine) as Arc<dyn Engine>);
+    let (store, told) = store_with_fault_channel(Arc::clone(&engine) as Arc<dyn Engine>);
     for main in 1..=main_max {
-        store.append(vec![record(main, 0, 1000)]).unwrap();
+        store.append(vec![make_record(main, 0, 1000)]).unwrap();
     }
-    store.settle().unwrap();
+    store.wait_until_idle().unwrap();
     (engine, store, told)
 }
 
 #[test]
 fn a_lost_block_is_a_fault_and_not_a_missing_record() {
-    let (engine, store, told) = stored(100);
-    engine.lose(&engine_key(1));
+    let (engine, store, told) = store_with_written_records(100);
+    engine.simulate_lost_entry(&engine_key(1));
     assert!(store.get(1, 0).unwrap_err().to_string().contains("missing"));
     told.recv().unwrap();
 }
 
 #[test]
 fn a_damaged_or_misplaced_block_is_a_fault() {
-    let (engine, store, told) = stored(100);
+    let (engine, store, told) = store_with_written_records(100);
     let key = engine_key(1);
     let mut damaged = engine.get(&key).unwrap().unwrap().to_vec();
     damaged[5000] ^= 4;
@@ -89,7 +89,7 @@ fn a_damaged_or_misplaced_block_is_a_fault() {
     assert!(store.walk(1, 100).unwrap_err().to_string().contains("checksum"));
     told.recv().unwrap();
 
-    let (engine, store, told) = stored(100);
+    let (engine, store, told) = store_with_written_records(100);
     engine.commit(vec![(engine_key(1), engine.get(&engine_key(2)).unwrap().unwrap())]).unwrap();
     assert!(store.trim(100, &|_, _, _| false, 1000).unwrap_err().to_string().contains("another block"));
     told.recv().unwrap();
@@ -97,12 +97,12 @@ fn a_damaged_or_misplaced_block_is_a_fault() {
 
 /// An engine whose every commit waits for a token.
 #[derive(Debug)]
-struct Gated {
+struct GatedEngine {
     engine: MemoryEngine,
     tokens: Mutex<Receiver<()>>,
 }
 
-impl Engine for Gated {
+impl Engine for GatedEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.engine.get(key)
     }
@@ -116,21 +116,21 @@ impl Engine for Gated {
     }
 }
 
-fn gated() -> (BlockStore, SyncSender<()>) {
+fn store_with_gated_commits() -> (BlockStore, SyncSender<()>) {
     let (open, tokens) = sync_channel(1000);
-    let engine = Gated { engine: MemoryEngine::new(), tokens: Mutex::new(tokens) };
-    let options = BlockOptions { pending_bytes_max: 200_000, ..options() };
+    let engine = GatedEngine { engine: MemoryEngine::new(), tokens: Mutex::new(tokens) };
+    let options = BlockOptions { pending_bytes_max: 200_000, ..default_options() };
     (BlockStore::new(Arc::new(engine), options).unwrap(), open)
 }
 
 #[test]
 fn appends_wait_for_a_slow_engine_and_memory_stays_bounded() {
-    let (store, open) = gated();
+    let (store, open) = store_with_gated_commits();
     let worst = AtomicU64::new(0);
     std::thread::scope(|scope| {
         let appends = scope.spawn(|| {
             for main in 1..=3000 {
-                store.append(vec![record(main, 0, 1000)]).unwrap();
+                store.append(vec![make_record(main, 0, 1000)]).unwrap();
                 worst.fetch_max(store.stats().pending_bytes, Ordering::Relaxed);
             }
         });
@@ -141,36 +141,36 @@ fn appends_wait_for_a_slow_engine_and_memory_stays_bounded() {
         drop(open);
         appends.join().unwrap();
     });
-    store.settle().unwrap();
+    store.wait_until_idle().unwrap();
     let worst = worst.load(Ordering::Relaxed);
     assert!((100_000..220_000).contains(&worst), "{worst}");
-    assert!((1..=3000).all(|main| store.get(main, 0).unwrap() == Some(record(main, 0, 1000))));
+    assert!((1..=3000).all(|main| store.get(main, 0).unwrap() == Some(make_record(main, 0, 1000))));
 }
 
 #[test]
-fn a_standing_engine_holds_up_neither_reads_nor_trims_of_what_is_pending() {
-    let (store, open) = gated();
+fn stalled_engine_does_not_block_reads_or_trims_of_pending_blocks() {
+    let (store, open) = store_with_gated_commits();
     for main in 1..=150 {
-        store.append(vec![record(main, 0, 1000)]).unwrap();
+        store.append(vec![make_record(main, 0, 1000)]).unwrap();
     }
-    assert_eq!(store.get(1, 0).unwrap(), Some(record(1, 0, 1000)));
+    assert_eq!(store.get(1, 0).unwrap(), Some(make_record(1, 0, 1000)));
     assert_eq!(store.walk(1, usize::MAX).unwrap().len(), 150);
     let progress = store.trim(100, &|main, _, _| main % 9 == 0, usize::MAX).unwrap();
     assert!(progress.removed > 70, "{progress:?}");
-    assert_eq!(store.get(9, 0).unwrap(), Some(record(9, 0, 1000)));
+    assert_eq!(store.get(9, 0).unwrap(), Some(make_record(9, 0, 1000)));
     assert_eq!(store.get(10, 0).unwrap(), None);
     drop(open);
-    store.settle().unwrap();
-    assert_eq!(store.get(9, 0).unwrap(), Some(record(9, 0, 1000)));
+    store.wait_until_idle().unwrap();
+    assert_eq!(store.get(9, 0).unwrap(), Some(make_record(9, 0, 1000)));
     assert_eq!(store.get(10, 0).unwrap(), None);
 }
 
 #[test]
 fn a_full_queue_postpones_a_trim() {
-    let (store, open) = gated();
+    let (store, open) = store_with_gated_commits();
     for main in 1..=250 {
         if store.stats().pending_bytes < 200_000 {
-            store.append(vec![record(main, 0, 1000)]).unwrap();
+            store.append(vec![make_record(main, 0, 1000)]).unwrap();
         }
     }
     let progress = store.trim(100, &|_, _, _| false, usize::MAX).unwrap();

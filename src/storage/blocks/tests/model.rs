@@ -12,11 +12,11 @@ enum Step {
     Append(Vec<Vec<usize>>),
     /// Every n-th record in the oldest `percent` of history dies. If `told`, this is reported with `note_dead`.
     /// Otherwise trims have to find out.
-    Die {
+    KillRecords {
         every: usize,
         offset: usize,
         percent: i64,
-        told: bool,
+        is_reported: bool,
     },
     Trim {
         percent: i64,
@@ -24,64 +24,71 @@ enum Step {
     },
     Pin(i64),
     Unpin,
-    Settle,
+    WaitUntilIdle,
     /// Drops the history and starts a new one.
-    Anew,
+    ReplaceHistory,
 }
 
-fn sizes() -> impl Strategy<Value = usize> {
+fn arbitrary_value_size() -> impl Strategy<Value = usize> {
     prop_oneof![4 => 0usize..200, 3 => 200usize..3000, 1 => 3000usize..40_000]
 }
 
-fn steps() -> impl Strategy<Value = Step> {
-    let batch = prop::collection::vec(prop::collection::vec(sizes(), 1..6), 1..12);
+fn arbitrary_step() -> impl Strategy<Value = Step> {
+    let batch = prop::collection::vec(prop::collection::vec(arbitrary_value_size(), 1..6), 1..12);
     prop_oneof![
         8 => batch.prop_map(Step::Append),
         4 => (1usize..6, 0usize..6, 0i64..=100, any::<bool>())
-            .prop_map(|(every, offset, percent, told)| Step::Die { every, offset, percent, told }),
+            .prop_map(|(every, offset, percent, told)| Step::KillRecords { every, offset, percent, is_reported: told }),
         6 => (0i64..=100, 1usize..400).prop_map(|(percent, budget)| Step::Trim { percent, budget }),
         1 => (0i64..=100).prop_map(Step::Pin),
         1 => Just(Step::Unpin),
-        2 => Just(Step::Settle),
-        1 => prop::bool::weighted(0.2).prop_map(|anew| if anew { Step::Anew } else { Step::Settle }),
+        2 => Just(Step::WaitUntilIdle),
+        1 => prop::bool::weighted(0.2).prop_map(|anew| if anew { Step::ReplaceHistory } else { Step::WaitUntilIdle }),
     ]
 }
 
-type Make = Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>;
+type EngineFactory = Arc<dyn Fn() -> Result<Arc<dyn Engine>, Fault> + Send + Sync>;
 
-struct World {
+struct ModelledStore {
     store: BlockStore,
     records: BTreeMap<Place, Arc<Record>>,
     dead: BTreeSet<Place>,
-    untold: Vec<Place>,
+    unreported_dead: Vec<Place>,
     /// The pins, each with the records that were already dead when it was taken.
     pins: Vec<(Pin, BTreeSet<Place>)>,
     main: i64,
 }
 
-impl World {
-    fn new(make: Make) -> Self {
+impl ModelledStore {
+    fn new(make: EngineFactory) -> Self {
         let of_store = Arc::clone(&make);
-        let rotation = Some(rotation(move || of_store(), 15_000));
-        Self::of(BlockStore::new(make().unwrap(), BlockOptions { rotation, ..options() }).unwrap())
+        let rotation = Some(small_rotation_policy(move || of_store(), 15_000));
+        Self::from_store(BlockStore::new(make().unwrap(), BlockOptions { rotation, ..default_options() }).unwrap())
     }
 
-    fn of(store: BlockStore) -> Self {
-        Self { store, records: BTreeMap::new(), dead: BTreeSet::new(), untold: Vec::new(), pins: Vec::new(), main: 0 }
+    fn from_store(store: BlockStore) -> Self {
+        Self {
+            store,
+            records: BTreeMap::new(),
+            dead: BTreeSet::new(),
+            unreported_dead: Vec::new(),
+            pins: Vec::new(),
+            main: 0,
+        }
     }
 
-    fn run(&mut self, step: &Step) {
+    fn apply_step(&mut self, step: &Step) {
         match step {
             Step::Append(revisions) => {
                 let mut batch = Vec::new();
                 for revision in revisions {
                     self.main += 1;
-                    batch.extend((0u32..).zip(revision).map(|(sub, bytes)| record(self.main, sub * 2, *bytes)));
+                    batch.extend((0u32..).zip(revision).map(|(sub, bytes)| make_record(self.main, sub * 2, *bytes)));
                 }
                 self.records.extend(batch.iter().map(|record| (record.place(), Arc::clone(record))));
                 self.store.append(batch).unwrap();
             }
-            Step::Die { every, offset, percent, told } => {
+            Step::KillRecords { every, offset, percent, is_reported: told } => {
                 let upto = self.main * percent / 100;
                 let old = self.records.keys().copied().filter(|place| place.0 <= upto && !self.dead.contains(place));
                 let dying: Vec<_> = old.skip(*offset).step_by(*every).collect();
@@ -90,7 +97,7 @@ impl World {
                     if *told {
                         self.store.note_dead(main, sub);
                     } else {
-                        self.untold.push((main, sub));
+                        self.unreported_dead.push((main, sub));
                     }
                 }
             }
@@ -104,24 +111,24 @@ impl World {
                 self.pins.push((pin, self.dead.clone()));
             }
             Step::Unpin => drop(self.pins.pop()),
-            Step::Settle => self.store.settle().unwrap(),
-            Step::Anew => {
-                let next = Self::of(self.store.beside());
+            Step::WaitUntilIdle => self.store.wait_until_idle().unwrap(),
+            Step::ReplaceHistory => {
+                let next = Self::from_store(self.store.new_sibling());
                 *self = next;
             }
         }
     }
 
-    fn is_needed(&self, place: Place) -> bool {
-        let pinned = |(pin, dead): &(Pin, BTreeSet<Place>)| place.0 <= pin.main() && !dead.contains(&place);
+    fn must_be_readable(&self, place: Place) -> bool {
+        let pinned = |(pin, dead): &(Pin, BTreeSet<Place>)| place.0 <= pin.revision() && !dead.contains(&place);
         !self.dead.contains(&place) || self.pins.iter().any(pinned)
     }
 
-    fn check(&self) {
+    fn assert_matches_model(&self) {
         for (place, record) in &self.records {
             let found = self.store.get(place.0, place.1).unwrap();
             assert!(found.as_ref().is_none_or(|found| found == record), "{place:?}");
-            assert!(found.is_some() || !self.is_needed(*place), "{place:?} was lost");
+            assert!(found.is_some() || !self.must_be_readable(*place), "{place:?} was lost");
             assert_eq!(self.store.get(place.0, place.1 + 1).unwrap(), None);
         }
         for from in [0, self.main / 3, self.main] {
@@ -140,58 +147,62 @@ impl World {
                 assert_eq!(self.records.get(place), Some(record));
             }
             for place in self.records.range((from, 0)..).map(|(place, _)| place) {
-                assert!(walked.contains_key(place) || !self.is_needed(*place), "{place:?} was skipped");
+                assert!(walked.contains_key(place) || !self.must_be_readable(*place), "{place:?} was skipped");
             }
         }
     }
 
     /// Checks that, with nothing pinned and everything trimmed, the space used is bounded by the live data.
-    fn check_space(&mut self) {
+    fn assert_space_is_bounded(&mut self) {
         self.pins.clear();
         // These reports come late, so trims may already have found some of the records.
-        for (main, sub) in self.untold.drain(..) {
+        for (main, sub) in self.unreported_dead.drain(..) {
             self.store.note_dead(main, sub);
         }
         let dead = &self.dead;
-        trim_all(&self.store, self.main, &|main, sub, _| !dead.contains(&(main, sub)));
-        self.store.settle().unwrap();
+        trim_until_done(&self.store, self.main, &|main, sub, _| !dead.contains(&(main, sub)));
+        self.store.wait_until_idle().unwrap();
         let stats = self.store.stats();
         let needed = self.records.iter().filter(|(place, _)| !dead.contains(*place));
-        let needed: usize = needed.map(|(_, record)| record.weight()).sum();
+        let needed: usize = needed.map(|(_, record)| record.approximate_size()).sum();
         let bound = 2 * needed + limits::BLOCK_BYTES_TARGET;
         assert!(usize::try_from(stats.bytes).unwrap() <= bound, "{stats:?}, {needed} needed");
         assert!(stats.live_bytes <= stats.bytes && stats.live_records <= stats.records, "{stats:?}");
-        self.check();
+        self.assert_matches_model();
     }
 }
 
-fn play(make: Make, steps: &[(usize, Step)]) {
-    let first = World::new(make);
-    let mut worlds = [World::of(first.store.beside()), World::of(first.store.beside()), first];
+fn run_steps_against_model(make: EngineFactory, steps: &[(usize, Step)]) {
+    let first = ModelledStore::new(make);
+    let mut worlds = [
+        ModelledStore::from_store(first.store.new_sibling()),
+        ModelledStore::from_store(first.store.new_sibling()),
+        first,
+    ];
     for (number, (which, step)) in steps.iter().enumerate() {
-        worlds[*which].run(step);
+        worlds[*which].apply_step(step);
         if number % 5 == 0 {
-            worlds.iter().for_each(World::check);
+            worlds.iter().for_each(ModelledStore::assert_matches_model);
         }
     }
-    worlds.iter().for_each(World::check);
-    worlds.iter_mut().for_each(World::check_space);
+    worlds.iter().for_each(ModelledStore::assert_matches_model);
+    worlds.iter_mut().for_each(ModelledStore::assert_space_is_bounded);
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(short_or_long(10, 60)))]
     #[test]
-    fn in_memory(steps in prop::collection::vec((0usize..3, steps()), 1..90)) {
-        play(Arc::new(|| Ok(Arc::new(MemoryEngine::new()) as Arc<dyn Engine>)), &steps);
+    fn store_matches_model_on_memory_engine(steps in prop::collection::vec((0usize..3, arbitrary_step()), 1..90)) {
+        run_steps_against_model(Arc::new(|| Ok(Arc::new(MemoryEngine::new()) as Arc<dyn Engine>)), &steps);
     }
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(4))]
     #[test]
-    fn in_sled(steps in prop::collection::vec((0usize..3, steps()), 20..60)) {
+    fn store_matches_model_on_sled_engine(steps in prop::collection::vec((0usize..3, arbitrary_step()), 20..60)) {
         let dir = tempfile::tempdir().unwrap();
         let factory = SledFactory::new(dir.path().join("state")).unwrap();
-        play(Arc::new(move || Ok(Arc::new(factory.make()?) as Arc<dyn Engine>)), &steps);
+        run_steps_against_model(Arc::new(move || Ok(Arc::new(factory.create_engine()?) as Arc<dyn Engine>)), &steps);
     }
 }

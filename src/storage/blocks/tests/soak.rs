@@ -3,14 +3,14 @@
 use super::*;
 use crate::env::{Clock, SystemClock};
 use crate::storage::sled::SledFactory;
-use crate::storage::watched::Watched;
+use crate::storage::watched::WatchdogEngine;
 use std::collections::VecDeque;
 use std::time::Duration;
 
 const STALL_MAX: Duration = Duration::from_secs(1);
-const SIZES: [u32; 10] = [1, 2, 3, 8, 16, 32, 64, 128, 256, 512];
+const BATCH_SIZES: [u32; 10] = [1, 2, 3, 8, 16, 32, 64, 128, 256, 512];
 
-struct Flood {
+struct LoadTest {
     store: BlockStore,
     clock: Arc<SystemClock>,
     main: i64,
@@ -21,16 +21,18 @@ struct Flood {
     _dir: tempfile::TempDir,
 }
 
-impl Flood {
+impl LoadTest {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let factory = SledFactory::new(dir.path().join("state")).unwrap();
-        let make = move || Ok(Arc::new(Watched::new(factory.make()?, must_not_fail())?) as Arc<dyn Engine>);
+        let make = move || {
+            Ok(Arc::new(WatchdogEngine::new(factory.create_engine()?, panicking_fatal_handler())?) as Arc<dyn Engine>)
+        };
         let first = make().unwrap();
         let clock = Arc::new(SystemClock::new());
         let slowest_commit = Arc::new(Mutex::new(Duration::ZERO));
         let (timer, slowest) = (Arc::clone(&clock), Arc::clone(&slowest_commit));
-        let around_commit: Probe = Arc::new(move |commit| {
+        let around_commit: CommitWrapper = Arc::new(move |commit| {
             let begun = timer.monotonic();
             commit();
             let took = timer.monotonic() - begun;
@@ -38,11 +40,11 @@ impl Flood {
             *slowest = took.max(*slowest);
         });
         let rotation = Some(Rotation::new(Arc::new(make)));
-        let store = BlockStore::new(first, BlockOptions { rotation, around_commit, ..options() }).unwrap();
+        let store = BlockStore::new(first, BlockOptions { rotation, around_commit, ..default_options() }).unwrap();
         Self { store, clock, main: 0, recent: VecDeque::new(), slowest: Default::default(), slowest_commit, _dir: dir }
     }
 
-    fn timed<T>(&mut self, what: &str, work: impl FnOnce(&BlockStore) -> T) -> T {
+    fn time_call<T>(&mut self, what: &str, work: impl FnOnce(&BlockStore) -> T) -> T {
         let begun = self.clock.monotonic();
         let done = work(&self.store);
         let took = self.clock.monotonic() - begun;
@@ -54,12 +56,12 @@ impl Flood {
     }
 
     /// Appends one batch, then trims and reads. The newest hundred revisions stay live, and every 64th record forever.
-    fn step(&mut self, batch: u32) {
+    fn append_trim_and_read(&mut self, batch: u32) {
         self.main += 1;
         let main = self.main;
         let records: Vec<_> =
-            (0..batch).map(|sub| record(main, sub, 32 + usize::try_from(sub % 200).unwrap())).collect();
-        self.timed("append", |store| store.append(records)).unwrap();
+            (0..batch).map(|sub| make_record(main, sub, 32 + usize::try_from(sub % 200).unwrap())).collect();
+        self.time_call("append", |store| store.append(records)).unwrap();
         let upto = main - 100;
         let is_needed = move |main: i64, sub: u32| main > upto || (main + i64::from(sub)) % 64 == 0;
         self.recent.push_back((main, batch));
@@ -67,22 +69,22 @@ impl Flood {
             (0..batch).filter(|sub| !is_needed(main, *sub)).for_each(|sub| self.store.note_dead(main, sub));
         }
         let keep = move |main: i64, sub: u32, _: &Record| is_needed(main, sub);
-        self.timed("trim", |store| store.trim(upto, &keep, usize::try_from(batch).unwrap() * 2 + 50)).unwrap();
-        let found = self.timed("get", |store| store.get(main - main % 64 / 2, 0)).unwrap();
+        self.time_call("trim", |store| store.trim(upto, &keep, usize::try_from(batch).unwrap() * 2 + 50)).unwrap();
+        let found = self.time_call("get", |store| store.get(main - main % 64 / 2, 0)).unwrap();
         assert!(found.is_some() || main < 64);
     }
 
     #[expect(clippy::print_stdout, reason = "the figures of an explicit run")]
-    fn run(mut self, seconds: u64) {
+    fn run_for_seconds(mut self, seconds: u64) {
         let mut turn = 0;
         while self.clock.monotonic() < Duration::from_secs(seconds) {
-            let batch = SIZES[turn % SIZES.len()];
+            let batch = BATCH_SIZES[turn % BATCH_SIZES.len()];
             turn += 1;
             for _ in 0..(512 / batch).min(64) {
-                self.step(batch);
+                self.append_trim_and_read(batch);
             }
         }
-        self.store.settle().unwrap();
+        self.store.wait_until_idle().unwrap();
         let commit = *self.slowest_commit.lock();
         assert!(commit < STALL_MAX, "a commit took {commit:?}");
         let stats = self.store.stats();
@@ -93,11 +95,11 @@ impl Flood {
 
 #[test]
 fn a_short_flood_does_not_stall() {
-    Flood::new().run(2);
+    LoadTest::new().run_for_seconds(2);
 }
 
 #[test]
 #[ignore = "takes 30 s"]
 fn a_long_flood_does_not_stall() {
-    Flood::new().run(30);
+    LoadTest::new().run_for_seconds(30);
 }

@@ -6,155 +6,168 @@ use crate::storage::simdisk::{Operation, SimDisk, Survivors};
 use crate::storage::wal::Threading;
 use crate::test_settings::short_or_long;
 
-const SEGMENT: u64 = 2048;
+const SEGMENT_BYTES: u64 = 2048;
 
 /// Runs the calls with the power cut after `operations`, then recovers from several outcomes.
-fn crash_after(operations: u64, calls: &[Call], seeds: u64, page: usize, mutant: Option<Mutant>) -> Result<(), String> {
+fn check_crash_after_operations(
+    operations: u64,
+    calls: &[Call],
+    seeds: u64,
+    page: usize,
+    mutant: Option<Mutant>,
+) -> Result<(), String> {
     let disk = SimDisk::with_page_bytes(page);
-    disk.cut_after(operations);
-    let Ok(mut driver) = Driver::open(&disk, SEGMENT, mutant) else {
+    disk.cut_power_after(operations);
+    let Ok(mut driver) = Driver::open(&disk, SEGMENT_BYTES, mutant) else {
         // Nothing was acknowledged: whatever is left must open as a new log.
         for seed in 0..seeds {
             let copy = disk.fork();
             copy.crash(Survivors::Seeded(seed));
-            let fresh = Driver::open(&copy, SEGMENT, mutant).map_err(|error| error.to_string())?;
-            assert!(fresh.newest().same_as(&Model::default()));
-            fresh.wal.abandon();
+            let fresh = Driver::open(&copy, SEGMENT_BYTES, mutant).map_err(|error| error.to_string())?;
+            assert!(fresh.latest_model().has_same_state(&Model::default()));
+            fresh.wal.close_without_flushing();
         }
         return Ok(());
     };
-    driver.run(calls);
-    driver.wal.abandon();
+    driver.queue_and_write(calls);
+    driver.wal.close_without_flushing();
     let outcomes = [Survivors::Nothing, Survivors::Everything];
     for survivors in outcomes.into_iter().chain((0..seeds).map(Survivors::Seeded)) {
         let copy = disk.fork();
         copy.crash(survivors);
-        check(&driver, &copy, SEGMENT, mutant).map_err(|problem| format!("{operations} {survivors:?}: {problem}"))?;
-        check_after_recovery(&driver, &copy, survivors, mutant)?;
+        reopen_and_check_recovered(&driver, &copy, SEGMENT_BYTES, mutant)
+            .map_err(|problem| format!("{operations} {survivors:?}: {problem}"))?;
+        check_recovered_state_is_durable(&driver, &copy, survivors, mutant)?;
     }
     Ok(())
 }
 
 /// Checks that the recovered state is durable: it must survive another crash, and the log must then accept new writes.
-fn check_after_recovery(
+fn check_recovered_state_is_durable(
     driver: &Driver,
     disk: &SimDisk,
     survivors: Survivors,
     mutant: Option<Mutant>,
 ) -> Result<(), String> {
-    let mut again = Driver::open(disk, SEGMENT, mutant).map_err(|error| error.to_string())?;
+    let mut again = Driver::open(disk, SEGMENT_BYTES, mutant).map_err(|error| error.to_string())?;
     driver.check_recovered(&again.wal)?;
     disk.crash(survivors);
-    again.wal.abandon();
-    check(&again, disk, SEGMENT, mutant)?;
-    again = Driver::open(disk, SEGMENT, mutant).map_err(|error| error.to_string())?;
+    again.wal.close_without_flushing();
+    reopen_and_check_recovered(&again, disk, SEGMENT_BYTES, mutant)?;
+    again = Driver::open(disk, SEGMENT_BYTES, mutant).map_err(|error| error.to_string())?;
     again.serial = 1 << 40;
-    again.run(&[Call::Append(vec![30, 700]), Call::Vote]);
+    again.queue_and_write(&[Call::Append(vec![30, 700]), Call::Vote]);
     disk.crash(Survivors::Nothing);
-    again.wal.abandon();
-    check(&again, disk, SEGMENT, mutant)
+    again.wal.close_without_flushing();
+    reopen_and_check_recovered(&again, disk, SEGMENT_BYTES, mutant)
 }
 
-fn operations_of(calls: &[Call]) -> u64 {
+fn count_disk_operations(calls: &[Call]) -> u64 {
     let disk = SimDisk::new();
-    let mut driver = Driver::open(&disk, SEGMENT, None).unwrap();
-    driver.run(calls);
-    assert_eq!(driver.told.lock().acked, driver.history.len() - 1, "without faults everything is acknowledged");
-    disk.operations()
+    let mut driver = Driver::open(&disk, SEGMENT_BYTES, None).unwrap();
+    driver.queue_and_write(calls);
+    assert_eq!(driver.outcomes.lock().acked, driver.history.len() - 1, "without faults everything is acknowledged");
+    disk.operation_count()
 }
 
-pub(super) fn crash_everywhere(calls: &[Call], seeds: u64, mutant: Option<Mutant>) -> Result<(), String> {
-    let total = operations_of(calls);
+pub(super) fn check_crash_at_every_operation(calls: &[Call], seeds: u64, mutant: Option<Mutant>) -> Result<(), String> {
+    let total = count_disk_operations(calls);
     for operations in 0..=total {
         for page in [512, 4096] {
-            crash_after(operations, calls, seeds, page, mutant)?;
+            check_crash_after_operations(operations, calls, seeds, page, mutant)?;
         }
     }
     Ok(())
 }
 
 #[test]
-fn after_every_operation() {
-    crash_everywhere(&mixed_calls(), short_or_long(1, 12), None).unwrap();
+fn log_recovers_from_a_crash_after_every_disk_operation() {
+    check_crash_at_every_operation(&mixed_calls(), short_or_long(1, 12), None).unwrap();
 }
 
 #[test]
-fn with_everything_in_one_group() {
-    let calls: Vec<Call> = mixed_calls().into_iter().filter(|call| *call != Call::Pump).collect();
-    crash_everywhere(&calls, short_or_long(2, 40), None).unwrap();
+fn log_recovers_from_crashes_during_one_large_write_group() {
+    let calls: Vec<Call> = mixed_calls().into_iter().filter(|call| *call != Call::WriteGroup).collect();
+    check_crash_at_every_operation(&calls, short_or_long(2, 40), None).unwrap();
 }
 
 #[test]
 fn truncated_and_overwritten_entries_never_come_back() {
-    let mut calls = vec![Call::Append(vec![300; 6]), Call::Pump];
+    let mut calls = vec![Call::Append(vec![300; 6]), Call::WriteGroup];
     for kept in [4, 3, 5, 0, 1] {
-        calls.extend([Call::Truncate(kept), Call::Append(vec![250; 3]), Call::Pump, Call::Vote, Call::Pump]);
+        calls.extend([
+            Call::Truncate(kept),
+            Call::Append(vec![250; 3]),
+            Call::WriteGroup,
+            Call::Vote,
+            Call::WriteGroup,
+        ]);
     }
-    crash_everywhere(&calls, short_or_long(1, 12), None).unwrap();
+    check_crash_at_every_operation(&calls, short_or_long(1, 12), None).unwrap();
 }
 
 #[test]
-fn zeros_go_ahead_of_the_log_now_and_then_and_may_be_lost_at_any_time() {
+fn zeros_are_written_ahead_periodically_and_are_safe_to_lose() {
     const SEGMENT: u64 = 1 << 20;
     const APPENDS: usize = 20;
     let run = |operations| {
         let disk = SimDisk::new();
         let mut driver = Driver::open(&disk, SEGMENT, None).unwrap();
         let opened = disk.trace().len();
-        disk.cut_after(operations);
+        disk.cut_power_after(operations);
         for _ in 0..APPENDS {
-            driver.run(&[Call::Append(vec![30_000])]);
+            driver.queue_and_write(&[Call::Append(vec![30_000])]);
         }
-        driver.wal.abandon();
+        driver.wal.close_without_flushing();
         (driver, disk.trace().split_off(opened))
     };
     let (driver, trace) = run(u64::MAX);
     let count = |wanted| trace.iter().filter(|(operation, _)| *operation == wanted).count();
     assert_eq!(count(Operation::SyncData), APPENDS);
     assert_eq!(count(Operation::Write), APPENDS + 2, "zeros once for each 256 KiB, the first when the segment began");
-    for operations in 0..=driver.disk.operations() {
+    for operations in 0..=driver.disk.operation_count() {
         let (driver, _) = run(operations);
         for seed in 0..6 {
             let copy = driver.disk.fork();
             copy.crash(Survivors::Seeded(seed));
-            check(&driver, &copy, SEGMENT, None).unwrap();
+            reopen_and_check_recovered(&driver, &copy, SEGMENT, None).unwrap();
         }
     }
 }
 
 #[test]
-fn a_killed_process_does_not_pass_off_unsynced_data_as_durable() {
-    let total = operations_of(&mixed_calls());
+fn state_recovered_after_a_process_kill_survives_a_power_cut() {
+    let total = count_disk_operations(&mixed_calls());
     for operations in 0..=total {
         let disk = SimDisk::with_page_bytes(512);
-        disk.cut_after(operations);
-        let Ok(mut driver) = Driver::open(&disk, SEGMENT, None) else { continue };
-        driver.run(&mixed_calls());
-        driver.wal.abandon();
+        disk.cut_power_after(operations);
+        let Ok(mut driver) = Driver::open(&disk, SEGMENT_BYTES, None) else { continue };
+        driver.queue_and_write(&mixed_calls());
+        driver.wal.close_without_flushing();
         disk.restart_process();
-        let second = Driver::open(&disk, SEGMENT, None).unwrap();
+        let second = Driver::open(&disk, SEGMENT_BYTES, None).unwrap();
         driver.check_recovered(&second.wal).unwrap();
         disk.crash(Survivors::Nothing);
-        second.wal.abandon();
-        check(&second, &disk, SEGMENT, None).unwrap();
+        second.wal.close_without_flushing();
+        reopen_and_check_recovered(&second, &disk, SEGMENT_BYTES, None).unwrap();
     }
 }
 
 #[test]
-fn a_thread_of_its_own_obeys_the_same_rule() {
-    let total = operations_of(&mixed_calls());
+fn threaded_writer_keeps_acknowledged_writes_across_crashes() {
+    let total = count_disk_operations(&mixed_calls());
     for operations in 0..=total + 2 {
         let disk = SimDisk::with_page_bytes(512);
-        disk.cut_after(operations);
-        let Ok(mut driver) = Driver::open_threaded(&disk, SEGMENT, None, Threading::Own) else { continue };
-        driver.run(&mixed_calls());
+        disk.cut_power_after(operations);
+        let Ok(mut driver) = Driver::open_with_threading(&disk, SEGMENT_BYTES, None, Threading::Own) else { continue };
+        driver.queue_and_write(&mixed_calls());
         driver.wal.close();
-        assert!(!driver.told.lock().acked_after_fatal);
+        assert!(!driver.outcomes.lock().acked_after_fatal);
         for survivors in [Survivors::Nothing, Survivors::Seeded(operations)] {
             let copy = disk.fork();
             copy.crash(survivors);
-            match Driver::open(&copy, SEGMENT, None) {
-                Ok(again) => driver.check_recovered(&again.wal).map(|_| again.wal.abandon()).unwrap(),
+            match Driver::open(&copy, SEGMENT_BYTES, None) {
+                Ok(again) => driver.check_recovered(&again.wal).map(|_| again.wal.close_without_flushing()).unwrap(),
                 Err(error) => panic!("{operations} {survivors:?}: {error}"),
             }
         }
@@ -162,24 +175,24 @@ fn a_thread_of_its_own_obeys_the_same_rule() {
 }
 
 #[test]
-fn a_crash_during_recovery_harms_nothing() {
-    let total = operations_of(&mixed_calls());
+fn crash_during_recovery_loses_no_acknowledged_write() {
+    let total = count_disk_operations(&mixed_calls());
     for operations in (0..=total).step_by(3) {
         for seed in 0..3 {
             let disk = SimDisk::with_page_bytes(512);
-            disk.cut_after(operations);
-            let Ok(mut driver) = Driver::open(&disk, SEGMENT, None) else { continue };
-            driver.run(&mixed_calls());
-            driver.wal.abandon();
+            disk.cut_power_after(operations);
+            let Ok(mut driver) = Driver::open(&disk, SEGMENT_BYTES, None) else { continue };
+            driver.queue_and_write(&mixed_calls());
+            driver.wal.close_without_flushing();
             disk.crash(Survivors::Seeded(seed));
             for cut in 0..12 {
                 let copy = disk.fork();
-                copy.cut_after(copy.operations() + cut);
-                if let Ok(recovering) = Driver::open(&copy, SEGMENT, None) {
-                    recovering.wal.abandon();
+                copy.cut_power_after(copy.operation_count() + cut);
+                if let Ok(recovering) = Driver::open(&copy, SEGMENT_BYTES, None) {
+                    recovering.wal.close_without_flushing();
                 }
                 copy.crash(Survivors::Seeded(seed * 100 + cut));
-                check(&driver, &copy, SEGMENT, None).unwrap();
+                reopen_and_check_recovered(&driver, &copy, SEGMENT_BYTES, None).unwrap();
             }
         }
     }

@@ -4,7 +4,7 @@ use super::harness::*;
 use super::{crash, damage, faults};
 use crate::storage::mutant::Mutant;
 
-const LOST: &str = "acknowledged up to record";
+const LOST_ACK_MESSAGE: &str = "acknowledged up to record";
 
 fn assert_caught(outcome: Result<(), String>, expected: &str) {
     let problem = outcome.expect_err("the planted bug was not noticed");
@@ -13,21 +13,27 @@ fn assert_caught(outcome: Result<(), String>, expected: &str) {
 
 #[test]
 fn a_missing_sync_of_entries_is_caught() {
-    assert_caught(crash::crash_everywhere(&mixed_calls(), 2, Some(Mutant::NoFsyncOnAppend)), LOST);
+    assert_caught(
+        crash::check_crash_at_every_operation(&mixed_calls(), 2, Some(Mutant::NoFsyncOnAppend)),
+        LOST_ACK_MESSAGE,
+    );
 }
 
 #[test]
 fn a_missing_sync_of_a_vote_is_caught() {
-    assert_caught(crash::crash_everywhere(&mixed_calls(), 2, Some(Mutant::NoFsyncOnVote)), LOST);
+    assert_caught(
+        crash::check_crash_at_every_operation(&mixed_calls(), 2, Some(Mutant::NoFsyncOnVote)),
+        LOST_ACK_MESSAGE,
+    );
 }
 
 #[test]
 fn an_ignored_sync_error_is_caught() {
-    let outcome = faults::fail_everywhere(Some(Mutant::FsyncErrorIgnored));
+    let outcome = faults::check_fault_at_every_operation(Some(Mutant::FsyncErrorIgnored));
     assert_caught(outcome, "Eio: fatal was called 0 times");
 }
 
 #[test]
-fn silently_cut_damage_is_caught() {
-    assert_caught(damage::flip_every_byte(Some(Mutant::DamagedMiddleCut)), "was flipped and");
+fn silent_truncation_of_damage_is_caught() {
+    assert_caught(damage::check_bit_flip_at_every_byte(Some(Mutant::DamagedMiddleCut)), "was flipped and");
 }

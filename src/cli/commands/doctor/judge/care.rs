@@ -1,8 +1,8 @@
 //! Checks on what an operator must maintain: certificates, backups, settings and access control.
 
-use crate::cli::commands::doctor::finding::{Finding, Level, and};
-use crate::cli::commands::doctor::look::{Certificate, Examined, Own};
-use crate::env::parse_moment;
+use crate::cli::commands::doctor::finding::{Finding, Level, join_with_and};
+use crate::cli::commands::doctor::look::{Certificate, ClusterFacts, MemberReport};
+use crate::env::parse_timestamp;
 use crate::node::config::{KEYS, parse};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,12 +13,12 @@ const DAY: Duration = Duration::from_secs(24 * 3_600);
 const CERTIFICATE_SOON: Duration = Duration::from_secs(14 * 24 * 3_600);
 const CERTIFICATE_NOTE: Duration = Duration::from_secs(30 * 24 * 3_600);
 /// Missing backups are only a note until a member has been up for this long.
-const YOUNG: Duration = DAY;
+const BACKUP_GRACE_PERIOD: Duration = DAY;
 /// Time allowed to take a backup image, upload it and read it back.
-const IMAGE_TAKES: Duration = Duration::from_secs(3_600);
+const IMAGE_TIME_ALLOWED: Duration = Duration::from_secs(3_600);
 
 /// Settings that are expected to differ between members.
-const OWN: &[&str] = &[
+const PER_MEMBER_SETTINGS: &[&str] = &[
     "name",
     "data-dir",
     "listen-client",
@@ -36,12 +36,12 @@ const OWN: &[&str] = &[
     "log-level",
 ];
 
-fn millis(duration: Duration) -> u64 {
+fn to_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn told(ms: u64) -> String {
-    let (days, hours) = (ms / millis(DAY), ms / 3_600_000);
+fn format_rough_duration(ms: u64) -> String {
+    let (days, hours) = (ms / to_millis(DAY), ms / 3_600_000);
     match (days, hours) {
         (2.., _) => format!("{days} days"),
         (_, 2..) => format!("{hours} hours"),
@@ -49,36 +49,36 @@ fn told(ms: u64) -> String {
     }
 }
 
-pub(super) fn certificates(examined: &Examined) -> Vec<Finding> {
+pub(super) fn check_certificates(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (name, own) in examined.own() {
+    for (name, own) in examined.member_reports() {
         if let Some(why) = &own.status.certificate_failure {
             let problem = format!("{name} goes on with its former certificates: {why}");
             let advice = "correct the files; they are taken within a second";
-            findings.push(Finding::new(Level::Soon, "certificate-files", problem).of([name]).advice(advice));
+            findings
+                .push(Finding::new(Level::Soon, "certificate-files", problem).with_members([name]).with_advice(advice));
         }
-        let now = own.status.time.as_deref().and_then(parse_moment);
-        let ending = |certificate| ending(name, certificate, now?);
+        let now = own.status.time.as_deref().and_then(parse_timestamp);
+        let ending = |certificate| check_certificate_expiry(name, certificate, now?);
         findings.extend(own.status.certificates.iter().filter_map(ending));
     }
     findings
 }
 
 /// Reports members and endpoints that could not be examined because of a certificate problem.
-pub(super) fn handshakes(examined: &Examined) -> Vec<Finding> {
+pub(super) fn check_tls_handshakes(examined: &ClusterFacts) -> Vec<Finding> {
     let finding = |target: &str, why: &str| {
         let problem = format!("TLS to {target} fails: {why}");
-        Some(Finding::new(Level::Now, "certificate", problem).advice(advise_on_handshake(why)?))
+        Some(Finding::new(Level::Now, "certificate", problem).with_advice(advice_for_tls_failure(why)?))
     };
-    let members = examined
-        .members
-        .iter()
-        .filter_map(|member| Some(finding(&member.known.name, &member.silence)?.of([&member.known.name])));
-    members.chain(examined.silent.iter().filter_map(|silent| finding(&silent.url, &silent.why))).collect()
+    let members = examined.members.iter().filter_map(|member| {
+        Some(finding(&member.info.name, &member.failure_reason)?.with_members([&member.info.name]))
+    });
+    members.chain(examined.silent_endpoints.iter().filter_map(|silent| finding(&silent.url, &silent.reason))).collect()
 }
 
 /// Returns the remedy if a connection failed because of a certificate. The phrases are those of `net::tls`.
-pub(super) fn advise_on_handshake(failure: &str) -> Option<&'static str> {
+pub(super) fn advice_for_tls_failure(failure: &str) -> Option<&'static str> {
     const REMEDIES: &[(&str, &str)] = &[
         (
             "the certificate ended",
@@ -98,25 +98,29 @@ pub(super) fn advise_on_handshake(failure: &str) -> Option<&'static str> {
     REMEDIES.iter().find(|(phrase, _)| failure.contains(phrase)).map(|(_, remedy)| *remedy)
 }
 
-fn ending(name: &str, Certificate { usage, subject, not_after }: &Certificate, now: u64) -> Option<Finding> {
-    let left = parse_moment(not_after)?.saturating_sub(now);
+fn check_certificate_expiry(
+    name: &str,
+    Certificate { usage, subject, not_after }: &Certificate,
+    now: u64,
+) -> Option<Finding> {
+    let left = parse_timestamp(not_after)?.saturating_sub(now);
     let (level, when) = match Duration::from_millis(left) {
         Duration::ZERO => (Level::Now, "has ended".to_owned()),
-        soon if soon < CERTIFICATE_SOON => (Level::Soon, format!("ends in {}", told(left))),
-        later if later < CERTIFICATE_NOTE => (Level::Note, format!("ends in {}", told(left))),
+        soon if soon < CERTIFICATE_SOON => (Level::Soon, format!("ends in {}", format_rough_duration(left))),
+        later if later < CERTIFICATE_NOTE => (Level::Note, format!("ends in {}", format_rough_duration(left))),
         _ => return None,
     };
     let problem = format!("the {usage} certificate of {name} ({subject}) {when}");
     let advice = "renew it and replace its files; the member reads them within a second, without a restart";
-    Some(Finding::new(level, "certificate", problem).of([name]).advice(advice))
+    Some(Finding::new(level, "certificate", problem).with_members([name]).with_advice(advice))
 }
 
 /// Reports ports that other hosts can reach without authentication or TLS, and users with the role `operator`.
-pub(super) fn access(examined: &Examined) -> Vec<Finding> {
+pub(super) fn check_access_control(examined: &ClusterFacts) -> Vec<Finding> {
     let (mut open, mut plain) = (Vec::new(), Vec::new());
-    for (name, own) in examined.own() {
+    for (name, own) in examined.member_reports() {
         let listens = [own.setting("listen-client"), own.setting("listen-namespace")].join(",");
-        if !listens.split(',').any(is_open) {
+        if !listens.split(',').any(is_externally_reachable) {
             continue;
         }
         let speaks_tls = !own.setting("tls-cert").is_empty() || own.setting("tls-auto") == "true";
@@ -131,28 +135,32 @@ pub(super) fn access(examined: &Examined) -> Vec<Finding> {
     }
     let mut findings = Vec::new();
     if !open.is_empty() {
-        let problem = format!("whoever reaches {} may read and change everything: authentication is off", and(&open));
+        let problem =
+            format!("whoever reaches {} may read and change everything: authentication is off", join_with_and(&open));
         let advice = "turn it on, or let only clients with a certificate in (tls-client-ca)";
-        let finding = Finding::new(Level::Soon, "authentication", problem).of(open).advice(advice);
-        findings.push(finding.command("tenure auth enable"));
+        let finding = Finding::new(Level::Soon, "authentication", problem).with_members(open).with_advice(advice);
+        findings.push(finding.with_command("tenure auth enable"));
     }
     if !examined.operators.is_empty() {
-        let problem = format!("the role operator amounts to root, and is given to {}", and(&examined.operators));
+        let problem =
+            format!("the role operator amounts to root, and is given to {}", join_with_and(&examined.operators));
         let advice =
             "an operator can add a member and take over there; give the role on-call to those who need not add members";
-        findings.push(Finding::new(Level::Note, "operators", problem).advice(advice).command("tenure user show NAME"));
+        findings.push(
+            Finding::new(Level::Note, "operators", problem).with_advice(advice).with_command("tenure user show NAME"),
+        );
     }
     if !plain.is_empty() {
-        let problem = format!("clients send passwords and tokens to {} in the clear", and(&plain));
+        let problem = format!("clients send passwords and tokens to {} in the clear", join_with_and(&plain));
         let advice = "give these members a certificate; with `--tls-mode allow` clients can move over one by one";
-        let finding = Finding::new(Level::Soon, "tls", problem).of(plain).advice(advice);
-        findings.push(finding.command("tenure cert issue --server NAME --san HOST"));
+        let finding = Finding::new(Level::Soon, "tls", problem).with_members(plain).with_advice(advice);
+        findings.push(finding.with_command("tenure cert issue --server NAME --san HOST"));
     }
     findings
 }
 
 /// Checks whether other hosts may reach an address such as `10.0.0.1:2379` or `team=0.0.0.0:2381`.
-fn is_open(address: &str) -> bool {
+fn is_externally_reachable(address: &str) -> bool {
     let address = address.rsplit('=').next().unwrap_or(address).trim();
     match address.parse::<SocketAddr>() {
         Ok(address) => !address.ip().is_loopback(),
@@ -160,85 +168,89 @@ fn is_open(address: &str) -> bool {
     }
 }
 
-pub(super) fn backups(examined: &Examined) -> Vec<Finding> {
+pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
     let Some((name, leader)) = examined.leader() else { return Vec::new() };
     if leader.setting("backup-to").is_empty() {
-        return none(examined).into_iter().collect();
+        return check_missing_backups(examined).into_iter().collect();
     }
     let mut findings = Vec::new();
     if leader.has_alarm("backup-behind") {
-        let why = if leader.backup_trouble.is_empty() { "its log says why" } else { &leader.backup_trouble };
+        let why = if leader.backup_warning.is_empty() { "its log says why" } else { &leader.backup_warning };
         let (problem, advice) = if why.starts_with("the key object") || why.contains("age-keygen") {
             (format!("the backup's key needs attention: {why}"), "see \"Encrypt\" in docs/backups.md".to_owned())
         } else {
             let advice = format!("see that {name} reaches {} and may write there", leader.setting("backup-to"));
             (format!("the backup does not go on: {why}"), advice)
         };
-        findings.push(Finding::new(Level::Soon, "backup-behind", problem).of([name]).advice(advice));
+        findings.push(Finding::new(Level::Soon, "backup-behind", problem).with_members([name]).with_advice(advice));
     }
-    findings.extend(image(leader));
+    findings.extend(check_backup_image_age(leader));
     findings
 }
 
 /// Reports an overdue full image. A restore needs the newest image and the log since then.
-fn image(leader: &Own) -> Option<Finding> {
+fn check_backup_image_age(leader: &MemberReport) -> Option<Finding> {
     let every = parse::duration(leader.setting("backup-every")).ok()?;
-    let (now, uptime) = (leader.status.time.as_deref().and_then(parse_moment)?, leader.status.uptime_ms);
-    let taken = leader.after.value("tenure_backup_image_time_seconds");
+    let (now, uptime) = (leader.status.time.as_deref().and_then(parse_timestamp)?, leader.status.uptime_ms);
+    let taken = leader.metrics_after.value("tenure_backup_image_time_seconds");
     let problem = if taken == 0.0 {
-        if uptime < millis(IMAGE_TAKES) {
+        if uptime < to_millis(IMAGE_TIME_ALLOWED) {
             return None;
         }
         "no whole image of the store is in the backup yet".to_owned()
     } else {
         let taken = Duration::try_from_secs_f64(taken).ok()?;
-        let age = now.saturating_sub(millis(taken));
-        if age < millis(every * 2 + IMAGE_TAKES) {
+        let age = now.saturating_sub(to_millis(taken));
+        if age < to_millis(every * 2 + IMAGE_TIME_ALLOWED) {
             return None;
         }
-        format!("the newest whole image in the backup is {} old", told(age))
+        format!("the newest whole image in the backup is {} old", format_rough_duration(age))
     };
     let advice = "the leader's log says why no newer one could be taken and read back";
-    let finding = Finding::new(Level::Soon, "backup-image", problem).advice(advice);
-    Some(finding.command(format!(
+    let finding = Finding::new(Level::Soon, "backup-image", problem).with_advice(advice);
+    Some(finding.with_command(format!(
         "tenure backup status --from {}",
         crate::client::quote(leader.setting("backup-to").as_bytes())
     )))
 }
 
 /// Reports missing backups when `backup-to` is not set. Snapshot downloads count as manual backups.
-fn none(examined: &Examined) -> Option<Finding> {
-    let taken = |own: &Own| {
-        own.after.sum("tenure_http_requests_total", &["operation=\"snapshotGet\"", "status=\"2xx\""])
-            + own.after.sum("grpc_server_handled_total", &["grpc_method=\"Snapshot\"", "grpc_code=\"OK\""])
+fn check_missing_backups(examined: &ClusterFacts) -> Option<Finding> {
+    let taken = |own: &MemberReport| {
+        own.metrics_after.sum("tenure_http_requests_total", &["operation=\"snapshotGet\"", "status=\"2xx\""])
+            + own.metrics_after.sum("grpc_server_handled_total", &["grpc_method=\"Snapshot\"", "grpc_code=\"OK\""])
     };
-    if examined.own().any(|(_, own)| taken(own) > 0.0) {
+    if examined.member_reports().any(|(_, own)| taken(own) > 0.0) {
         return None;
     }
-    let oldest = examined.own().map(|(_, own)| own.status.uptime_ms).max().unwrap_or(0);
+    let oldest = examined.member_reports().map(|(_, own)| own.status.uptime_ms).max().unwrap_or(0);
     let advice = "start all members with --backup-to, and any moment of the last week can be restored; or take one by hand, \
                   regularly";
-    let (level, problem) = if oldest < millis(YOUNG) {
+    let (level, problem) = if oldest < to_millis(BACKUP_GRACE_PERIOD) {
         (Level::Note, "there are no backups yet: what is lost on all members is lost".to_owned())
     } else {
-        (Level::Soon, format!("nobody has taken a backup in the last {}", told(oldest)))
+        (Level::Soon, format!("nobody has taken a backup in the last {}", format_rough_duration(oldest)))
     };
-    Some(Finding::new(level, "backup-none", problem).advice(advice).command("tenure snapshot save backup.snap"))
+    Some(
+        Finding::new(level, "backup-none", problem)
+            .with_advice(advice)
+            .with_command("tenure snapshot save backup.snap"),
+    )
 }
 
 /// Reports settings that should be the same on all members but differ.
-pub(super) fn settings(examined: &Examined) -> Vec<Finding> {
+pub(super) fn check_settings_match(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for key in KEYS.iter().filter(|key| !OWN.contains(&key.name)) {
+    for key in KEYS.iter().filter(|key| !PER_MEMBER_SETTINGS.contains(&key.name)) {
         let is_file = key.value_name.contains("FILE");
         let mut values: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-        for (name, own) in examined.own() {
+        for (name, own) in examined.member_reports() {
             // A member that does not know the setting runs another release, which another check reports.
             let Some(setting) = own.settings.get(key.name) else { continue };
             let value = setting.value.as_deref().unwrap_or_default();
             // File paths may differ between members, so only compare whether they are set.
             let value = if is_file && !value.is_empty() { "set" } else { value };
-            let same = values.keys().find(|known| is_same(known, value)).cloned();
+            let same = values.keys().find(|known| are_values_equivalent(known, value)).cloned();
             values.entry(same.unwrap_or_else(|| value.to_owned())).or_default().push(name);
         }
         if values.len() < 2 {
@@ -246,40 +258,40 @@ pub(super) fn settings(examined: &Examined) -> Vec<Finding> {
         }
         let shown = |value: &str| if value.is_empty() { "not set".to_owned() } else { value.to_owned() };
         let each: Vec<String> =
-            values.iter().map(|(value, names)| format!("{} on {}", shown(value), and(names))).collect();
+            values.iter().map(|(value, names)| format!("{} on {}", shown(value), join_with_and(names))).collect();
         let problem = format!("{} differs: {}", key.name, each.join(", "));
         let advice = if key.live {
             "what counts depends on who leads: set the same on all members, and send them SIGHUP"
         } else {
             "what counts depends on who is asked or leads: set the same on all members, and restart them one by one"
         };
-        let finding = Finding::new(Level::Soon, "settings", problem).advice(advice);
-        findings.push(finding.command("tenure config show --endpoints URL"));
+        let finding = Finding::new(Level::Soon, "settings", problem).with_advice(advice);
+        findings.push(finding.with_command("tenure config show --endpoints URL"));
     }
     findings
 }
 
 /// Compares two values by meaning: `1GiB` equals 1073741824, and `60s` equals `1m`.
-fn is_same(a: &str, b: &str) -> bool {
+fn are_values_equivalent(a: &str, b: &str) -> bool {
     let same_bytes = || parse::bytes(a).is_ok_and(|a| parse::bytes(b) == Ok(a));
     a == b || same_bytes() || parse::duration(a).is_ok_and(|a| parse::duration(b) == Ok(a))
 }
 
 /// Reports panics and lost audit log lines since each member started.
-pub(super) fn bugs(examined: &Examined) -> Vec<Finding> {
+pub(super) fn check_panics_and_audit_loss(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (name, own) in examined.own() {
-        let panics = own.after.value("tenure_http_panics_total");
+    for (name, own) in examined.member_reports() {
+        let panics = own.metrics_after.value("tenure_http_panics_total");
         if panics > 0.0 {
             let problem = format!("{panics} requests have failed inside {name} since its start");
             let advice = "that is a bug: please report it with the lines around `a handler panicked` in its log";
-            findings.push(Finding::new(Level::Soon, "panics", problem).of([name]).advice(advice));
+            findings.push(Finding::new(Level::Soon, "panics", problem).with_members([name]).with_advice(advice));
         }
-        let lost = own.after.value("tenure_audit_lost_total");
+        let lost = own.metrics_after.value("tenure_audit_lost_total");
         if lost > 0.0 {
             let problem = format!("{lost} lines of the audit log of {name} could not be written since its start");
             let advice = "make room where it is written; `--audit-strict` refuses changes that cannot be told";
-            findings.push(Finding::new(Level::Soon, "audit", problem).of([name]).advice(advice));
+            findings.push(Finding::new(Level::Soon, "audit", problem).with_members([name]).with_advice(advice));
         }
     }
     findings

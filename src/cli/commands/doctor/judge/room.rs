@@ -1,7 +1,7 @@
 //! Checks for scarce resources: quota, disk space, disk latency, open files, and watchers that do not keep up.
 
 use crate::cli::commands::doctor::finding::{Finding, Level};
-use crate::cli::commands::doctor::look::{Examined, Own};
+use crate::cli::commands::doctor::look::{ClusterFacts, MemberReport};
 use crate::node::config::parse;
 use std::time::Duration;
 
@@ -12,25 +12,25 @@ const RESERVE_BYTES: u64 = 256 << 20;
 const RESERVE_PERCENT: u64 = 5;
 /// The latency above which an fsync counts as slow. Every write waits for one, and members that hear nothing for 300 ms
 /// elect a new leader.
-const FLUSH_BOUND: (&str, &str) = ("0.1", "100 ms");
-const FLUSHES_AT_LEAST: f64 = 100.0;
-const SLOW_SHARE: f64 = 0.01;
+const SLOW_FSYNC_THRESHOLD: (&str, &str) = ("0.1", "100 ms");
+const FSYNC_SAMPLES_MIN: f64 = 100.0;
+const SLOW_FSYNC_SHARE: f64 = 0.01;
 /// Watch lag, in revisions, that triggers a finding. Even a fast reader may have fewer in flight.
 const WATCH_LAG: f64 = 1_000.0;
-const FILES_PERCENT: f64 = 0.8;
+const OPEN_FILES_SHARE: f64 = 0.8;
 /// The open-file limit that a member needs to accept its maximum number of connections.
-const FILES: f64 = 16_384.0;
+const OPEN_FILES_NEEDED: f64 = 16_384.0;
 
 /// Reports a quota or a disk that is full or nearly full.
-pub(super) fn growth(examined: &Examined) -> Vec<Finding> {
-    let disks: Vec<Finding> = examined.own().filter_map(|(name, own)| disk(name, own)).collect();
+pub(super) fn check_storage_space(examined: &ClusterFacts) -> Vec<Finding> {
+    let disks: Vec<Finding> = examined.member_reports().filter_map(|(name, own)| check_disk_space(name, own)).collect();
     let has_full_disk = disks.iter().any(|finding| finding.level == Level::Now);
     // The quota is the same on all members.
-    let member = examined.leader().or_else(|| examined.own().next());
-    member.and_then(|(_, own)| quota(own, has_full_disk)).into_iter().chain(disks).collect()
+    let member = examined.leader().or_else(|| examined.member_reports().next());
+    member.and_then(|(_, own)| check_quota(own, has_full_disk)).into_iter().chain(disks).collect()
 }
 
-fn quota(own: &Own, has_full_disk: bool) -> Option<Finding> {
+fn check_quota(own: &MemberReport, has_full_disk: bool) -> Option<Finding> {
     let (used, quota) = (own.status.db_bytes_in_use, own.status.quota_bytes);
     let share = percent(used, quota);
     // Full disks raise the same alarm.
@@ -40,13 +40,14 @@ fn quota(own: &Own, has_full_disk: bool) -> Option<Finding> {
     }
     let (level, outcome) =
         if is_full { (Level::Now, "growth is refused") } else { (Level::Soon, "when it is full, growth is refused") };
-    let problem = format!("the store has {} of its quota of {} ({share} %): {outcome}", size(used), size(quota));
+    let problem =
+        format!("the store has {} of its quota of {} ({share} %): {outcome}", format_size(used), format_size(quota));
     let advice = "`tenure top` shows which prefixes are large; delete what is not needed, forget history, or raise \
                   quota-bytes on all members (SIGHUP applies it)";
-    Some(Finding::new(level, "quota", problem).advice(advice).command("tenure compact --keep 1h"))
+    Some(Finding::new(level, "quota", problem).with_advice(advice).with_command("tenure compact --keep 1h"))
 }
 
-fn disk(name: &str, own: &Own) -> Option<Finding> {
+fn check_disk_space(name: &str, own: &MemberReport) -> Option<Finding> {
     let (free, total) = (own.status.disk_free_bytes?, own.status.disk_total_bytes?);
     let reserve = match own.settings.get("disk-reserve-bytes") {
         Some(setting) if setting.source != "default" => {
@@ -67,112 +68,131 @@ fn disk(name: &str, own: &Own) -> Option<Finding> {
     } else {
         (Level::Soon, "it is close to its reserve")
     };
-    let problem =
-        format!("the disk of {name} has {} free of {}: {outcome} ({})", size(free), size(total), size(reserve));
+    let problem = format!(
+        "the disk of {name} has {} free of {}: {outcome} ({})",
+        format_size(free),
+        format_size(total),
+        format_size(reserve)
+    );
     let advice = "make room on it, or give the data directory a larger disk";
-    Some(Finding::new(level, "disk", problem).of([name]).advice(advice))
+    Some(Finding::new(level, "disk", problem).with_members([name]).with_advice(advice))
 }
 
 /// Reports stalled disks.
-pub(super) fn disk_stalls(examined: &Examined) -> Vec<Finding> {
-    let stalled = examined.own().filter(|(_, own)| own.has_alarm("slow-disk"));
-    let finding = |(name, _): (&str, &Own)| {
+pub(super) fn check_disk_stalls(examined: &ClusterFacts) -> Vec<Finding> {
+    let stalled = examined.member_reports().filter(|(_, own)| own.has_alarm("slow-disk"));
+    let finding = |(name, _): (&str, &MemberReport)| {
         let problem = format!("the disk of {name} does not answer: it refuses writes and current reads");
         let advice = "look at that host's disk and its kernel log (`dmesg`); the member ends if it stays so";
-        Finding::new(Level::Now, "disk-stall", problem).of([name]).advice(advice)
+        Finding::new(Level::Now, "disk-stall", problem).with_members([name]).with_advice(advice)
     };
     stalled.map(finding).collect()
 }
 
 /// Reports members with too many slow WAL fsyncs since they started.
-pub(super) fn flushes(examined: &Examined) -> Vec<Finding> {
+pub(super) fn check_slow_fsyncs(examined: &ClusterFacts) -> Vec<Finding> {
     const NAME: &str = "tenure_wal_fsync_duration_seconds";
-    let (bound, told) = FLUSH_BOUND;
-    let slow = |(name, own): (&str, &Own)| {
-        let (all, above) = (own.after.count(NAME), own.after.count_above(NAME, bound));
-        if all < FLUSHES_AT_LEAST || above < all * SLOW_SHARE {
+    let (bound, told) = SLOW_FSYNC_THRESHOLD;
+    let slow = |(name, own): (&str, &MemberReport)| {
+        let (all, above) = (own.metrics_after.histogram_count(NAME), own.metrics_after.count_above(NAME, bound));
+        if all < FSYNC_SAMPLES_MIN || above < all * SLOW_FSYNC_SHARE {
             return None;
         }
-        let since = since_start(own);
+        let since = format_uptime_phrase(own);
         let problem = format!(
             "the disk of {name} is slow: {:.0} % of its {all} flushes {since} took longer than {told}",
             above / all * 100.0
         );
         let advice = "every write waits for a flush on a majority: give the data directory a local SSD that it shares with \
                       nobody, and look at what else writes there (`iostat -x 1`)";
-        Some(Finding::new(Level::Soon, "flush", problem).of([name]).advice(advice))
+        Some(Finding::new(Level::Soon, "flush", problem).with_members([name]).with_advice(advice))
     };
-    examined.own().filter_map(slow).collect()
+    examined.member_reports().filter_map(slow).collect()
 }
 
-fn since_start(own: &Own) -> String {
+fn format_uptime_phrase(own: &MemberReport) -> String {
     let uptime = Duration::from_secs(own.status.uptime_ms / 1_000);
     // Seconds matter in the first minutes only.
     let rounded = if uptime.as_secs() > 600 { uptime.as_secs() / 60 * 60 } else { uptime.as_secs() };
     format!("in the {} since its start", humantime::format_duration(Duration::from_secs(rounded)))
 }
 
-pub(super) fn snapshots(examined: &Examined) -> Vec<Finding> {
-    let failed = |(name, own): (&str, &Own)| {
+pub(super) fn check_snapshot_failures(examined: &ClusterFacts) -> Vec<Finding> {
+    let failed = |(name, own): (&str, &MemberReport)| {
         let why = own.status.snapshot_failure.as_deref()?;
         let problem = format!("{name} cannot write a snapshot, and its log grows until it can: {why}");
         let advice = "make room on its disk, or correct what is said there; it tries again by itself";
-        Some(Finding::new(Level::Soon, "snapshot", problem).of([name]).advice(advice))
+        Some(Finding::new(Level::Soon, "snapshot", problem).with_members([name]).with_advice(advice))
     };
-    examined.own().filter_map(failed).collect()
+    examined.member_reports().filter_map(failed).collect()
 }
 
 /// Reports watches that lag in both samples.
-pub(super) fn watchers(examined: &Examined) -> Vec<Finding> {
-    let behind = |(name, own): (&str, &Own)| {
-        let [before, after] = [&own.before, &own.after].map(|page| page.value("tenure_watch_lag_revisions"));
+pub(super) fn check_watch_lag(examined: &ClusterFacts) -> Vec<Finding> {
+    let behind = |(name, own): (&str, &MemberReport)| {
+        let [before, after] =
+            [&own.metrics_before, &own.metrics_after].map(|page| page.value("tenure_watch_lag_revisions"));
         if before.min(after) < WATCH_LAG {
             return None;
         }
         let problem = format!("a watch on {name} is {after} revisions behind: its client does not read fast enough");
         let advice = "nothing is left out for it unless its history is compacted, and then it is told; `tenure top` says whose \
                       it is";
-        Some(Finding::new(Level::Soon, "watch-lag", problem).of([name]).advice(advice).command("tenure top --once"))
+        Some(
+            Finding::new(Level::Soon, "watch-lag", problem)
+                .with_members([name])
+                .with_advice(advice)
+                .with_command("tenure top --once"),
+        )
     };
-    examined.own().filter_map(behind).collect()
+    examined.member_reports().filter_map(behind).collect()
 }
 
-pub(super) fn files(examined: &Examined) -> Vec<Finding> {
-    let short = |(name, own): (&str, &Own)| {
-        let (open, most) = (own.after.value("process_open_fds"), own.after.value("process_max_fds"));
+pub(super) fn check_open_file_limit(examined: &ClusterFacts) -> Vec<Finding> {
+    let short = |(name, own): (&str, &MemberReport)| {
+        let (open, most) = (own.metrics_after.value("process_open_fds"), own.metrics_after.value("process_max_fds"));
         let advice = "raise the hard limit of open files (`ulimit -Hn`, LimitNOFILE of its unit) and start it again";
         let (level, problem) = if most == 0.0 {
             // The member does not report its limit.
             return None;
-        } else if open >= most * FILES_PERCENT {
+        } else if open >= most * OPEN_FILES_SHARE {
             (Level::Soon, format!("{name} has {open} files and connections open, and may have {most}"))
-        } else if most < FILES {
-            (Level::Note, format!("{name} may have {most} files open, and takes fewer connections than with {FILES}"))
+        } else if most < OPEN_FILES_NEEDED {
+            (
+                Level::Note,
+                format!("{name} may have {most} files open, and takes fewer connections than with {OPEN_FILES_NEEDED}"),
+            )
         } else {
             return None;
         };
-        Some(Finding::new(level, "open-files", problem).of([name]).advice(advice))
+        Some(Finding::new(level, "open-files", problem).with_members([name]).with_advice(advice))
     };
-    examined.own().filter_map(short).collect()
+    examined.member_reports().filter_map(short).collect()
 }
 
 /// Reports members that rejected requests between the two samples.
-pub(super) fn refusals(examined: &Examined) -> Vec<Finding> {
-    let refusing = |(name, own): (&str, &Own)| {
-        let [before, after] = [&own.before, &own.after].map(|page| page.value("tenure_admission_refused_total"));
+pub(super) fn check_rejected_requests(examined: &ClusterFacts) -> Vec<Finding> {
+    let refusing = |(name, own): (&str, &MemberReport)| {
+        let [before, after] =
+            [&own.metrics_before, &own.metrics_after].map(|page| page.value("tenure_admission_refused_total"));
         if after <= before {
             return None;
         }
         let problem = format!("{name} refuses requests with 429: {} in the last second", after - before);
         let advice = "too many bytes are in flight: `tenure top` says who asks for what. If the host has memory to spare, raise \
                       admission-bytes (SIGHUP applies it)";
-        Some(Finding::new(Level::Soon, "refused", problem).of([name]).advice(advice).command("tenure top --once"))
+        Some(
+            Finding::new(Level::Soon, "refused", problem)
+                .with_members([name])
+                .with_advice(advice)
+                .with_command("tenure top --once"),
+        )
     };
-    examined.own().filter_map(refusing).collect()
+    examined.member_reports().filter_map(refusing).collect()
 }
 
 /// Formats a size as other commands do, such as `3.2 GiB`.
-fn size(bytes: u64) -> String {
+fn format_size(bytes: u64) -> String {
     indicatif::HumanBytes(bytes).to_string()
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 /// A frequent item and its count.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Heavy {
+pub struct FrequentItem {
     pub thing: Arc<[u8]>,
     pub count: u64,
     /// The most by which `count` may be too high.
@@ -18,81 +18,81 @@ pub struct Heavy {
     pub writes: u64,
 }
 
-impl Heavy {
+impl FrequentItem {
     /// Splits the item into its owner, which may be empty, and its name. `looks` separates them with a zero byte.
     #[must_use]
-    pub fn parts(&self) -> (&[u8], &[u8]) {
+    pub fn owner_and_name(&self) -> (&[u8], &[u8]) {
         let zero = self.thing.iter().position(|byte| *byte == 0).unwrap_or(0);
         (&self.thing[..zero], self.thing.get(zero + 1..).unwrap_or_default())
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Heaviest {
-    places: HashMap<Arc<[u8]>, usize>,
-    things: Vec<Heavy>,
-    most: usize,
+pub(super) struct FrequencyCounter {
+    positions: HashMap<Arc<[u8]>, usize>,
+    items: Vec<FrequentItem>,
+    capacity: usize,
     /// A lower bound for all counts. Every item before index `next` has a higher count.
-    lowest: u64,
+    min_count: u64,
     next: usize,
 }
 
-impl Heaviest {
+impl FrequencyCounter {
     pub(super) fn new(most: usize) -> Self {
-        Self { places: HashMap::new(), things: Vec::new(), most, lowest: 0, next: 0 }
+        Self { positions: HashMap::new(), items: Vec::new(), capacity: most, min_count: 0, next: 0 }
     }
 
     pub(super) fn add(&mut self, thing: &[u8], writes: bool) {
-        if let Some(place) = self.places.get(thing) {
-            let known = &mut self.things[*place];
+        if let Some(place) = self.positions.get(thing) {
+            let known = &mut self.items[*place];
             known.count += 1;
             known.writes += u64::from(writes);
             return;
         }
         let thing: Arc<[u8]> = thing.into();
-        let new = Heavy { thing: Arc::clone(&thing), count: 1, excess: 0, writes: u64::from(writes) };
-        if self.things.len() < self.most {
-            self.places.insert(thing, self.things.len());
-            self.things.push(new);
+        let new = FrequentItem { thing: Arc::clone(&thing), count: 1, excess: 0, writes: u64::from(writes) };
+        if self.items.len() < self.capacity {
+            self.positions.insert(thing, self.items.len());
+            self.items.push(new);
             return;
         }
-        let place = self.lightest();
-        let Heavy { thing: former, count, .. } = &self.things[place];
+        let place = self.find_least_frequent();
+        let FrequentItem { thing: former, count, .. } = &self.items[place];
         let excess = *count;
-        self.places.remove(former);
-        self.places.insert(thing, place);
-        self.things[place] = Heavy { count: excess + 1, excess, ..new };
+        self.positions.remove(former);
+        self.positions.insert(thing, place);
+        self.items[place] = FrequentItem { count: excess + 1, excess, ..new };
     }
 
     /// Returns the index of an item with the lowest count. Counts only rise, so the scan resumes where it stopped until
     /// no item that low is left.
-    fn lightest(&mut self) -> usize {
+    fn find_least_frequent(&mut self) -> usize {
         loop {
-            if let Some(found) = self.things[self.next..].iter().position(|heavy| heavy.count == self.lowest) {
+            if let Some(found) = self.items[self.next..].iter().position(|heavy| heavy.count == self.min_count) {
                 self.next += found;
                 return self.next;
             }
-            self.lowest = self.things.iter().map(|heavy| heavy.count).min().unwrap_or(0);
+            self.min_count = self.items.iter().map(|heavy| heavy.count).min().unwrap_or(0);
             self.next = 0;
         }
     }
 
     /// Returns the items, most frequent first, and an upper bound for the count of any other.
-    pub(super) fn finish(mut self) -> Heavies {
-        let missed_max = if self.things.len() < self.most {
+    pub(super) fn finish(mut self) -> FrequentItems {
+        let missed_max = if self.items.len() < self.capacity {
             0
         } else {
-            self.things.iter().map(|heavy| heavy.count).min().unwrap_or(0)
+            self.items.iter().map(|heavy| heavy.count).min().unwrap_or(0)
         };
-        self.things.sort_by(|a, b| b.count.cmp(&a.count).then_with(|| a.thing.cmp(&b.thing)));
-        Heavies { things: self.things, missed_max }
+        self.items.sort_by(|a, b| b.count.cmp(&a.count).then_with(|| a.thing.cmp(&b.thing)));
+        FrequentItems { things: self.items, missed_max }
     }
 }
 
 /// The most frequent things, and an upper bound for the count of any other.
 #[derive(Debug, Default)]
-pub struct Heavies {
-    pub things: Vec<Heavy>,
+pub struct FrequentItems {
+    pub things: Vec<FrequentItem>,
     pub missed_max: u64,
 }
 
@@ -103,12 +103,12 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn few_things_are_counted_exactly() {
-        let mut heaviest = Heaviest::new(4);
+    fn counts_are_exact_below_capacity() {
+        let mut heaviest = FrequencyCounter::new(4);
         for thing in ["a", "b", "a", "c", "a", "b"] {
             heaviest.add(thing.as_bytes(), thing == "b");
         }
-        let Heavies { things, missed_max } = heaviest.finish();
+        let FrequentItems { things, missed_max } = heaviest.finish();
         let told: Vec<_> =
             things.iter().map(|heavy| (&*heavy.thing, heavy.count, heavy.excess, heavy.writes)).collect();
         assert_eq!(told, [(&b"a"[..], 3, 0, 0), (b"b", 2, 0, 2), (b"c", 1, 0, 0)]);
@@ -117,10 +117,10 @@ mod tests {
 
     /// Compares with exact counts, for distributions from uniform to heavily skewed.
     #[test]
-    fn counts_are_as_exact_as_they_say() {
+    fn counts_stay_within_their_reported_error_bounds() {
         for seed in 0..crate::test_settings::short_or_long(10, 60) {
             let (entropy, most) = (SeededEntropy::new(seed), 1 + usize::try_from(seed).unwrap() % 40);
-            let (mut heaviest, mut exact) = (Heaviest::new(most), BTreeMap::<u64, (u64, u64)>::new());
+            let (mut heaviest, mut exact) = (FrequencyCounter::new(most), BTreeMap::<u64, (u64, u64)>::new());
             let steepness = seed % 5;
             for _ in 0..5_000 {
                 let thing = (0..steepness).fold(entropy.next_u64() % 500, |thing, _| entropy.next_u64() % (thing + 1));
@@ -129,7 +129,7 @@ mod tests {
                 let (count, written) = exact.entry(thing).or_default();
                 (*count, *written) = (*count + 1, *written + u64::from(writes));
             }
-            let Heavies { things, missed_max } = heaviest.finish();
+            let FrequentItems { things, missed_max } = heaviest.finish();
             assert_eq!(things.iter().map(|heavy| heavy.count).sum::<u64>(), 5_000, "seed {seed}");
             assert!(things.len() <= most && missed_max <= 5_000 / u64::try_from(most).unwrap());
             for heavy in things {

@@ -1,11 +1,11 @@
 //! Requests to a member that need not belong to this cluster. They are used to form and join clusters.
 
-use super::codec::Messages;
-use super::door::{MEET, known_as, vouch};
-use super::hello::Refusal;
-use super::link::{authority, endpoint};
-use super::transport::{Settings, told};
-use crate::net::tls::{Calling, speaks_no_tls};
+use super::codec::MessageCodec;
+use super::hello::HandshakeError;
+use super::link::{build_endpoint, parse_authority};
+use super::server::{MEET, add_endorsement_header, resolve_member_key};
+use super::transport::{Settings, describe_status};
+use crate::net::tls::{OutgoingTls, is_plaintext_peer};
 use crate::net::{HyperWire, Security, Wire, root_cause};
 use crate::telemetry::peers::PeerMetrics;
 use bytes::Bytes;
@@ -22,35 +22,35 @@ use tonic::{Code, Request};
 
 /// A dedicated connection for `Meet` requests to one member.
 #[derive(Debug)]
-pub struct Visit {
+pub struct MeetClient {
     url: String,
     /// The hash of the peer's TLS key, or `None` if its release has no TLS. With CA certificates, the peer's member key
     /// is a different one and comes with its response.
     pub key: Option<u128>,
-    calling: Calling,
+    outgoing_tls: OutgoingTls,
     channel: Channel,
     metrics: PeerMetrics,
 }
 
-impl Visit {
+impl MeetClient {
     /// Connects to whichever member answers at `url`. With `may_be_plain`, it falls back to plaintext if the peer does
     /// not speak TLS.
     ///
     /// # Errors
     /// A message for the user that says why the connection failed.
-    pub async fn begin(url: &str, settings: &Settings, may_be_plain: bool) -> Result<Self, String> {
-        let authority = authority(url)?;
-        let patience = settings.patience();
-        let calling = settings.tls.calling(None).map_err(|error| error.to_string())?;
+    pub async fn connect(url: &str, settings: &Settings, may_be_plain: bool) -> Result<Self, String> {
+        let authority = parse_authority(url)?;
+        let patience = settings.dial_timeouts();
+        let calling = settings.tls.build_outgoing_tls(None).map_err(|error| error.to_string())?;
         let secure = Security::Tls(calling.tls.clone());
         let wire = match secure.dial(&authority, patience).await {
-            Err(error) if may_be_plain && speaks_no_tls(&error) => Security::Plain.dial(&authority, patience).await,
+            Err(error) if may_be_plain && is_plaintext_peer(&error) => Security::Plain.dial(&authority, patience).await,
             wire => wire,
         };
         let wire = wire.map_err(|error| format!("{authority}: {}", root_cause(&error)))?;
-        let key = wire.shown_key();
-        let channel = over(wire, &authority, settings)?;
-        Ok(Self { url: url.to_owned(), key, calling, channel, metrics: settings.metrics.clone() })
+        let key = wire.peer_key_hash();
+        let channel = build_single_use_channel(wire, &authority, settings)?;
+        Ok(Self { url: url.to_owned(), key, outgoing_tls: calling, channel, metrics: settings.metrics.clone() })
     }
 
     /// Sends a request. Returns the response and the hash of the responder's member key.
@@ -60,17 +60,20 @@ impl Visit {
     pub async fn ask(&self, question: Bytes, within: Duration) -> Result<(Bytes, Option<u128>), String> {
         let mut grpc = Grpc::new(self.channel.clone());
         let exchange = async {
-            grpc.ready().await.map_err(|error| self.failed(root_cause(&error)))?;
+            grpc.ready().await.map_err(|error| self.describe_failure(root_cause(&error)))?;
             let mut question = Request::new(question);
-            vouch(self.calling.vouched.as_deref().filter(|_| self.key.is_some()), question.metadata_mut());
-            let answer = grpc.unary(question, PathAndQuery::from_static(MEET), Messages::new(&self.metrics)).await;
+            add_endorsement_header(
+                self.outgoing_tls.vouched.as_deref().filter(|_| self.key.is_some()),
+                question.metadata_mut(),
+            );
+            let answer = grpc.unary(question, PathAndQuery::from_static(MEET), MessageCodec::new(&self.metrics)).await;
             let why = |status: tonic::Status| match status.code() {
-                Code::Unimplemented => format!("{}: {}", self.url, Refusal::no_member()),
+                Code::Unimplemented => format!("{}: {}", self.url, HandshakeError::not_a_peer_port()),
                 Code::FailedPrecondition => status.message().to_owned(),
-                _ => self.failed(told(&status)),
+                _ => self.describe_failure(describe_status(&status)),
             };
             let answer = answer.map_err(why)?;
-            let key = self.key.map(|shown| known_as(answer.metadata(), shown));
+            let key = self.key.map(|shown| resolve_member_key(answer.metadata(), shown));
             Ok((answer.into_inner(), key))
         };
         let late = || Err(format!("{} did not answer in time", self.url));
@@ -79,7 +82,7 @@ impl Visit {
 
     /// Adds a hint if the peer rejected our certificate. That happens after the TLS handshake, and only the alert's
     /// name is left in the error.
-    fn failed(&self, why: String) -> String {
+    fn describe_failure(&self, why: String) -> String {
         let is_refused = why.contains("alert");
         let hint = if is_refused { "; are --peer-tls-cert and --peer-tls-ca those of its cluster?" } else { "" };
         format!("{}: {why}{hint}", self.url)
@@ -87,14 +90,14 @@ impl Visit {
 }
 
 /// Returns a channel that uses this one connection and never reconnects.
-fn over(wire: Wire, authority: &str, settings: &Settings) -> Result<Channel, String> {
-    let only = Only(Some(HyperWire::new(wire)));
-    Ok(endpoint(authority, &settings.care(Security::Plain))?.connect_with_connector_lazy(only))
+fn build_single_use_channel(wire: Wire, authority: &str, settings: &Settings) -> Result<Channel, String> {
+    let only = SingleUseConnector(Some(HyperWire::new(wire)));
+    Ok(build_endpoint(authority, &settings.connect_options(Security::Plain))?.connect_with_connector_lazy(only))
 }
 
-struct Only(Option<HyperWire>);
+struct SingleUseConnector(Option<HyperWire>);
 
-impl Service<Uri> for Only {
+impl Service<Uri> for SingleUseConnector {
     type Response = HyperWire;
     type Error = io::Error;
     type Future = Ready<io::Result<HyperWire>>;

@@ -4,33 +4,33 @@
 //!
 //! Invariant: it never rejects a transaction that would have succeeded.
 
-use super::compare::Plan;
-use super::work::Work;
-use crate::machine::read::authority::{Authorized, Opened};
+use super::compare::BranchPlan;
+use super::work::OpenTxn;
+use crate::machine::read::authority::{Authorized, AuthorizedOp};
 use crate::model::{LeaseChoice, LeaseId, Op, PutOp, Rejection, Txn};
 use std::collections::BTreeSet;
 
-impl Work<'_> {
-    pub(super) fn foresee(&self, txn: Authorized<&Txn>, plan: &Plan) -> Result<(), Rejection> {
+impl OpenTxn<'_> {
+    pub(super) fn precheck(&self, txn: Authorized<&Txn>, plan: &BranchPlan) -> Result<(), Rejection> {
         let mut granted = BTreeSet::new();
-        along(txn, plan, &mut |opened| match opened {
-            Opened::Write(op) => {
+        visit_planned_ops(txn, plan, &mut |opened| match opened {
+            AuthorizedOp::Write(op) => {
                 if let Op::Put(put) = op.get() {
-                    self.foresee_put(put, &granted)?;
+                    self.precheck_put(put, &granted)?;
                 }
-                granted.extend(may_grant(op.get()));
+                granted.extend(implicit_lease_id(op.get()));
                 Ok(())
             }
-            Opened::Range(_) | Opened::Txn(_) => Ok(()),
+            AuthorizedOp::Range(_) | AuthorizedOp::Txn(_) => Ok(()),
         })?;
-        let source = self.source();
-        along(txn, plan, &mut |opened| match opened {
-            Opened::Range(range) => source.readable(range.get().revision).map(drop),
-            Opened::Write(_) | Opened::Txn(_) => Ok(()),
+        let source = self.read_source();
+        visit_planned_ops(txn, plan, &mut |opened| match opened {
+            AuthorizedOp::Range(range) => source.resolve_read_revision(range.get().revision).map(drop),
+            AuthorizedOp::Write(_) | AuthorizedOp::Txn(_) => Ok(()),
         })
     }
 
-    fn foresee_put(&self, put: &PutOp, granted: &BTreeSet<LeaseId>) -> Result<(), Rejection> {
+    fn precheck_put(&self, put: &PutOp, granted: &BTreeSet<LeaseId>) -> Result<(), Rejection> {
         if put.ignore_value || put.lease == LeaseChoice::KeepOfExisting {
             let exists = self.machine.root.index.get(&put.key).is_some_and(|key| key.head.is_live());
             if !exists {
@@ -47,7 +47,7 @@ impl Work<'_> {
 }
 
 /// Returns the lease that an operation may grant implicitly.
-fn may_grant(op: &Op) -> Option<LeaseId> {
+fn implicit_lease_id(op: &Op) -> Option<LeaseId> {
     match op {
         Op::Put(PutOp { lease: LeaseChoice::Implicit { id, .. }, .. })
         | Op::Add { lease: LeaseChoice::Implicit { id, .. }, .. }
@@ -59,16 +59,16 @@ fn may_grant(op: &Op) -> Option<LeaseId> {
 }
 
 /// Calls `visit` for each operation that will run, in order.
-fn along<'a>(
+fn visit_planned_ops<'a>(
     txn: Authorized<&'a Txn>,
-    plan: &Plan,
-    visit: &mut dyn FnMut(Opened<'a>) -> Result<(), Rejection>,
+    plan: &BranchPlan,
+    visit: &mut dyn FnMut(AuthorizedOp<'a>) -> Result<(), Rejection>,
 ) -> Result<(), Rejection> {
     let mut nested = plan.nested.iter();
-    for op in txn.branch(plan.failed_if.is_empty()) {
-        match op.opened() {
-            Opened::Txn(inner) => match nested.next() {
-                Some(plan) => along(inner, plan, visit)?,
+    for op in txn.branch_ops(plan.failed_if.is_empty()) {
+        match op.classify() {
+            AuthorizedOp::Txn(inner) => match nested.next() {
+                Some(plan) => visit_planned_ops(inner, plan, visit)?,
                 None => return Ok(()),
             },
             opened => visit(opened)?,

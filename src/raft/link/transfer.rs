@@ -11,7 +11,7 @@
 use crate::raft::link::Link;
 use crate::raft::protocol::message::Call;
 use crate::raft::protocol::transport::{Lane, Peer, TransportError};
-use crate::raft::protocol::types::{MemberId, Types, Vote, log_id};
+use crate::raft::protocol::types::{MemberId, Types, Vote, to_log_id};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::VoteRequest;
 use openraft::{Instant, ServerState};
@@ -19,15 +19,15 @@ use std::pin::pin;
 use std::time::Duration;
 
 /// How many times one voter is asked to take over.
-const OFFERS: u32 = 3;
+const TRANSFER_ATTEMPTS: u32 = 3;
 
 /// The outcome of a leadership transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Passed {
+pub(crate) enum TransferOutcome {
     /// This member has stepped down: another member is a candidate or already leads.
-    Taken,
+    SteppedDown,
     /// The transfer started but did not complete. This member still leads, but accepts no writes.
-    NotTaken,
+    Incomplete,
     /// The target is unreachable or unwilling. This member leads as before.
     Declined,
 }
@@ -35,13 +35,13 @@ pub(crate) enum Passed {
 impl Link {
     /// Returns the voters that could take over leadership, most up to date first. Skips voters that we have not heard
     /// from recently, unless that would leave none.
-    pub(crate) fn heirs(&self) -> Vec<MemberId> {
+    pub(crate) fn transfer_candidates(&self) -> Vec<MemberId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let Some(replication) = metrics.replication.as_ref() else { return Vec::new() };
         let heard = |id: &MemberId| {
             let at = metrics.heartbeat.as_ref().and_then(|heard| heard.get(id)?.as_ref());
-            at.is_some_and(|at| at.elapsed() <= self.heard.patience)
+            at.is_some_and(|at| at.elapsed() <= self.leader_contact.timeout)
         };
         let matched = |id: &MemberId| replication.get(id).and_then(|at| at.as_ref().map(|at| at.index));
         let mut heirs: Vec<MemberId> = metrics.membership_config.voter_ids().filter(|id| *id != self.id).collect();
@@ -56,14 +56,15 @@ impl Link {
     ///
     /// The request is a single message that may be lost, so it is repeated meanwhile. A duplicate is harmless, because
     /// it belongs to a past term.
-    pub(crate) async fn pass_to(&self, heir: MemberId, patience: Duration) -> Passed {
-        let Some(member) = self.server.borrow_watched().membership_config.membership().get_node(&heir).cloned() else {
-            return Passed::Declined;
+    pub(crate) async fn transfer_leadership_to(&self, heir: MemberId, patience: Duration) -> TransferOutcome {
+        let Some(member) = self.server_metrics.borrow_watched().membership_config.membership().get_node(&heir).cloned()
+        else {
+            return TransferOutcome::Declined;
         };
-        let (heir_at, mut passed) = (Peer { id: heir, member }, Passed::Declined);
+        let (heir_at, mut passed) = (Peer { id: heir, member }, TransferOutcome::Declined);
         let mut server = self.raft.server_metrics();
-        for _ in 0..OFFERS {
-            let mut round = pin!(tokio::time::sleep(patience / OFFERS));
+        for _ in 0..TRANSFER_ATTEMPTS {
+            let mut round = pin!(tokio::time::sleep(patience / TRANSFER_ATTEMPTS));
             let willing = tokio::select! {
                 willing = self.call(heir_at.clone(), Lane::Control, &Call::WouldLead, patience) => willing,
                 () = &mut round => continue,
@@ -78,9 +79,9 @@ impl Link {
             }
             if self.raft.trigger().transfer_leader(heir).await.is_err() {
                 // Raft has stopped on this member, so another one will lead.
-                return Passed::Taken;
+                return TransferOutcome::SteppedDown;
             }
-            passed = Passed::NotTaken;
+            passed = TransferOutcome::Incomplete;
             let taken = async {
                 while server.borrow_watched().state == ServerState::Leader {
                     if server.changed().await.is_err() {
@@ -89,7 +90,7 @@ impl Link {
                 }
             };
             tokio::select! {
-                () = taken => return Passed::Taken,
+                () = taken => return TransferOutcome::SteppedDown,
                 () = round => {}
             }
         }
@@ -97,9 +98,9 @@ impl Link {
     }
 
     /// Ends a failed transfer to `heir`: this member steps down and starts an election.
-    pub(crate) async fn take_back(&self, heir: MemberId) {
+    pub(crate) async fn abort_transfer(&self, heir: MemberId) {
         let term = {
-            let server = self.server.borrow_watched();
+            let server = self.server_metrics.borrow_watched();
             if server.state != ServerState::Leader {
                 return;
             }
@@ -107,7 +108,7 @@ impl Link {
         };
         let step_down = VoteRequest::<Types> {
             vote: Vote::new(term + 1, heir),
-            last_log_id: self.log.last().map(log_id),
+            last_log_id: self.log.last_position().map(to_log_id),
             leadership_transfer: true,
         };
         // If either call fails, Raft has stopped or another member was faster.
@@ -116,11 +117,11 @@ impl Link {
     }
 
     pub(crate) fn term(&self) -> u64 {
-        self.server.borrow_watched().vote.leader_id.term
+        self.server_metrics.borrow_watched().vote.leader_id.term
     }
 
     /// Waits until a leader is elected in a term after `term`, and returns its id. Returns `None` on timeout.
-    pub(crate) async fn elected_after(&self, term: u64, within: Duration) -> Option<MemberId> {
+    pub(crate) async fn wait_for_leader_after(&self, term: u64, within: Duration) -> Option<MemberId> {
         let mut server = self.raft.server_metrics();
         let known = async {
             loop {

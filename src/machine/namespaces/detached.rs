@@ -4,7 +4,7 @@
 //! Invariants: at most one namespace is detached. No entry that affects it, or all namespaces, is applied meanwhile.
 //! The result is therefore the same as applying the command in log order, and members need not agree on what is long.
 
-use super::entry::changes_cluster;
+use super::entry::modifies_cluster_state;
 use super::{Changes, Machines, Readers};
 use crate::machine::apply::Outcome;
 use crate::machine::writer::Machine;
@@ -13,21 +13,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A command on this many keys takes about ten milliseconds, which others should not wait for.
-const LONG_KEYS: u64 = 8192;
+const SLOW_COMMAND_KEYS: u64 = 8192;
 
 /// One namespace's store, and a log entry that concerns only that store.
 #[derive(Debug)]
-pub struct Away {
+pub struct DetachedEntry {
     namespace: NamespaceId,
     /// Holds only that store, and the cluster's state from before the entry.
-    alone: Machines,
+    machines: Machines,
     at: LogPosition,
     batch: Batch,
 }
 
 /// The store after its entry was applied.
 #[derive(Debug)]
-pub struct Back {
+pub struct DetachedResult {
     machine: Machine,
     pub outcomes: Vec<Outcome>,
     /// What the entry changed.
@@ -37,15 +37,17 @@ pub struct Back {
 impl Readers {
     /// Whether this command would hold up other namespaces.
     #[must_use]
-    pub fn is_long(&self, command: &Command) -> bool {
-        let is_large = |id| self.of(id).is_some_and(|reader| reader.view().root.extent(command) >= LONG_KEYS);
-        !command.is_brief() && self.are_several() && is_large(command.namespace())
+    pub fn is_slow_command(&self, command: &Command) -> bool {
+        let is_large = |id| {
+            self.get(id).is_some_and(|reader| reader.view().root.estimate_command_keys(command) >= SLOW_COMMAND_KEYS)
+        };
+        !command.touches_only_single_keys() && self.has_multiple_namespaces() && is_large(command.namespace())
     }
 }
 
 /// Whether this entry must wait until the namespace `away` is reattached.
 #[must_use]
-pub fn concerns(batch: &Batch, away: NamespaceId) -> bool {
+pub fn affects_namespace(batch: &Batch, away: NamespaceId) -> bool {
     batch.proposals.iter().any(|proposal| match &proposal.command {
         Command::Namespace(_) | Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. } => true,
         command => command.namespace() == away,
@@ -58,30 +60,32 @@ impl Machines {
     ///
     /// # Errors
     /// As `apply_entry`.
-    pub fn detach(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<Away>, Fault> {
+    pub fn detach(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<DetachedEntry>, Fault> {
         let [proposal] = &*batch.proposals else { return Ok(None) };
         let namespace = proposal.command.namespace();
-        if changes_cluster(&proposal.command) || self.get(namespace).is_none_or(|machine| machine.root.is_stopped) {
+        if modifies_cluster_state(&proposal.command)
+            || self.get(namespace).is_none_or(|machine| machine.root.is_stopped)
+        {
             return Ok(None);
         }
         let (cluster, readers) = (Arc::clone(&self.cluster), self.readers());
         let mut alone = Self { cluster, stores: BTreeMap::new(), hash: 0, missed_terms: Vec::new(), readers };
-        self.take(namespace).into_iter().for_each(|machine| alone.put(namespace, machine));
-        self.pass_over(at, batch)?;
-        Ok(Some(Away { namespace, alone, at, batch: batch.clone() }))
+        self.remove_store(namespace).into_iter().for_each(|machine| alone.insert_store(namespace, machine));
+        self.skip_entry(at, batch)?;
+        Ok(Some(DetachedEntry { namespace, machines: alone, at, batch: batch.clone() }))
     }
 
     /// Reattaches the store that `detach` took out.
     ///
     /// The state is then the same as if the entry had been applied in log order.
-    pub fn take_back(&mut self, Back { machine, told, .. }: Back) -> Changes {
-        self.put(told.namespace, machine);
-        self.record_progress();
+    pub fn reattach(&mut self, DetachedResult { machine, told, .. }: DetachedResult) -> Changes {
+        self.insert_store(told.namespace, machine);
+        self.copy_progress_to_default();
         told
     }
 }
 
-impl Away {
+impl DetachedEntry {
     #[must_use]
     pub fn namespace(&self) -> NamespaceId {
         self.namespace
@@ -89,11 +93,12 @@ impl Away {
 
     /// # Errors
     /// As `Machines::apply_entry`.
-    pub fn apply(self) -> Result<Back, Fault> {
-        let Self { namespace, mut alone, at, batch } = self;
+    pub fn apply(self) -> Result<DetachedResult, Fault> {
+        let Self { namespace, machines: mut alone, at, batch } = self;
         let mut applied = alone.apply_to_stores(at, &batch)?;
-        let machine = alone.take(namespace).ok_or_else(|| Fault::Invariant("a store was lost while away".into()))?;
-        let told = applied.changes.pop().unwrap_or_else(|| Changes::none(namespace));
-        Ok(Back { machine, outcomes: applied.outcomes, told })
+        let machine =
+            alone.remove_store(namespace).ok_or_else(|| Fault::Invariant("a store was lost while away".into()))?;
+        let told = applied.changes.pop().unwrap_or_else(|| Changes::empty(namespace));
+        Ok(DetachedResult { machine, outcomes: applied.outcomes, told })
     }
 }

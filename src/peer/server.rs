@@ -4,14 +4,14 @@
 //! handshake is refused with the reason and never reaches a handler; a snapshot stream ends if its sender goes silent;
 //! a request that is not in the peer protocol gets an explanation, and is logged once.
 
-use super::admission::{Acquaintances, Caller, Known};
-use super::codec::{Answer as Answered, Call, Message, Messages};
-use super::hello::{Hello, Identity, Refusal};
+use super::admission::{Caller, JoinTimeKeys, KnownMembership};
+use super::codec::{Call, CallResponse as Answered, Message, MessageCodec};
+use super::hello::{HandshakeError, Hello, Identity};
 use super::introduction::Introduction;
 use crate::env::Clock;
 use crate::model::limits;
-use crate::net::tls::{Certificate, MemberTls, known_by};
-use crate::net::{Quiet, Unprotected};
+use crate::net::tls::{Certificate, MemberTls, verify_endorsement};
+use crate::net::{LogThrottle, Unprotected};
 use crate::raft::{Consensus, Lane, MemberId, TransportError};
 use crate::telemetry::peers::PeerMetrics;
 use bytes::Bytes;
@@ -30,7 +30,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 /// The gRPC methods of the peer port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Entrance {
+pub(super) enum PeerMethod {
     /// Any number of calls between members of one cluster, multiplexed over one stream.
     Exchange,
     /// Unary requests between members that are not in one cluster yet.
@@ -45,23 +45,23 @@ const APPEND: &str = "/tenure.peer.v1.Peer/Append";
 const CONTROL: &str = "/tenure.peer.v1.Peer/Control";
 const SNAPSHOT: &str = "/tenure.peer.v1.Peer/Snapshot";
 
-pub(super) const ENTRANCES: [(&str, Entrance); 5] = [
-    (EXCHANGE, Entrance::Exchange),
-    (MEET, Entrance::Meet),
-    (APPEND, Entrance::Stream(Lane::Append)),
-    (CONTROL, Entrance::Stream(Lane::Control)),
-    (SNAPSHOT, Entrance::Stream(Lane::Snapshot)),
+pub(super) const PEER_METHODS: [(&str, PeerMethod); 5] = [
+    (EXCHANGE, PeerMethod::Exchange),
+    (MEET, PeerMethod::Meet),
+    (APPEND, PeerMethod::Stream(Lane::Append)),
+    (CONTROL, PeerMethod::Stream(Lane::Control)),
+    (SNAPSHOT, PeerMethod::Stream(Lane::Snapshot)),
 ];
 
 /// The header that carries the caller's `Introduction`, if it has one.
-pub(super) const INTRODUCTION: &str = "tenure-introduction";
+pub(super) const INTRODUCTION_HEADER: &str = "tenure-introduction";
 /// The header that names the sender's member key, if that differs from its TLS key. Callers send it, and so do
 /// responses to `Meet`.
-const KEY: &str = "tenure-key";
+const KEY_HEADER: &str = "tenure-key";
 /// The refusal of a member that is still starting. It is no cause for concern.
-pub(super) const NOT_YET: &str = "the member is not ready for its peers yet";
+pub(super) const NOT_READY_MESSAGE: &str = "the member is not ready for its peers yet";
 /// The next chunk of a snapshot must arrive within this time.
-const SNAPSHOT_IDLE: Duration = Duration::from_secs(20);
+const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) fn lane_path(lane: Lane) -> &'static str {
     match lane {
@@ -72,9 +72,9 @@ pub(super) fn lane_path(lane: Lane) -> &'static str {
 }
 
 /// Adds the header that names this member's key, if that differs from its TLS key.
-pub(super) fn vouch(vouched: Option<&str>, metadata: &mut MetadataMap) {
+pub(super) fn add_endorsement_header(vouched: Option<&str>, metadata: &mut MetadataMap) {
     if let Some(vouched) = vouched.and_then(|text| text.parse().ok()) {
-        metadata.insert(KEY, vouched);
+        metadata.insert(KEY_HEADER, vouched);
     }
 }
 
@@ -86,7 +86,7 @@ pub trait Answerer: Debug + Send + Sync + 'static {
         lane: Lane,
         requests: BoxStream<'static, Bytes>,
     ) -> BoxStream<'static, Result<Bytes, TransportError>>;
-    fn known(&self) -> Known;
+    fn known(&self) -> KnownMembership;
     /// Whether this member leads and knows that `id` is not a member.
     fn has_removed(&self, id: MemberId) -> bool;
 }
@@ -105,9 +105,9 @@ impl Answerer for Consensus {
         self.responder().answer_stream(lane, requests)
     }
 
-    fn known(&self) -> Known {
+    fn known(&self) -> KnownMembership {
         let members = self.roster().list().into_iter().map(|(id, member)| (id, member.incarnation)).collect();
-        Known { members, since: self.roster().committed_index() }
+        KnownMembership { members, since: self.roster().committed_index() }
     }
 
     fn has_removed(&self, id: MemberId) -> bool {
@@ -117,43 +117,49 @@ impl Answerer for Consensus {
 
 /// Handles a `Meet` request. It gets the request and the hash of the caller's key (`None` without TLS), and returns the
 /// response or the reason for refusing.
-pub type Meeting = Arc<dyn Fn(Bytes, Option<u128>) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
+pub type MeetHandler = Arc<dyn Fn(Bytes, Option<u128>) -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
 /// The server side of the peer port. It is cheap to clone.
 #[derive(Clone)]
-pub struct Door(Arc<Inner>);
+pub struct PeerServer(Arc<Inner>);
 
 struct Inner {
-    inside: OnceLock<Inside>,
-    meeting: Meeting,
+    cluster: OnceLock<ClusterContext>,
+    meet_handler: MeetHandler,
     tls: MemberTls,
-    quiet: Quiet,
+    log_throttle: LogThrottle,
     metrics: PeerMetrics,
 }
 
 #[derive(Debug)]
-struct Inside {
+struct ClusterContext {
     me: Identity,
-    met: Acquaintances,
+    join_time_keys: JoinTimeKeys,
     answerer: Arc<dyn Answerer>,
 }
 
-impl Debug for Door {
+impl Debug for PeerServer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Door").field("inside", &self.0.inside).finish_non_exhaustive()
+        f.debug_struct("Door").field("inside", &self.0.cluster).finish_non_exhaustive()
     }
 }
 
-impl Door {
+impl PeerServer {
     #[must_use]
-    pub fn new(meeting: Meeting, tls: MemberTls, clock: Arc<dyn Clock>, metrics: PeerMetrics) -> Self {
-        Self(Arc::new(Inner { inside: OnceLock::new(), meeting, tls, quiet: Quiet::new(clock), metrics }))
+    pub fn new(meeting: MeetHandler, tls: MemberTls, clock: Arc<dyn Clock>, metrics: PeerMetrics) -> Self {
+        Self(Arc::new(Inner {
+            cluster: OnceLock::new(),
+            meet_handler: meeting,
+            tls,
+            log_throttle: LogThrottle::new(clock),
+            metrics,
+        }))
     }
 
     /// Starts admitting members of this cluster.
-    pub fn open(&self, me: Identity, met: Acquaintances, answerer: Arc<dyn Answerer>) {
+    pub fn start_admitting(&self, me: Identity, met: JoinTimeKeys, answerer: Arc<dyn Answerer>) {
         // The node calls this only once.
-        drop(self.0.inside.set(Inside { me, met, answerer }));
+        drop(self.0.cluster.set(ClusterContext { me, join_time_keys: met, answerer }));
     }
 
     /// Answers one request on the peer port.
@@ -162,25 +168,27 @@ impl Door {
         B: codegen::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<StdError> + Send,
     {
-        let asked = ENTRANCES.iter().find(|(path, _)| *path == request.uri().path());
+        let asked = PEER_METHODS.iter().find(|(path, _)| *path == request.uri().path());
         match asked.map(|(_, entrance)| *entrance) {
-            Some(Entrance::Exchange) => self.grpc::<Answered, Call>().streaming(Exchanges(self), request).await,
-            Some(Entrance::Meet) => self.grpc::<Bytes, Bytes>().unary(Meetings(self), request).await,
-            Some(Entrance::Stream(lane)) => {
-                self.grpc::<Bytes, Bytes>().streaming(Streams { door: self, lane }, request).await
+            Some(PeerMethod::Exchange) => {
+                self.build_grpc_server::<Answered, Call>().streaming(ExchangeService(self), request).await
             }
-            None => self.stranger(&request),
+            Some(PeerMethod::Meet) => self.build_grpc_server::<Bytes, Bytes>().unary(MeetService(self), request).await,
+            Some(PeerMethod::Stream(lane)) => {
+                self.build_grpc_server::<Bytes, Bytes>().streaming(LaneService { server: self, lane }, request).await
+            }
+            None => self.reject_non_peer_request(&request),
         }
     }
 
-    fn grpc<E: Message, D: Message>(&self) -> Grpc<Messages<E, D>> {
-        Grpc::new(Messages::new(&self.0.metrics))
+    fn build_grpc_server<E: Message, D: Message>(&self) -> Grpc<MessageCodec<E, D>> {
+        Grpc::new(MessageCodec::new(&self.0.metrics))
             .max_decoding_message_size(limits::PEER_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::PEER_MESSAGE_BYTES_MAX)
     }
 
-    fn stranger<B>(&self, request: &http::Request<B>) -> http::Response<Body> {
-        if self.0.quiet.may_say("a client") {
+    fn reject_non_peer_request<B>(&self, request: &http::Request<B>) -> http::Response<Body> {
+        if self.0.log_throttle.should_log("a client") {
             let (method, path) = (request.method(), request.uri().path());
             tracing::warn!(%method, path, "a client came to the peer port; clients go to the address of --listen-client");
         }
@@ -191,21 +199,26 @@ impl Door {
         answer
     }
 
-    fn admit<T>(&self, request: &Request<T>) -> Result<Admitted, Status> {
-        let Some(Inside { me, met, answerer }) = self.0.inside.get() else {
-            return Err(Status::failed_precondition(NOT_YET));
+    fn admit_caller<T>(&self, request: &Request<T>) -> Result<Admitted, Status> {
+        let Some(ClusterContext { me, join_time_keys: met, answerer }) = self.0.cluster.get() else {
+            return Err(Status::failed_precondition(NOT_READY_MESSAGE));
         };
-        let refuse = |Refusal(why): Refusal| {
-            if self.0.quiet.may_say(&why) {
+        let refuse = |HandshakeError(why): HandshakeError| {
+            if self.0.log_throttle.should_log(&why) {
                 tracing::warn!("a member was refused at the peer port: {why}");
             }
             why
         };
-        let hello = Hello::read(request.metadata()).and_then(|hello| hello.is_for(*me).map(|()| hello));
-        let said = hello.and_then(|hello| Ok((hello, sender(request)?)));
+        let hello =
+            Hello::from_metadata(request.metadata()).and_then(|hello| hello.check_recipient(*me).map(|()| hello));
+        let said = hello.and_then(|hello| Ok((hello, authenticate_sender(request)?)));
         let (hello, key) = said.map_err(|refusal| Status::failed_precondition(refuse(refusal)))?;
-        let caller = Caller { says: hello.from, key, introduction: introduction(request.metadata()) };
-        match caller.admit(me.node_id, &answerer.known(), met) {
+        let caller = Caller {
+            claimed_identity: hello.from,
+            key_hash: key,
+            introduction: read_introduction_header(request.metadata()),
+        };
+        match caller.check_admission(me.node_id, &answerer.known(), met) {
             Ok(()) => Ok(Admitted { answerer: answerer.clone(), hello: Hello { from: *me, to: hello.from } }),
             // This status is how a removed member learns that it was removed.
             Err(refusal) if answerer.has_removed(hello.from.node_id) => Err(Status::permission_denied(refuse(refusal))),
@@ -215,24 +228,26 @@ impl Door {
 }
 
 /// Returns the hash of the sender's member key, or `None` without TLS.
-fn sender<T>(request: &Request<T>) -> Result<Option<u128>, Refusal> {
+fn authenticate_sender<T>(request: &Request<T>) -> Result<Option<u128>, HandshakeError> {
     if request.extensions().get::<Unprotected>().is_some() {
-        return Err(Refusal("members here speak TLS to each other, by certificates of their authority".to_owned()));
+        return Err(HandshakeError(
+            "members here speak TLS to each other, by certificates of their authority".to_owned(),
+        ));
     }
     let shown = request.extensions().get::<Certificate>().map(|Certificate(about)| about.key_hash);
-    Ok(shown.map(|shown| known_as(request.metadata(), shown)))
+    Ok(shown.map(|shown| resolve_member_key(request.metadata(), shown)))
 }
 
 /// Returns the hash of the member key of a peer whose TLS key has the hash `shown`. That is `shown` itself, unless a
 /// valid header names another key.
-pub(super) fn known_as(metadata: &MetadataMap, shown: u128) -> u128 {
-    let vouched = metadata.get(KEY).and_then(|text| text.to_str().ok());
-    vouched.and_then(|text| known_by(text, shown)).unwrap_or(shown)
+pub(super) fn resolve_member_key(metadata: &MetadataMap, shown: u128) -> u128 {
+    let vouched = metadata.get(KEY_HEADER).and_then(|text| text.to_str().ok());
+    vouched.and_then(|text| verify_endorsement(text, shown)).unwrap_or(shown)
 }
 
-fn introduction(metadata: &MetadataMap) -> Introduction {
-    let text = metadata.get(INTRODUCTION).and_then(|text| text.to_str().ok());
-    text.and_then(Introduction::read).unwrap_or_default()
+fn read_introduction_header(metadata: &MetadataMap) -> Introduction {
+    let text = metadata.get(INTRODUCTION_HEADER).and_then(|text| text.to_str().ok());
+    text.and_then(Introduction::from_base64).unwrap_or_default()
 }
 
 struct Admitted {
@@ -241,45 +256,45 @@ struct Admitted {
 }
 
 impl Admitted {
-    fn response<T>(&self, message: T) -> Response<T> {
+    fn build_response<T>(&self, message: T) -> Response<T> {
         let mut response = Response::new(message);
-        Hello::write(&self.hello.header(), response.metadata_mut());
+        Hello::insert_header(&self.hello.to_header(), response.metadata_mut());
         response
     }
 }
 
-fn failed(error: &TransportError) -> Status {
+fn to_internal_status(error: &TransportError) -> Status {
     Status::internal(error.to_string())
 }
 
-type Answer<T> = BoxFuture<'static, Result<Response<T>, Status>>;
+type ResponseFuture<T> = BoxFuture<'static, Result<Response<T>, Status>>;
 
-struct Exchanges(Door);
+struct ExchangeService(PeerServer);
 
-impl StreamingService<Call> for Exchanges {
+impl StreamingService<Call> for ExchangeService {
     type Response = Answered;
     type ResponseStream = AnswerStream<Answered>;
-    type Future = Answer<AnswerStream<Answered>>;
+    type Future = ResponseFuture<AnswerStream<Answered>>;
 
     fn call(&mut self, request: Request<Streaming<Call>>) -> Self::Future {
-        let admitted = self.0.admit(&request);
+        let admitted = self.0.admit_caller(&request);
         Box::pin(async move {
             let admitted = admitted?;
             let answerer = Arc::clone(&admitted.answerer);
             // A malformed request ends the stream with an error, which also fails the calls that are still open.
             let answers = request.into_inner().map(move |call| {
                 let answerer = Arc::clone(&answerer);
-                async move { Ok(answer(answerer, call?).await) }
+                async move { Ok(answer_call(answerer, call?).await) }
             });
             let answers = answers.buffer_unordered(limits::PEER_CALLS_MAX);
             let answers: AnswerStream<Answered> = Box::pin(answers);
-            Ok(admitted.response(answers))
+            Ok(admitted.build_response(answers))
         })
     }
 }
 
 /// Answers one call, and gives up after its timeout, because the caller has stopped waiting by then.
-async fn answer(answerer: Arc<dyn Answerer>, Call { number, within, request }: Call) -> Answered {
+async fn answer_call(answerer: Arc<dyn Answerer>, Call { number, timeout: within, request }: Call) -> Answered {
     let outcome = match tokio::time::timeout(within, answerer.answer(request)).await {
         Ok(Ok(answer)) if answer.len() > Answered::OUTCOME_MAX => {
             Err(format!("the answer of {} bytes is too long", answer.len()))
@@ -290,52 +305,52 @@ async fn answer(answerer: Arc<dyn Answerer>, Call { number, within, request }: C
     Answered { number, outcome }
 }
 
-struct Meetings(Door);
+struct MeetService(PeerServer);
 
-impl UnaryService<Bytes> for Meetings {
+impl UnaryService<Bytes> for MeetService {
     type Response = Bytes;
-    type Future = Answer<Bytes>;
+    type Future = ResponseFuture<Bytes>;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let key = match sender(&request) {
+        let key = match authenticate_sender(&request) {
             Ok(key) => key,
-            Err(Refusal(why)) => return Box::pin(std::future::ready(Err(Status::failed_precondition(why)))),
+            Err(HandshakeError(why)) => return Box::pin(std::future::ready(Err(Status::failed_precondition(why)))),
         };
-        let (answer, tls) = ((self.0.0.meeting)(request.into_inner(), key), self.0.0.tls.clone());
+        let (answer, tls) = ((self.0.0.meet_handler)(request.into_inner(), key), self.0.0.tls.clone());
         Box::pin(async move {
             let mut answer = answer.await.map(Response::new).map_err(Status::failed_precondition)?;
-            vouch(tls.vouched().as_deref(), answer.metadata_mut());
+            add_endorsement_header(tls.endorsement().as_deref(), answer.metadata_mut());
             Ok(answer)
         })
     }
 }
 
-struct Streams {
-    door: Door,
+struct LaneService {
+    server: PeerServer,
     lane: Lane,
 }
 
-impl StreamingService<Bytes> for Streams {
+impl StreamingService<Bytes> for LaneService {
     type Response = Bytes;
     type ResponseStream = AnswerStream<Bytes>;
-    type Future = Answer<AnswerStream<Bytes>>;
+    type Future = ResponseFuture<AnswerStream<Bytes>>;
 
     fn call(&mut self, request: Request<Streaming<Bytes>>) -> Self::Future {
-        let (admitted, lane) = (self.door.admit(&request), self.lane);
+        let (admitted, lane) = (self.server.admit_caller(&request), self.lane);
         Box::pin(async move {
             let admitted = admitted?;
-            let idle = (lane == Lane::Snapshot).then_some(SNAPSHOT_IDLE);
-            let requests = pieces(request.into_inner(), idle);
+            let idle = (lane == Lane::Snapshot).then_some(SNAPSHOT_IDLE_TIMEOUT);
+            let requests = stream_with_idle_timeout(request.into_inner(), idle);
             let answers = admitted.answerer.answer_stream(lane, requests);
-            let answers = answers.map(|answer| answer.map_err(|error| failed(&error)));
+            let answers = answers.map(|answer| answer.map_err(|error| to_internal_status(&error)));
             let answers: AnswerStream<Bytes> = Box::pin(answers);
-            Ok(admitted.response(answers))
+            Ok(admitted.build_response(answers))
         })
     }
 }
 
 /// Yields the requests of a stream. Ends at the first error, or if no request arrives within `idle`.
-fn pieces(requests: Streaming<Bytes>, idle: Option<Duration>) -> BoxStream<'static, Bytes> {
+fn stream_with_idle_timeout(requests: Streaming<Bytes>, idle: Option<Duration>) -> BoxStream<'static, Bytes> {
     let next = move |mut requests: Streaming<Bytes>| async move {
         let piece = match idle {
             Some(idle) => tokio::time::timeout(idle, requests.message()).await.ok()?,
