@@ -32,7 +32,7 @@ run() {
 for suite in "$@"; do
     case $suite in
         unit) run --lib -- --include-ignored --skip machine::tests::cost::of_ --skip ::speed:: \
-            --skip a_long_flood --skip ::isolated_ ;;
+            --skip a_long_flood --skip ::isolated_closed_engine ;;
         it)
             run --test it -- --ignored --skip released_record::
             # Only modules that ask for their size have a long form.

@@ -154,7 +154,7 @@ const LOCAL_PATHS: &[&str] = &[
 ];
 
 /// A text file of the project. For Rust files, `code` is the text with comments and the contents of literals
-/// replaced by spaces, and `product` is `code` with the tests blanked too.
+/// replaced by spaces, and `non_test_code` is `code` with the tests blanked too.
 #[derive(Debug)]
 struct Source {
     path: String,
@@ -335,7 +335,7 @@ fn item_end(bytes: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// Finds the modules that directly follow `project_root` in paths: `a` in `root::a::b`, or `a` and `c` in `root::{a::b, c}`.
+/// Finds the modules that directly follow `root` in paths: `a` in `root::a::b`, or `a` and `c` in `root::{a::b, c}`.
 fn find_modules_after_prefix(code: &str, root: &str) -> Vec<(usize, String)> {
     let mut found = Vec::new();
     for at in find_whole_words(code, root) {

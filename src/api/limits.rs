@@ -95,7 +95,7 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
     }
 }
 
-/// The byte budget is never the cause here, because `admit` writes its own error messages.
+/// The byte budget is never the cause here, because `reserve_byte_budget` writes its own error messages.
 fn explain_overload(problem: Problem, operation: Operation) -> Problem {
     let detail = match operation {
         Operation::AuthLogin | Operation::UserAdd | Operation::UserPatch => return explain_password_overload(problem),

@@ -21,9 +21,9 @@ use futures_util::future::BoxFuture;
 
 /// Defines `Operation` and `ROUTES` from rows of this form:
 ///
-/// `Variant METHOD "path" "operationId": Effect, Admits, Reach => handler;`
+/// `Variant METHOD "path" "operationId": Effect, Admits, Scope => handler;`
 ///
-/// After the reach, `field = value` overrides a default of `OperationDef`. A handler is called with the `Call`, and
+/// After the scope, `field = value` overrides a default of `OperationDef`. A handler is called with the `Call`, and
 /// with the argument in parentheses if the row has one. Its future is boxed unless the row ends with `inline`. That is
 /// for the hottest operations only, because every request's future is as large as the largest inline one.
 macro_rules! operations {

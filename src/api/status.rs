@@ -4,7 +4,7 @@
 use super::json::Writer;
 use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, Why};
 
-/// Defines `Exited`, and a list of all codes for the tests.
+/// Defines `Code`, and a list of all codes for the tests.
 macro_rules! codes {
     ($($code:ident,)*) => {
         /// Stable error codes that clients match on.

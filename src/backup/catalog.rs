@@ -16,8 +16,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// A run of small segments is merged once it has this many, or reaches half of `MERGED_BYTES_MAX`. Without merging there
-/// would be hundreds of thousands after a day.
+/// A run of small segments is merged once it has this many, or reaches half of `MERGED_BYTES_MAX`. Without merging
+/// there would be hundreds of thousands after a day.
 const MERGE_SEGMENTS_MIN: usize = 60;
 const MERGE_SEGMENTS_MAX: usize = 1_000;
 const MERGED_BYTES_MAX: u64 = 16 << 20;

@@ -118,7 +118,8 @@ impl Printer {
         self.write_raw(b"\n")
     }
 
-    /// Prints a line that may have colour codes. Untrusted text in it must have gone through `escape_bytes` or `colourize`.
+    /// Prints a line that may have colour codes. Untrusted text in it must have gone through `escape_bytes` or
+    /// `colourize`.
     pub(super) fn print_raw_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
         self.write_raw(text.as_ref().as_bytes())?;
         self.write_raw(b"\n")

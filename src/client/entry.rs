@@ -64,7 +64,7 @@ impl TextOrBase64<'_> {
     }
 }
 
-/// Returns the JSON field name and value for `to_bytes`, such as `("value_base64", "/w==")`.
+/// Returns the JSON field name and value for `bytes`, such as `("value_base64", "/w==")`.
 #[must_use]
 pub fn bytes_to_json_field(name: &str, bytes: &[u8]) -> (String, String) {
     match std::str::from_utf8(bytes) {

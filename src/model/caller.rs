@@ -11,8 +11,8 @@ pub enum Caller {
     Anonymous,
     /// The cluster itself: lease expiry, automatic compaction.
     System,
-    /// A user of `default`. The log encodes it differently from `Tenant`. Use `Caller::from_user` and `Caller::account`,
-    /// which hide the difference.
+    /// A user of `default`. The log encodes it differently from `Tenant`. Use `Caller::from_user` and
+    /// `Caller::account`, which hide the difference.
     User { name: String, auth_revision: i64 },
     /// A user authenticated by an identity provider, with the roles that this gives them. Only used from the feature
     /// level that introduced lease owners.

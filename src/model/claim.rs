@@ -94,7 +94,7 @@ impl ClaimName {
     }
 
     /// Splits a key under the kind's root into its name and the part after the slash. That part is `None` for the
-    /// `base_key` key. Returns `None` for keys that do not follow this layout.
+    /// key that `base_key` returns. Returns `None` for keys that do not follow this layout.
     #[must_use]
     pub fn parse_key(kind: ClaimKind, key: &[u8]) -> Option<(Self, Option<&[u8]>)> {
         let rest = key.strip_prefix(&kind.key_prefix()[..])?;

@@ -10,8 +10,8 @@ const NAME: &[u8] = b":authority";
 /// The bytes that can precede a value named by HPACK's first table entry (`:authority`), with and without indexing.
 const AUTHORITY_INDEX_BYTES: [u8; 3] = [0x41, 0x01, 0x11];
 
-/// `http`, `https` and `://` in the Huffman code of RFC 7541, with their lengths in bits. `SEPARATOR_REPLACEMENT` is `x--`, which has
-/// the same length as `://`.
+/// `http`, `https` and `://` in the Huffman code of RFC 7541, with their lengths in bits. `SEPARATOR_REPLACEMENT` is
+/// `x--`, which has the same length as `://`.
 const SCHEMES: [(u64, u32); 2] = [(0b10_0111_0100_1010_0110_1011, 22), (0b100_1110_1001_0100_1101_0110_1000, 27)];
 const SCHEME_SEPARATOR: (u64, u32) = (0b101_1100_0110_0001_1000, 19);
 const SEPARATOR_REPLACEMENT: u64 = 0b111_1001_0101_1001_0110;

@@ -43,7 +43,7 @@ pub(super) struct Activity {
     is_http2: AtomicBool,
     /// A write is waiting for the peer to take bytes.
     write_blocked: AtomicBool,
-    /// The `AckTimeout` timeout in milliseconds, until the socket has applied it. 0 means none.
+    /// The `AckTimeout` in milliseconds, until the socket has applied it. 0 means none.
     ack_timeout_ms: AtomicU32,
     is_closing: AtomicBool,
     /// The number of requests whose response has not been handed over completely.
@@ -223,7 +223,7 @@ impl<S> Socket<S> {
         }
     }
 
-    /// Applies a pending `AckTimeout` timeout before a write, so that it covers the bytes written.
+    /// Applies a pending `AckTimeout` before a write, so that it covers the bytes written.
     fn apply_ack_timeout(&self) -> io::Result<()>
     where
         S: SetAckTimeout,

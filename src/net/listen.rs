@@ -31,7 +31,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Sleep, sleep};
 use tokio_util::sync::CancellationToken;
 
-/// The interval of the idle check; see `serve_connection`.
+/// The interval of the idle check; see `IdleWatchdog`.
 const TICK: Duration = Duration::from_secs(30);
 /// The number of connections that the kernel queues until they are accepted. Beyond it, a client's first packets are
 /// dropped and it retries 0.2 to 1 s later. A burst of a few hundred clients must fit.

@@ -28,7 +28,7 @@ pub(super) struct AuditWriter {
     target: Target,
     /// The open file and its length.
     file: Option<(File, u64)>,
-    /// The lines waiting to be written. The first `done` bytes have been written already.
+    /// The lines waiting to be written. The first `bytes_written` bytes have been written already.
     lines: Vec<u8>,
     bytes_written: usize,
 }

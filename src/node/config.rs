@@ -398,7 +398,8 @@ pub struct Checked {
 }
 
 impl Checked {
-    /// The text of a setting. New settings are read from here, because a new field would break programs that build a `Checked`.
+    /// The text of a setting. New settings are read from here, because a new field would break programs that build a
+    /// `Checked`.
     fn setting_text(&self, name: &str) -> &str {
         self.shown.iter().find(|shown| shown.name == name).map_or("", |shown| &shown.value)
     }

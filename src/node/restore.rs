@@ -1,5 +1,5 @@
-//! Turns a state into a fresh data directory that `serve` boots from. `snapshot restore`, `restore` and `recover` differ
-//! only in where they load that state from.
+//! Turns a state into a fresh data directory that `serve` boots from. `snapshot restore`, `restore` and `recover`
+//! differ only in where they load that state from.
 //!
 //! The revision rises by at least `REVISION_BUMP` and everything older counts as compacted, so that a client that
 //! remembers a revision of the lost history is told so. The restored store is another cluster, with identities of its

@@ -75,7 +75,8 @@ impl SystemdNotifier {
         }
     }
 
-    /// Awaits a step that depends on other members. After `PEER_WAIT_MAX`, reports ready to the manager and keeps waiting.
+    /// Awaits a step that depends on other members. After `PEER_WAIT_MAX`, reports ready to the manager and keeps
+    /// waiting.
     pub(super) async fn report_ready_if_slow<T>(&self, others: impl Future<Output = T>) -> T {
         let mut others = pin!(others);
         if let Ok(done) = timeout(PEER_WAIT_MAX, &mut others).await {

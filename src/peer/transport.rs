@@ -1,5 +1,5 @@
 //! Implements `raft::Transport` over gRPC. Each Raft stream is an HTTP/2 stream with its own flow control, deadline and
-//! end. The calls of a lane share one more stream (`get_or_open_exchange`).
+//! end. The calls of a lane share one more stream (`exchange`).
 //!
 //! Invariants: there is at most one set of connections per peer; a refused handshake is logged once, not on every
 //! attempt; dropping a stream's responses ends its requests too.

@@ -18,7 +18,7 @@ const CACHED_QUEUES_MAX: usize = 256;
 pub(super) struct QueueOrders(Mutex<BTreeMap<Bytes, QueueOrder>>);
 
 impl QueueOrders {
-    /// Calls `with_order` with the order of the keys under the prefix `range` at `revision`.
+    /// Calls `read` with the order of the keys under the prefix `range` at `revision`.
     pub(super) fn with_order<T>(
         &self,
         reader: &Reader,

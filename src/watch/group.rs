@@ -81,8 +81,9 @@ impl Group {
         self.inner.slot.wake.wait().await;
     }
 
-    /// Passes each member's ready events to `deliver_to_member`, without waiting. If `deliver_to_member` returns false, that member leaves the
-    /// group and reads those events by itself. Returns true if more events remain, in which case `wait_for_events` wakes again.
+    /// Passes each member's ready events to `hand`, without waiting. If `hand` returns false, that member leaves the
+    /// group and reads those events by itself. Returns true if more events remain, in which case `wait_for_events`
+    /// wakes again.
     pub fn deliver_events(&self, mut hand: impl FnMut(Delivery<'_>) -> bool) -> bool {
         let Inner { shared, slot, members, .. } = &*self.inner;
         let mut members = members.lock();
@@ -115,7 +116,7 @@ impl Group {
     }
 
     /// Takes over reading for a watcher that has delivered everything before `next`, and returns the first revision
-    /// that the group will deliver. Returns `NotPublished` if the hub has notified the watcher meanwhile, or if the watcher is
+    /// that the group will deliver. Returns `None` if the hub has notified the watcher meanwhile, or if the watcher is
     /// behind the group.
     pub(super) fn try_add_watcher(
         &self,
@@ -200,7 +201,7 @@ impl Members {
         }
     }
 
-    /// Passes a member's events to `deliver_to_member` and returns how many were delivered. Removes the member if `deliver_to_member` refuses.
+    /// Passes a member's events to `hand` and returns how many were delivered. Removes the member if `hand` refuses.
     fn deliver_to_member(&mut self, shared: &Shared, id: u64, hand: &mut impl FnMut(Delivery<'_>) -> bool) -> u64 {
         let Some(member) = self.members.get_mut(&id) else { return 0 };
         let revisions = std::mem::take(&mut member.matched_events);

@@ -1,9 +1,9 @@
 //! The state that a hub shares with its watchers: the ring and the set of live watchers.
 //!
 //! Publishing touches only the ring. Matching runs in the hub's own task, slightly behind the published revision;
-//! `matched_revision` says how far it has got. A watcher's `Mailbox` holds a hint: the first matching revision that its reader has
-//! not taken yet. The reader clears the hint *before* it reads the ring, so any later match sets it again and no event
-//! is missed.
+//! `matched` says how far it has got. A watcher's `Mailbox` holds a hint: the first matching revision that its reader
+//! has not taken yet. The reader clears the hint *before* it reads the ring, so any later match sets it again and no
+//! event is missed.
 
 use super::History;
 use super::index::{Index, VisibleRanges};

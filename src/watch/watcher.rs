@@ -22,7 +22,7 @@ const READ_RECORDS_MAX: usize = 1024;
 pub struct WatchSpec {
     /// The key ranges to watch: 1 to `limits::WATCH_TARGETS_MAX`, which may overlap.
     pub targets: Vec<KeyRange>,
-    /// The revision after which events are delivered. `NotPublished` starts after the current revision.
+    /// The revision after which events are delivered. `None` starts after the current revision.
     pub after: Option<Revision>,
     pub kinds: Kinds,
 }
@@ -121,7 +121,7 @@ impl Watcher {
     }
 
     /// Returns the revision up to which all matching events have been delivered, so a new watch may resume after it.
-    /// `NotPublished` while the watch waits for a future start revision.
+    /// `None` while the watch waits for a future start revision.
     #[must_use]
     pub fn progress(&self) -> Option<Revision> {
         let shared = &self.registration.shared;

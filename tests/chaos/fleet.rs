@@ -81,13 +81,13 @@ pub(crate) fn binary_path() -> PathBuf {
 }
 
 impl Fleet {
-    /// Starts `member_count` members and waits until they are ready. With `with_disks`, each gets its own disk whose power can
+    /// Starts `count` members and waits until they are ready. With `with_disks`, each gets its own disk whose power can
     /// be cut, if this machine supports that.
     pub(crate) fn start(count: usize, flags: &[&str], with_disks: bool) -> Self {
         Self::start_with_options(binary_path(), count, flags, with_disks, false)
     }
 
-    /// Starts `member_count` members with another binary.
+    /// Starts `count` members with another binary.
     pub(crate) fn start_with_binary(binary: PathBuf, count: usize) -> Self {
         Self::start_with_options(binary, count, &[], false, false)
     }

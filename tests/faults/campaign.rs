@@ -31,7 +31,7 @@ impl Campaign {
         Self { setup, pool: KeyPool::new(), state, log, ops: Vec::new(), seed, faults: 0 }
     }
 
-    /// Runs load on `server` until `run_load_during_fault` has ended it, and returns the clients' operations. `run_load_during_fault` receives the
+    /// Runs load on `server` until `fault` has ended it, and returns the clients' operations. `fault` receives the
     /// server and a function that counts the operations answered so far.
     pub(crate) fn run_load_during_fault(
         &mut self,

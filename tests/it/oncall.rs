@@ -35,7 +35,7 @@ fn get_finding<'a>(told: &'a Value, check: &str) -> &'a Value {
 async fn doctor_reports_healthy_then_unreachable_member_then_lost_quorum() {
     let mut cluster = Cluster::start(3, &[]).await;
     assert_eq!(cluster.client(0).put("k", "v").await, Outcome::Done);
-    // `run_doctor` discovers the other members through the first one.
+    // `doctor` discovers the other members through the first one.
     let first = cluster.client_address(0);
     let (told, found) = run_doctor(&first);
     assert!(found.iter().all(|(level, _)| level == "note"), "{told}");

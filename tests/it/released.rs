@@ -141,7 +141,7 @@ pub(crate) async fn send_as_root(node: &Node, request: &str) -> Value {
     serde_json::from_str(&text).unwrap()
 }
 
-/// Increments the counter `increment_with_idempotency_key` with a fixed idempotency key, so that only the first call has an effect.
+/// Increments the counter `once` with a fixed idempotency key, so that only the first call has an effect.
 pub(crate) async fn increment_with_idempotency_key(node: &Node) -> Response {
     build_root_request(node, "POST", "/v1/counters/once").header("idempotency-key", "once").send().await.unwrap()
 }
@@ -158,7 +158,7 @@ pub(crate) fn replace_long_strings_with_digests(value: &mut Value) {
     }
 }
 
-/// Adds a complaint wherever `found` differs from `load_recorded_section`. Extra fields are allowed, since a later version may add
+/// Adds a complaint wherever `found` differs from `recorded`. Extra fields are allowed, since a later version may add
 /// them.
 fn collect_json_differences(recorded: &Value, found: &Value, place: &str, complaints: &mut Vec<String>) {
     match (recorded, found) {

@@ -109,7 +109,7 @@ impl Drop for RunningCommand {
     }
 }
 
-/// Returns a script for `sh -c` that acts as a server and writes its process id to `wait_for_pid_file`.
+/// Returns a script for `sh -c` that acts as a server and writes its process id to `pid`.
 fn build_server_script(pid: &Path) -> String {
     format!("echo $$ >{0}.new; mv {0}.new {0}; exec sleep 1000", pid.display())
 }
@@ -225,7 +225,7 @@ async fn instance_name_is_reusable_only_after_its_holder_is_gone() {
     run_tenure(bench.node.address(), &["register", "web/1", "--try", "--", "echo", "never"]).assert_exit_code(5);
     let ran = run_tenure(bench.node.address(), &["register", "web/1", "--", "echo", "runs"]).assert_exit_code(0);
     assert!(ran.stdout == "runs\n" && ran.stderr.contains("waiting until that ends, at most 18 s"), "{}", ran.stderr);
-    // `spawn_register` does not wait for a key that was written without a lease.
+    // `register` does not wait for a key that was written without a lease.
     bench.put("services/web/1", "10.0.0.9:80").await;
     let ran = run_tenure(bench.node.address(), &["register", "web/1", "--wait", "1m"]).assert_exit_code(5);
     assert!(ran.stderr.contains("tenure del services/web/1"), "{}", ran.stderr);

@@ -134,7 +134,7 @@ pub(crate) enum HistoryQuery {
         to: Revision,
         seen: Vec<KeyDiff>,
     },
-    /// A lookup of the newest revision at a time. `highest_acked_revision` is the highest revision acknowledged before the request.
+    /// A lookup of the newest revision at a time. `floor` is the highest revision acknowledged before the request.
     Find {
         who: String,
         at_ms: u64,

@@ -212,7 +212,7 @@ impl Net {
         SimTransport { net: self.clone(), from }
     }
 
-    /// Runs `call_member` on a member and returns the result to the client. Call it on the clients' runtime.
+    /// Runs `ask` on a member and returns the result to the client. Call it on the clients' runtime.
     pub(crate) async fn call_member<T: Send + 'static>(
         &self,
         to: MemberId,

@@ -32,7 +32,7 @@ impl Rng {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// Returns true with a probability of `percent_chance` in 100.
+    /// Returns true with a probability of `percent` in 100.
     pub(crate) fn percent_chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }

@@ -61,7 +61,7 @@ pub(crate) struct RunParameters {
     /// The percentage of leader changes that trigger a fault immediately, at the start of the term.
     pub(crate) new_leader_fault_percent: u64,
     pub(crate) delay_us: (u64, u64),
-    /// Messages between members that are lost, per 10,000. `doubled` is the same rate for duplicated calls.
+    /// Messages between members that are lost, per 10,000. `duplication_rate` is the same rate for duplicated calls.
     pub(crate) loss_rate: u64,
     pub(crate) duplication_rate: u64,
     /// Responses to clients that are lost, per 10,000.

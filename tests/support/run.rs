@@ -1,4 +1,4 @@
-//! Runs a `run_tenure` command and captures its output.
+//! Runs a `tenure` command and captures its output.
 
 use serde_json::Value;
 use std::process::Command;
@@ -22,7 +22,7 @@ impl CommandOutput {
     }
 }
 
-/// Runs `run_tenure` with these arguments. `endpoints` may be empty.
+/// Runs `tenure` with these arguments. `endpoints` may be empty.
 pub(crate) fn run_tenure(endpoints: &str, arguments: &[&str]) -> CommandOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tenure"));
     let output = command.env_clear().args(["--endpoints", endpoints]).args(arguments).output().unwrap();

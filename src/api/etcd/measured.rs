@@ -44,7 +44,7 @@ fn record_final_status(call: &mut GrpcCall, headers: &HeaderMap) {
     }
 }
 
-/// A body that passes each frame to `note`. `note` is dropped with the body.
+/// A body that passes each frame to `on_frame`. `on_frame` is dropped with the body.
 struct MeasuredBody<F> {
     body: Plain,
     on_frame: F,

@@ -147,7 +147,7 @@ pub(super) fn estimate_memory_bytes(kvs: &[KeyValue]) -> usize {
 pub(super) struct ChunkedResponse {
     /// The part of the next piece that is already encoded.
     next_piece_start: Vec<u8>,
-    /// A large value to send before `begun`.
+    /// A large value to send before `next_piece_start`.
     pending_value: Option<Bytes>,
     remaining: MessageParts,
     /// The memory that the response holds until it has been sent.
@@ -280,8 +280,8 @@ fn build_trailers(status: &Status) -> Result<Frame<Bytes>, Status> {
 #[derive(Debug, Clone)]
 struct ChunkedExtension(Arc<ChunkedResponse>);
 
-/// The body of a response that is not sent as `ChunkedResponse`. A large frame counts against the byte budget until it is
-/// written. With `FailIfExhausted`, an exhausted budget ends the call with an error.
+/// The body of a response that is not sent as `ChunkedResponse`. A large frame counts against the byte budget until it
+/// is written. With `FailIfExhausted`, an exhausted budget ends the call with an error.
 struct BudgetedBody {
     body: tonic::body::Body,
     service: Service,
@@ -349,7 +349,8 @@ impl BudgetPolicy {
     }
 }
 
-/// Gives a tonic response its final body: the attached `ChunkedResponse`, or else its own body, charged as `counting` says.
+/// Gives a tonic response its final body: the attached `ChunkedResponse`, or else its own body, charged as `counting`
+/// says.
 pub(super) fn attach_final_body(
     answer: Response<tonic::body::Body>,
     counting: Option<BudgetPolicy>,

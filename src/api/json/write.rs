@@ -115,7 +115,7 @@ impl Writer {
         self.write_raw_item(json);
     }
 
-    /// Writes bytes as a string under `write_field_name` if they are UTF-8, and otherwise as base64 under `base64_name`.
+    /// Writes bytes as a string under `name` if they are UTF-8, and otherwise as base64 under `base64_name`.
     pub(crate) fn write_utf8_or_base64(&mut self, name: &str, base64_name: &str, bytes: &[u8]) {
         match std::str::from_utf8(bytes) {
             Ok(text) => self.write_string(name, text),
@@ -128,7 +128,7 @@ impl Writer {
         self.write_raw_item(&members.buffer);
     }
 
-    /// Writes a key as `write_store_key` or `key_base64`.
+    /// Writes a key as `key` or `key_base64`.
     pub(crate) fn write_store_key(&mut self, key: &[u8]) {
         self.write_utf8_or_base64("key", "key_base64", key);
     }

@@ -153,7 +153,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Reads `take_key` or `key_base64`, and refuses a key that is empty or too long.
+    /// Reads `key` or `key_base64`, and refuses a key that is empty or too long.
     pub(crate) fn take_key(&mut self) -> Result<Option<Bytes>, Problem> {
         self.take_bytes("key", "key_base64")?.map(validate_key).transpose()
     }
@@ -169,7 +169,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Reads `take_value`, `value_base64` or `value_json`.
+    /// Reads `value`, `value_base64` or `value_json`.
     pub(crate) fn take_value(&mut self) -> Result<Option<RequestValue>, Problem> {
         let json = self.take("value_json");
         match (self.take_bytes("value", "value_base64")?, json) {

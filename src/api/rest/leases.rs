@@ -47,7 +47,7 @@ fn parse_grant_request(scalars: &mut QueryOrBodyParams<'_, '_>, body: &[u8]) -> 
     Ok(LeaseGrant { id, ttl_ms: validate_and_round_ttl("ttl", ttl)?, label: LeaseLabel { name, metadata } })
 }
 
-/// Returns the body's `parse_metadata` object as its original bytes.
+/// Returns the body's `metadata` object as its original bytes.
 pub(super) fn parse_metadata(body: &[u8]) -> Result<Option<Bytes>, Problem> {
     if body.is_empty() {
         return Ok(None);

@@ -89,7 +89,7 @@ pub(crate) fn lease_choice_from_fields(
     said.into_lease_choice(new_id, unsaid)
 }
 
-/// Returns the time `remaining_ms` from now on this member's wall clock. It is only for display, and nothing depends on it.
+/// Returns the time `left_ms` from now on this member's wall clock. It is only for display, and nothing depends on it.
 pub(crate) fn format_expiry_time(state: &State, left_ms: u64) -> String {
     format_timestamp(state.clock.wall_ms().saturating_add(left_ms))
 }

@@ -1,4 +1,5 @@
-//! Connections to a bucket and to token services: time limits, trusted certificates, and errors that name host and cause.
+//! Connections to a bucket and to token services: time limits, trusted certificates, and errors that name host and
+//! cause.
 
 use crate::net::root_cause;
 use crate::net::tls::ClientTls;

@@ -108,7 +108,8 @@ impl Place {
         }
     }
 
-    /// In a directory, removes the files that a killed writer left. The library names them `NAME#1`, and never lists them.
+    /// In a directory, removes the files that a killed writer left. The library names them `NAME#1`, and never lists
+    /// them.
     pub(in crate::backup) async fn remove_unfinished_files(&self, below: &str) -> std::io::Result<()> {
         let Some(dir) = &self.backend.directory else { return Ok(()) };
         let mut entries = tokio::fs::read_dir(dir.join(below)).await?;

@@ -8,8 +8,8 @@ use std::str::FromStr;
 
 pub(super) enum Key {
     Identity(x25519::Identity),
-    /// A passphrase. If the first line is not really one, `misread` says what kind of file it is. 0.2.0 used such lines
-    /// as passphrases.
+    /// A passphrase. If the first line is not really one, `foreign_file_kind` says what kind of file it is. 0.2.0 used
+    /// such lines as passphrases.
     Passphrase {
         text: SecretString,
         foreign_file_kind: Option<&'static str>,

@@ -1,4 +1,4 @@
-//! `bench lock`, `lease` and `measure_replay` over etcd's gRPC: the same runs as over REST, against a member or an etcd.
+//! `bench lock`, `lease` and `replay` over etcd's gRPC: the same runs as over REST, against a member or an etcd.
 
 use super::cost;
 use super::door;

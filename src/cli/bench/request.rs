@@ -166,7 +166,7 @@ impl RequestEncoder {
         write!(request, "{}\r\n", self.header_lines).ok();
     }
 
-    /// Clears the body and stores the key as base64 in `encoded`.
+    /// Clears the body and stores the key as base64 in `encoded_key`.
     fn clear_body_and_encode_key(&mut self, key: u64) {
         self.body.clear();
         self.encode_key_base64(key);

@@ -1,4 +1,4 @@
-//! `run_token_command`, and the requests that it shares with `user`, `role` and `namespace`.
+//! `token`, and the requests that it shares with `user`, `role` and `namespace`.
 
 use super::listing::{fetch_and_print_list, format_cell};
 use crate::cli::args::{TokenAdd, TokenCommand};

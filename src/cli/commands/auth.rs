@@ -1,4 +1,4 @@
-//! `auth`, `run_login` and `logout`: turning authentication on and off, and storing a login.
+//! `auth`, `login` and `logout`: turning authentication on and off, and storing a login.
 
 use super::accounts::{json_request, resource_path, send_and_print};
 use super::listing::{format_cell, join_cells};

@@ -1,4 +1,4 @@
-//! `show_history`: former versions of a key, and what each changed.
+//! `history`: former versions of a key, and what each changed.
 
 use crate::cli::args::History;
 use crate::cli::exit::CliError;

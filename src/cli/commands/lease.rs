@@ -1,4 +1,4 @@
-//! `run_ttl_command` and `run_lease_command`. Other commands keep leases alive through `held`. `run` runs a command with a lease.
+//! `ttl` and `lease`. Other commands keep leases alive through `held`. `run` runs a command with a lease.
 
 mod held;
 mod run;

@@ -1,4 +1,4 @@
-//! `run_member_command` and `show_or_move_leader`: showing and changing membership and leadership.
+//! `member` and `leader`: showing and changing membership and leadership.
 
 mod replace;
 

@@ -1,4 +1,4 @@
-//! `run_namespace_command`: managing namespaces and their limits.
+//! `namespace`: managing namespaces and their limits.
 
 use super::accounts::{json_request, resource_path, send_and_report};
 use super::listing::{fetch_and_print_list, format_cell, join_cells};

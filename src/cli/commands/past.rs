@@ -1,4 +1,4 @@
-//! `show_change_log`, `show_diff`, `revert` and `undelete`.
+//! `log`, `diff`, `revert` and `undelete`.
 
 use super::history::print_diff as line_diff;
 use super::write::{Summary, ask_confirmation, can_prompt, print_response};

@@ -1,4 +1,4 @@
-//! `restore_to_data_dir` and `backup`: showing and restoring the backups that members write to `--backup-to`.
+//! `restore` and `backup`: showing and restoring the backups that members write to `--backup-to`.
 
 use super::backup::{build_restore_plan, print_restore_outcome, restore_error_to_cli, restore_running_cluster};
 use super::restore_keys::{self, RestoreCounts};

@@ -1,4 +1,4 @@
-//! `whoami` and `check_permission`: what a user may do, and who may do something.
+//! `whoami` and `can`: what a user may do, and who may do something.
 //!
 //! It must not work out any right itself: the members answer.
 
@@ -29,7 +29,7 @@ pub(in crate::cli) async fn whoami(session: &mut Session) -> Result<(), CliError
     send_and_print(session, &Request::new(Method::Get, WHOAMI), describe).await.map(drop)
 }
 
-/// Runs `check_permission`. The answer "no" also gives the exit code `DENIED`.
+/// Runs `can`. The answer "no" also gives the exit code `DENIED`.
 pub(in crate::cli) async fn check_permission(session: &mut Session, can: &Can) -> Result<(), CliError> {
     if let Some(who) = &can.who {
         if who.is_some() && can.what.is_some() {

@@ -1,4 +1,4 @@
-//! `run_role_command`: what each role allows.
+//! `role`: what each role allows.
 //!
 //! Invariant: a command that takes rights away says on standard error how to put them back.
 

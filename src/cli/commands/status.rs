@@ -1,4 +1,4 @@
-//! `show_status`, `check_health`, `show_hashes` and `compact_history`: commands about members rather than keys.
+//! `status`, `health`, `hash` and `compact`: commands about members rather than keys.
 
 use crate::cli::args::{Compact, Hash, Status};
 use crate::cli::exit::{self, CliError};

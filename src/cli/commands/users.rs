@@ -1,4 +1,4 @@
-//! `run_user_command` and `change_own_password`: accounts, their roles and their passwords.
+//! `user` and `passwd`: accounts, their roles and their passwords.
 //!
 //! Invariants: a command that takes roles away says on standard error how to put them back; no output shows a password.
 

@@ -148,7 +148,7 @@ impl GuardedCommand {
         self.channel.send(&Order::Signal(signal.as_raw()));
     }
 
-    /// Sends `forward_signal` to the whole process tree, and SIGKILL after the grace period.
+    /// Sends `signal` to the whole process tree, and SIGKILL after the grace period.
     pub(super) fn stop(&self, signal: Signal) {
         self.channel.send(&Order::Stop(signal.as_raw()));
     }

@@ -1,9 +1,9 @@
 //! A client for etcd's gRPC API, covering what is needed to copy or benchmark a store. It works with etcd and with
 //! Tenure members.
 //!
-//! Calls have a timeout, except `lock`, which waits until the lock is free, and `fetch_server_info`, which `connect` calls. For a
-//! watch or keep-alive stream that is returned to the caller, the timeout covers only the call that opens it, and not
-//! the responses on it.
+//! Calls have a timeout, except `lock`, which waits until the lock is free, and `fetch_server_info`, which `connect`
+//! calls. For a watch or keep-alive stream that is returned to the caller, the timeout covers only the call that opens
+//! it, and not the responses on it.
 //!
 //! Invariants: every write can be repeated, because it states the desired result and not a change. Every error says
 //! whether a retry may help.

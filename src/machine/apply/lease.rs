@@ -1,8 +1,8 @@
 //! Leases in the replicated state: grant, restart, checkpoint, revoke and expire.
 //!
-//! Invariants: every change to a lease goes through `start_lease`, `remove_lease` or `checkpoint_leases`, which keep the table,
-//! its hash, its size and the batch's list of changes consistent. Each start gets a new generation, so a decision about
-//! an earlier start never affects a later one. No timers run here.
+//! Invariants: every change to a lease goes through `start_lease`, `remove_lease` or `checkpoint_leases`, which keep
+//! the table, its hash, its size and the batch's list of changes consistent. Each start gets a new generation, so a
+//! decision about an earlier start never affects a later one. No timers run here.
 
 use super::LeaseChange;
 use super::work::OpenTxn;

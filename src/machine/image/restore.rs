@@ -149,7 +149,7 @@ impl ImageLoader {
         }
     }
 
-    /// Starts loading the next namespace's image. `load_block` is the block with its id.
+    /// Starts loading the next namespace's image. `block` is the block with its id.
     fn start_next_namespace(&mut self, root: Root, block: &Bytes) -> Self {
         let mut places = self.offsets.take();
         if let Some(places) = &mut places {

@@ -37,7 +37,7 @@ impl Machines {
 
     /// Applies a log entry that restores a backup, with `Machine::replace_with_backup`. No namespace may be detached.
     ///
-    /// With `extract_namespace`, that namespace gets the backup's only store, or the store of the same name. Without it, all
+    /// With `only`, that namespace gets the backup's only store, or the store of the same name. Without it, all
     /// namespaces are replaced, and those that the backup lacks are deleted. Either way, a namespace that exists keeps
     /// its id, limits and host names.
     ///

@@ -88,7 +88,7 @@ pub(super) fn rejected_outcome(rejection: Rejection) -> Outcome {
     Outcome { result: Err(rejection), replayed: false }
 }
 
-/// Whether a command can change what `Cluster` holds, apart from log time and position.
+/// Whether a command can change what `ClusterState` holds, apart from log time and position.
 pub(super) fn modifies_cluster_state(command: &Command) -> bool {
     match command {
         Command::Fenced { command, .. } => modifies_cluster_state(command),

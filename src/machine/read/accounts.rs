@@ -1,8 +1,8 @@
 //! Answers questions about accounts: what may a caller do, who has a right, what does a user hold, and what would a
 //! command change.
 //!
-//! Invariant: `UserRights` decides every answer about a right, as it does for real requests. Nothing here checks that the
-//! caller may ask: `service` must do that first.
+//! Invariant: `UserRights` decides every answer about a right, as it does for real requests. Nothing here checks that
+//! the caller may ask: `service` must do that first.
 
 use super::authority::{AccessLevel, Request, RequiredRights};
 use super::rights::UserRights;

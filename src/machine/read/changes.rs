@@ -14,8 +14,8 @@ use crate::model::{Changed, ChangesOp, ChangesPage, HistoryItem, Revision, limit
 use crate::storage::record;
 use std::collections::BTreeMap;
 
-/// The number of revisions that the first scan covers per requested change. Each later scan covers `SCAN_GROWTH_FACTOR` times
-/// more.
+/// The number of revisions that the first scan covers per requested change. Each later scan covers `SCAN_GROWTH_FACTOR`
+/// times more.
 const REVISIONS_PER_CHANGE: i64 = 4;
 const SCAN_GROWTH_FACTOR: i64 = 16;
 /// Reading one stored record costs about as much as visiting this many keys in the index.

@@ -121,7 +121,7 @@ pub(crate) fn record_to_key_value(record: &Record, keys_only: bool) -> KeyValue 
     if keys_only { KeyValue { value: Bytes::new(), ..kv } } else { kv }
 }
 
-/// Like `key_value`, but consumes the record.
+/// Like `record_to_key_value`, but consumes the record.
 fn record_into_key_value(record: Record) -> KeyValue {
     KeyValue {
         key: record.key,

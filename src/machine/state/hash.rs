@@ -34,7 +34,7 @@ impl HashSum {
     }
 }
 
-/// The kind of item that a `ItemHasher` encodes.
+/// The kind of item that an `ItemHasher` encodes.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::machine) enum ItemKind {
     Whole,

@@ -209,8 +209,8 @@ impl PublishedRoot {
         old
     }
 
-    /// Returns the lowest `trimmed` revision among the roots that can still be read. Roots with the same `trimmed`
-    /// index the same versions, apart from newer writes.
+    /// Returns the lowest `trimmed_revision` among the roots that can still be read. Roots with the same
+    /// `trimmed_revision` index the same versions, apart from newer writes.
     pub(crate) fn min_trimmed_revision(&self, values: &Arc<ValueCache>) -> Revision {
         let mut lingering = self.held_roots.lock();
         lingering.retain(|root| root.strong_count() > 0);

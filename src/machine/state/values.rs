@@ -1,7 +1,7 @@
 //! The value cache in front of the block store: memory accounting, eviction, and previous values.
 //!
-//! Current values are cached in the index itself (`Slot`), under a byte budget enforced by CLOCK eviction. Superseded
-//! versions are kept for a while if watchers have recently asked for previous values.
+//! Current values are cached in the index itself (`ValueSlot`), under a byte budget enforced by CLOCK eviction.
+//! Superseded versions are kept for a while if watchers have recently asked for previous values.
 //!
 //! Invariant: everything cached is in the block store, or will be once the current batch is appended. Losing it costs
 //! time but never changes a reply.
@@ -192,7 +192,8 @@ pub(crate) struct EvictionCursor(Bytes);
 impl EvictionCursor {
     /// Evicts values until the cache is within budget, visiting at most `SWEEP_KEYS_MAX` keys.
     pub(crate) fn evict_to_budget(&mut self, values: &ValueCache, index: &Index) {
-        // Two passes evict everything possible: the first clears the `used` flags, the second drops the values.
+        // Two passes evict everything possible: the first clears the `is_recently_used` flags, the second drops the
+        // values.
         let two_turns = usize::try_from(2 * index.entry_count()).unwrap_or(usize::MAX);
         let mut left = SWEEP_KEYS_MAX.min(two_turns);
         while left > 0 && !values.is_within_budget() {

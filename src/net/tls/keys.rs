@@ -27,8 +27,8 @@ fn build_endorsement_payload(shown: u128) -> Vec<u8> {
     [&b"tenure: speaks by"[..], &shown.to_be_bytes()].concat()
 }
 
-/// Verifies an endorsement from `sign_endorsement`, and returns the hash of the member key that signed it. `shown` is the key
-/// hash of the certificate that the peer presented.
+/// Verifies an endorsement from `sign_endorsement`, and returns the hash of the member key that signed it. `shown` is
+/// the key hash of the certificate that the peer presented.
 #[must_use]
 pub fn verify_endorsement(vouched: &str, shown: u128) -> Option<u128> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(vouched).ok()?;

@@ -143,7 +143,7 @@ impl MemberTls {
         self.config.borrow().outgoing.as_ref().and_then(|calls| calls.endorsement.clone())
     }
 
-    /// Whether `build_outgoing_tls` is still current, that is, the certificates have not been reloaded since.
+    /// Whether `calling` is still current, that is, the certificates have not been reloaded since.
     #[must_use]
     pub fn is_outgoing_tls_current(&self, calling: &OutgoingTls) -> bool {
         Arc::ptr_eq(&self.config.borrow(), &calling.source)

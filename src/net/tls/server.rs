@@ -292,7 +292,7 @@ pub struct ServerTls {
 type Chain = Vec<CertificateDer<'static>>;
 
 impl ServerTls {
-    /// With `allow_plaintext`, the port also accepts connections without TLS.
+    /// With `plaintext_too`, the port also accepts connections without TLS.
     #[must_use]
     pub fn new(served: watch::Receiver<Arc<LoadedTls>>, plaintext_too: bool) -> Self {
         Self { config: served, allow_plaintext: plaintext_too }

@@ -56,8 +56,8 @@ impl Link {
         }
     }
 
-    /// Like `confirm_read_index`, if `asker` and this member form a quorum. Otherwise returns `None`, and other members have to
-    /// be asked.
+    /// Like `confirm_read_index`, if `asker` and this member form a quorum. Otherwise returns `None`, and other members
+    /// have to be asked.
     pub(crate) async fn confirm_read_index_with_follower(&self, asker: Requester) -> Result<Option<u64>, Failure> {
         let LeaderState { term, committed, membership } = self.require_leader_state().await?;
         let agreed = BTreeSet::from([self.id, asker.id]);

@@ -28,7 +28,7 @@ impl FlushTracker {
         Self { submitted: Mutex::new(Submitted { generation: 0, next }), first_unflushed: watch::Sender::new(next) }
     }
 
-    /// Records that the entries before index `first_unflushed` were submitted to the log. Returns the generation to pass to
+    /// Records that the entries before index `next` were submitted to the log. Returns the generation to pass to
     /// `record_flushed`.
     pub(crate) fn record_submitted(&self, next: u64) -> u64 {
         let mut written = self.submitted.lock();
@@ -36,7 +36,7 @@ impl FlushTracker {
         written.generation
     }
 
-    /// Records that all entries before index `first_unflushed` are durable. Ignored if `generation` is out of date.
+    /// Records that all entries before index `next` are durable. Ignored if `generation` is out of date.
     pub(crate) fn record_flushed(&self, generation: u64, next: u64) {
         let written = self.submitted.lock();
         if written.generation == generation {
@@ -48,7 +48,7 @@ impl FlushTracker {
         }
     }
 
-    /// Records that the entries from `first_unflushed` on are about to be truncated. Returns the new generation.
+    /// Records that the entries from `next` on are about to be truncated. Returns the new generation.
     pub(crate) fn record_truncation(&self, next: u64) -> u64 {
         let mut written = self.submitted.lock();
         written.generation += 1;

@@ -86,7 +86,7 @@ impl LogStore {
         self.state.lock().last.as_ref().map(to_position)
     }
 
-    /// Returns the index of the last entry that was in the log at startup, if it is from `vote_term`. The leader of that
+    /// Returns the index of the last entry that was in the log at startup, if it is from `term`. The leader of that
     /// term may have acknowledged writes up to there before the restart.
     pub(crate) fn startup_last_index_in_term(&self, term: u64) -> Option<u64> {
         self.last_at_startup.filter(|last| last.leader_id.term == term).map(|last| last.index)

@@ -33,7 +33,7 @@ impl LogClock {
     }
 
     /// Returns the log time in ms for an entry of `term`, given the clock readings `monotonic` and `wall_ms`. It is
-    /// never below `applied_log_time_ms`, the time of the newest applied entry.
+    /// never below `applied_ms`, the time of the newest applied entry.
     pub(crate) fn next_timestamp(&mut self, term: u64, applied_ms: u64, monotonic: Duration, wall_ms: u64) -> u64 {
         let wall_us = i128::from(wall_ms) * 1_000;
         let applied_us = i128::from(applied_ms) * 1_000;

@@ -19,7 +19,7 @@ pub(crate) enum Call {
     TransferLeader(TransferLeaderRequest<Types>),
     /// An append without entries.
     Heartbeat(AppendEntriesRequest<Types>),
-    /// Forwards proposals to the leader. Response: `Vec<Answer>`.
+    /// Forwards proposals to the leader. Response: `Vec<ProposalResult>`.
     Propose(Vec<Forwarded>),
     /// Asks the leader for the index to apply before a read. Response: `Result<u64, Failure>`.
     ReadIndex {

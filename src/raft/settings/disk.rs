@@ -21,7 +21,7 @@ struct Inner {
 }
 
 impl DiskStall {
-    /// A write that is outstanding for `threshold` counts as a stall. One that is outstanding for `abort_after` ends the
+    /// A write that is outstanding for `after` counts as a stall. One that is outstanding for `abort_after` ends the
     /// process.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, after: Duration, abort_after: Option<Duration>) -> Self {

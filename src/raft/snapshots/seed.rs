@@ -73,7 +73,8 @@ pub(crate) fn seed_cluster_with_policy(
 /// Writes a restored cluster's voters as log entry 1, before its founder first starts Raft. Does nothing if the log
 /// already has entries, so it can be repeated after a crash.
 ///
-/// No joint configuration is needed: the single voter that `seed_cluster` wrote has never run, so it has committed nothing.
+/// No joint configuration is needed: the single voter that `seed_cluster` wrote has never run, so it has committed
+/// nothing.
 pub(crate) fn write_initial_voters(
     wal: &Wal,
     founder: MemberId,

@@ -5,7 +5,7 @@
 //! bounded buffer; those that do not fit are counted, and the count is logged in its own line. In strict mode, no
 //! change is made while lines cannot be written.
 //!
-//! Live statistics (`looks`) are collected from the same requests at the same point, with or without a log.
+//! Live statistics (`observations`) are collected from the same requests at the same point, with or without a log.
 
 mod accounts;
 mod frequent_items;

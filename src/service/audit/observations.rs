@@ -66,7 +66,7 @@ pub(super) struct FinishedRequest<'a> {
     pub(super) namespace: Option<&'a str>,
     pub(super) writes: bool,
     pub(super) targets: &'a [AuditTarget],
-    /// Keys that were read and are not listed in `on`.
+    /// Keys that were read and are not listed in `targets`.
     pub(super) reads: &'a [AuditTarget],
 }
 

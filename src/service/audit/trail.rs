@@ -51,7 +51,7 @@ impl AuthMethod {
 /// What the API layer knows about a request.
 #[derive(Debug, Default)]
 pub struct Request<'a> {
-    /// `rest`, `grpc` or `gateway`; `add_member_target` or `host` for actions that did not come through an API.
+    /// `rest`, `grpc` or `gateway`; `member` or `host` for actions that did not come through an API.
     pub api: &'static str,
     pub operation: &'static str,
     pub address: Option<IpAddr>,

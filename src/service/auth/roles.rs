@@ -61,7 +61,9 @@ impl Roles<'_> {
             .await
     }
 
-    /// Lists a role's permissions for its holders and for root. `None` for the role root, which has all.
+    /// Lists a role's permissions for its holders and for root. For `root`, which has all permissions, it returns
+    /// `None` only if a role named `root` was added, and otherwise fails with `RoleNotFound` (see
+    /// `View::role_permissions`).
     pub async fn list_permissions(
         self,
         context: &Context,

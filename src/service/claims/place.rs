@@ -1,8 +1,8 @@
 //! A claim's place in its queue: waiting for its turn, and leaving when the caller stops waiting.
 //!
-//! Invariants: dropping a `QueuedClaim` without calling `keep_after_drop` leaves the queue; a wait reads the state only after
-//! registering for the change that it waits for, so no change is missed; a lease that was created for a waiting call is
-//! kept alive by the member that serves the call.
+//! Invariants: dropping a `QueuedClaim` without calling `keep_after_drop` leaves the queue; a wait reads the state only
+//! after registering for the change that it waits for, so no change is missed; a lease that was created for a waiting
+//! call is kept alive by the member that serves the call.
 
 use super::queue::{ClaimStatus, QueueHead, claim_gone_error};
 use super::{Claim, txns};

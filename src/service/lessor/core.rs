@@ -96,7 +96,7 @@ impl Deadlines {
         self.entries.len()
     }
 
-    /// Starts or restarts a lease with `remaining_ms` from `now`. `checkpointed` means that the log records less than its
+    /// Starts or restarts a lease with `left_ms` from `now`. `checkpointed` means that the log records less than its
     /// full TTL.
     pub(crate) fn start_lease(&mut self, id: LeaseId, left_ms: u64, checkpointed: bool, now: Duration) {
         let mut entry = Entry::from_deadline(ceil_ms(now).saturating_add(left_ms));
@@ -167,7 +167,8 @@ impl Deadlines {
         }
     }
 
-    /// Takes up to `limit` due leases, roughly the most overdue first. They count as being expired until `finish_expiry`.
+    /// Takes up to `limit` due leases, roughly the most overdue first. They count as being expired until
+    /// `finish_expiry`.
     pub(crate) fn take_due(&mut self, now: Duration, limit: usize) -> Vec<DueLease> {
         let now_ms = floor_ms(now);
         let mut due = Vec::new();

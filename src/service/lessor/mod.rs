@@ -2,9 +2,9 @@
 //!
 //! The state machine knows which leases exist. Their remaining time is known only here, by the leader's monotonic
 //! clock. Invariants: a new leader gives every lease its whole TTL, or the remainder in its checkpoint, never what a
-//! former leader counted; lease changes arrive through `note` in log order, before any client is answered; a renewal is
-//! stored only here, so the caller must confirm leadership first (`Leases::keep_alive`). On a follower the lessor
-//! sleeps and holds nothing.
+//! former leader counted; lease changes arrive through `apply_changes` in log order, before any client is answered; a
+//! renewal is stored only here, so the caller must confirm leadership first (`Leases::keep_alive`). On a follower the
+//! lessor sleeps and holds nothing.
 
 mod core;
 mod driver;
@@ -52,7 +52,7 @@ type DeadlinesByNamespace = BTreeMap<NamespaceId, Deadlines>;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum LessorReply<T> {
     Known(T),
-    /// A term has just begun. Retry when `subscribe_to_changes` changes.
+    /// A term has just begun. Retry when `settled` changes.
     Loading,
     /// This member does not lead.
     NotLeader,

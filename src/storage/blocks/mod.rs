@@ -213,7 +213,7 @@ impl BlockStore {
         }
     }
 
-    /// Prevents trims from removing records up to revision `revision` until the pin is dropped.
+    /// Prevents trims from removing records up to revision `main` until the pin is dropped.
     #[must_use]
     pub fn pin(&self, main: Revision) -> Pin {
         if let Some(history) = self.shared.state.lock().history_mut(self.number) {

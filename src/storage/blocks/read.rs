@@ -308,7 +308,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Counts a record against the limits and classifies it. The caller must keep it if the result is `Wanted`.
+    /// Counts a record against the limits and classifies it. The caller must keep it if the result is `Keep`.
     fn classify_record(&mut self, record: &Record) -> WalkStep {
         if self.has_reached_limit() && self.last_revision.is_some_and(|last| last != record.main) {
             self.is_full = true;
@@ -371,15 +371,15 @@ impl BlockStore {
     /// Returns the first stored revision at or after `from`, and its write time, which is 0 if it was not recorded.
     ///
     /// # Errors
-    /// Same as `get_record`.
+    /// Same as `get`.
     pub fn first_write_time_from(&self, from: Revision) -> Result<Option<(Revision, u64)>, Fault> {
         self.shared.first_write_time_from(self.number, from).inspect_err(|fault| self.shared.mark_failed(fault))
     }
 
-    /// Returns the first block that ends at or after `from`, if any. To continue, pass `after(block.last)`.
+    /// Returns the first block that ends at or after `from`, if any. To continue, pass `next_place(block.last)`.
     ///
     /// # Errors
-    /// Same as `get_record`.
+    /// Same as `get`.
     pub fn first_block_from(&self, from: Place) -> Result<Option<WalkedBlock>, Fault> {
         self.shared.first_block_from(self.number, from).inspect_err(|fault| self.shared.mark_failed(fault))
     }
@@ -388,7 +388,7 @@ impl BlockStore {
     /// one revision and never splits one. An empty result means that there are no more records.
     ///
     /// # Errors
-    /// Same as `get_record`.
+    /// Same as `get`.
     pub fn walk(&self, from: Revision, max_records: usize) -> Result<Vec<Record>, Fault> {
         self.walk_filtered(from, max_records, &|_| true).map(|walked| walked.records)
     }
@@ -397,7 +397,7 @@ impl BlockStore {
     /// can be empty before the end of history. Continue after `upto`.
     ///
     /// # Errors
-    /// Same as `get_record`.
+    /// Same as `get`.
     pub fn walk_filtered(
         &self,
         from: Revision,

@@ -21,10 +21,11 @@ pub(super) struct BlockInfo {
     pub(super) bytes: u64,
     /// The live bytes when the block was written or last examined.
     pub(super) live_bytes: u64,
-    /// The number of records that have died since then. Their sizes are unknown, but at most `largest`.
+    /// The number of records that have died since then. Their sizes are unknown, but at most `largest_record_bytes`.
     pub(super) newly_dead_records: u32,
     pub(super) largest_record_bytes: u64,
-    /// The sum of the `hash_place` hashes of the live records. It is 0 once exactly those records have been reported dead.
+    /// The sum of the `hash_place` hashes of the live records. It is 0 once exactly those records have been reported
+    /// dead.
     live_hash_sum: u64,
     /// The number of the engine that holds the block. `None` while the block is pending.
     pub(super) engine_number: Option<u64>,
@@ -257,7 +258,8 @@ impl State {
         Ok(HistoryHandle { number, history, engines })
     }
 
-    /// Like `open_history`, but works even if the engines have failed or are closed. Returns `None` once the store is dropped.
+    /// Like `open_history`, but works even if the engines have failed or are closed. Returns `None` once the store is
+    /// dropped.
     pub(super) fn history_mut(&mut self, number: u64) -> Option<&mut History> {
         self.histories.get_mut(&number)
     }

@@ -110,7 +110,7 @@ proptest! {
     fn approximate_sizes_are_near_the_encoded_size(records in arbitrary_sorted_records()) {
         let weight: usize = records.iter().map(|record| record.approximate_size()).sum();
         let size = encode_block(&records).unwrap().len() - HEADER_BYTES - TRAILER_BYTES;
-        // `weight` assumes numbers of typical size, but here they can have any size.
+        // `approximate_size` assumes numbers of typical size, but here they can have any size.
         let odd = 72 * records.len();
         prop_assert!(weight + odd >= size && size + odd >= weight, "{} {}", weight, size);
     }

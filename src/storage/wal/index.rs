@@ -32,7 +32,7 @@ pub(super) struct LogIndex {
     /// During recovery, the number of live entries whose segments are gone. They are the oldest entries.
     missing_entries: u64,
     locations: VecDeque<EntryLocation>,
-    /// The payloads of the newest entries. Never longer than `slots`.
+    /// The payloads of the newest entries. Never longer than `locations`.
     cache: VecDeque<Bytes>,
     cache_bytes: usize,
 }

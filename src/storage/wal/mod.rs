@@ -78,7 +78,8 @@ impl Observer for NoopObserver {}
 pub enum Threading {
     /// On its own thread.
     Own,
-    /// Only inside `Wal::run_writer_inline`. This is for simulation, where the grouping of writes must not depend on timing.
+    /// Only inside `Wal::run_writer_inline`. This is for simulation, where the grouping of writes must not depend on
+    /// timing.
     Pumped,
 }
 

@@ -301,7 +301,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Returns the index in `dropped` of a segment that has no readers left.
+    /// Returns the index in `dropped_segments` of a segment that has no readers left.
     fn find_freeable_segment(&self) -> Option<usize> {
         self.dropped_segments.iter().position(|(_, file)| Arc::strong_count(file) == 1)
     }

@@ -165,8 +165,8 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "rateGet" => ("/v1/ratelimits/m/key?limit=10&per=1s", ""),
         "rateTake" => ("/v1/ratelimits/m/key?limit=10&per=1s", ""),
         "rateReset" => ("/v1/ratelimits/m/key", ""),
-        // These claims do not exist, so the request ends at the lookup. `read_only_user_cannot_release_another_users_claim` covers
-        // existing claims.
+        // These claims do not exist, so the request ends at the lookup.
+        // `read_only_user_cannot_release_another_users_claim` covers existing claims.
         "lockList" => ("/v1/locks", ""),
         "lockGet" => ("/v1/locks/m", ""),
         "lockAcquire" => ("/v1/locks/m?ttl=1s", ""),
@@ -269,7 +269,8 @@ async fn every_rest_route_enforces_the_rights_table() {
             }
             let status = door.send_for_status(&principal.credentials, route.method, target, body).await;
             if (route.operation_id, status) == ("leaseHold", 200) {
-                // The connection has closed, which revokes the lease. Wait for that before `put_fixture_keys_and_lease` recreates it.
+                // The connection has closed, which revokes the lease. Wait for that before `put_fixture_keys_and_lease`
+                // recreates it.
                 eventually("the held lease has gone", Duration::from_secs(20), async || {
                     door.send_for_status(&principal.credentials, "GET", "/v1/leases/0000000000000077", "").await == 404
                 })

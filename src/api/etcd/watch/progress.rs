@@ -184,7 +184,7 @@ impl WatchRegistry {
             entry.progress = ProgressState::NotRequested;
         }
         if again {
-            // This is a placeholder. `again` starts the real round once this round's response is queued.
+            // This is a placeholder. `start_queued_round` starts the real round once this round's response is queued.
             inner.round = Some(ProgressRound { start_revision: Revision::MAX, awaited: 0, is_next_queued: true });
         }
         Some(least.unwrap_or(from))

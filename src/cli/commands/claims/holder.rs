@@ -53,7 +53,8 @@ pub(super) fn request_for_name(method: Method, kind: ClaimKind, name: &str, rest
     Request::for_named_resource(method, &format!("/v1/{}", kind.plural()), name, rest)
 }
 
-/// The kind of claim and its query parameters besides name and TTL. With `again`, a lost claim is acquired again.
+/// The kind of claim and its query parameters besides name and TTL. With `should_reacquire`, a lost claim is acquired
+/// again.
 #[derive(Debug)]
 pub(super) struct ClaimOptions {
     pub(super) kind: ClaimKind,

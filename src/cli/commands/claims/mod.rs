@@ -1,4 +1,4 @@
-//! `run_lock`, `run_semaphore` and `run_election`: showing and releasing claims, and holding one (`holder`) with or without a command.
+//! `lock`, `sem` and `elect`: showing and releasing claims, and holding one (`holder`) with or without a command.
 
 mod holder;
 

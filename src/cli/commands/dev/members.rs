@@ -32,7 +32,7 @@ pub(super) struct Members {
 struct Member {
     child: Option<Child>,
     client_address: SocketAddr,
-    /// The proxy address that peers connect to. `peer` is where the member really listens.
+    /// The proxy address that peers connect to. `peer_address` is where the member really listens.
     proxy_address: SocketAddr,
     peer_address: SocketAddr,
 }

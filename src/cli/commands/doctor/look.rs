@@ -36,10 +36,10 @@ pub(super) struct ClusterFacts {
 #[derive(Debug, Clone, Default)]
 pub(super) struct MemberFacts {
     pub(super) info: Known,
-    /// The member's lag after the pause. `known` has the lag before it.
+    /// The member's lag after the pause. `info` has the lag before it.
     pub(super) lag_after_pause: Option<u64>,
     pub(super) report: Option<MemberReport>,
-    /// The reason why `own` is missing.
+    /// The reason why `report` is missing.
     pub(super) failure_reason: String,
     /// The id of another cluster that answers at this member's client URL.
     pub(super) other_cluster: Option<String>,

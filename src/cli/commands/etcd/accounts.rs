@@ -21,7 +21,7 @@ const ROOT: &str = "root";
 
 #[derive(Debug, Default)]
 pub(super) struct AccountCopier {
-    /// The users that this import created in the target. `roles` is the same for roles.
+    /// The users that this import created in the target. `created_roles` is the same for roles.
     created_users: BTreeSet<String>,
     created_roles: BTreeSet<String>,
     /// Whether users and roles are skipped (`--without-users`).

@@ -50,7 +50,8 @@ impl Cluster {
         Ok(Self { etcd, about, address_hint })
     }
 
-    /// Retries a call for a minute, on each endpoint in turn. The outer error means that the cluster stayed unavailable.
+    /// Retries a call for a minute, on each endpoint in turn. The outer error means that the cluster stayed
+    /// unavailable.
     pub(super) async fn call_with_retry<T>(
         &mut self,
         call: impl AsyncFn(&Etcd) -> Result<T, EtcdError>,

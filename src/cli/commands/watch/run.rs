@@ -1,7 +1,7 @@
 //! Runs a command on changes, in the mode that `--mode` selects.
 //!
 //! Invariant: the checkpoint moves past a change only after the command has had its chance to handle it. In the modes
-//! `run_for_each_event` and `latest` that is when it has exited, in the others when it has been started or signalled.
+//! `each` and `latest` that is when it has exited, in the others when it has been started or signalled.
 
 use super::checkpoint::Checkpoint;
 use super::child::Running;
@@ -82,7 +82,8 @@ struct CoalescingRunner<'a> {
     pending_event: Option<WatchEvent>,
     /// The debounce timer. It fires when there has been no change for long enough.
     debounce_timer: Option<Pin<Box<Sleep>>>,
-    /// The watch's current position. `covered` is its position when the command was last started or signalled.
+    /// The watch's current position. `delivered_position` is its position when the command was last started or
+    /// signalled.
     position: Option<i64>,
     delivered_position: Option<i64>,
 }

@@ -12,7 +12,7 @@ pub(super) fn merge_permission_ranges<'a>(permissions: impl Iterator<Item = &'a 
     key::union(&ranges)
 }
 
-/// Checks whether the lists together cover `arbitrary_range`. Each list must come from `merge_permission_ranges`.
+/// Checks whether the lists together cover `range`. Each list must come from `merge_permission_ranges`.
 pub(super) fn is_covered<'a, I>(range: &KeyRange, lists: impl Fn() -> I) -> bool
 where
     I: Iterator<Item = &'a [KeyRange]>,
@@ -92,7 +92,8 @@ mod tests {
         ]
     }
 
-    /// Returns every key that could distinguish two ranges with bounds from `sample_keys`: those keys and their successors.
+    /// Returns every key that could distinguish two ranges with bounds from `sample_keys`: those keys and their
+    /// successors.
     fn probe_keys() -> Vec<Vec<u8>> {
         let after = |key: &Vec<u8>| [&key[..], b"\0"].concat();
         let mut probes: Vec<Vec<u8>> = sample_keys().iter().flat_map(|key| [key.clone(), after(key)]).collect();

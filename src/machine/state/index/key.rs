@@ -1,8 +1,8 @@
 //! One key in the index: its newest version (`Head`) and the locations of its older versions.
 //!
-//! Invariants: a key is immutable once it is in the tree, except for its `ValueSlot`, which never affects a reply. Older
-//! versions have strictly increasing revisions, all below the head's. A key has at most one version per revision. This
-//! module must not know what values mean.
+//! Invariants: a key is immutable once it is in the tree, except for its `ValueSlot`, which never affects a reply.
+//! Older versions have strictly increasing revisions, all below the head's. A key has at most one version per revision.
+//! This module must not know what values mean.
 
 use super::ValueSlot;
 use crate::model::{LeaseId, Revision};

@@ -85,7 +85,7 @@ impl ValueSlot {
     }
 
     /// Returns an uncounted copy of this slot for the record that replaces this one. This slot stays counted until
-    /// `count(false)`, so the total may briefly be too high.
+    /// `set_counted(false)`, so the total may briefly be too high.
     pub(super) fn copy_uncounted(&self) -> Self {
         let content = self.0.lock();
         Self(Mutex::new(Content {

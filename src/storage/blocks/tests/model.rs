@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 enum Step {
     /// Appends one batch. Each revision is given as the value sizes of its records.
     Append(Vec<Vec<usize>>),
-    /// Every n-th record in the oldest `percent` of history dies. If `told`, this is reported with `note_dead`.
+    /// Every n-th record in the oldest `percent` of history dies. If `is_reported`, this is reported with `note_dead`.
     /// Otherwise trims have to find out.
     KillRecords {
         every: usize,
