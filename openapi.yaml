@@ -48,6 +48,8 @@ info:
     `applied` says whether the request changed the store: `no` is certain; `unknown` (with 504
     `outcome-unknown` and 500 `internal`) means it may have, and that it may be repeated safely only
     with the `Idempotency-Key` it was sent with. `retryable` says whether the same request can succeed later.
+    All errors have the schema `Problem`. Each response's description names its codes and the members that are always
+    there, and its `x-tenure-refinements` say the same as JSON Schema.
 
     A query parameter or JSON field that is not known is answered 400 with the nearest known name,
     never ignored.
@@ -60,6 +62,9 @@ info:
     ## Parameters
     A flag without a value is true. Durations are `500ms`, `30s`, `5m`, `24h`, or a number of seconds.
     Times in answers are RFC 3339 in UTC.
+
+    Giving a parameter its default is the same as leaving it out. So is `null` for an optional body or field, except
+    where `null` has a meaning of its own, as in `value_json`.
 
     Wherever a revision is asked for, a time does as well, whatever type the parameter has: `2026-12-17T09:00Z`, or
     `2h`, which is so long ago. Answers name the revision that it was.
@@ -110,12 +115,17 @@ tags:
   - name: operations
     description: Health, metrics and this document.
 
+# Client generators restrict how this document is written. `scripts/generators.sh` runs three of them.
+# - The media type that a generated client should use comes first.
+# - A property that must be absent is `{ not: {} }`, not `false`. A constant boolean is an `enum`, not a `const`.
+# - An object's choice between its own properties is a `oneOf` inside `allOf`. Otherwise the object loses its type.
+# - Schemas, responses and parameters never share a name.
 paths:
   /v1/kv/{key}:
     parameters:
       - $ref: '#/components/parameters/Key'
       - $ref: '#/components/parameters/KeyEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -137,10 +147,10 @@ paths:
         curl -X PUT -H 'Idempotency-Key: 8f14e45f' 'localhost:2379/v1/kv/jobs/2?cas=0' -d mine   # → 201
         curl -X PUT 'localhost:2379/v1/kv/sessions/ann?ttl=30s' -d here   # → 201 {…"lease":…"expires_at":…}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/Ttl'
-        - $ref: '#/components/parameters/Lease'
+        - $ref: '#/components/parameters/LeaseParameter'
         - $ref: '#/components/parameters/KeepTtl'
         - $ref: '#/components/parameters/Cas'
         - $ref: '#/components/parameters/Prev'
@@ -148,19 +158,18 @@ paths:
         - $ref: '#/components/parameters/IfNoneMatchWrite'
         - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:
-        description: The value, at most 1572864 bytes, stored as it is. It may be empty.
+        description: |
+          The value, at most 1572864 bytes, stored as it is with its content type, which may be any. It may be empty.
         required: false
         content:
+          application/octet-stream:
+            schema: { type: string, format: binary }
           text/plain:
             schema: { type: string }
             examples:
               host: { value: db1.internal }
-          application/json:
-            schema: {}
-            examples:
-              options: { value: { pool: 5 } }
-          application/octet-stream:
-            schema: { type: string, format: binary }
+          # Any JSON. With a schema here, even an empty one, every put of the Python client fails.
+          application/json: {}
       responses:
         '200':
           description: The key existed and has the new value.
@@ -240,7 +249,7 @@ paths:
         curl 'localhost:2379/v1/kv/app/db/host?consistency=stale&max_staleness=5s'   # → 200 db2.internal
         curl 'localhost:2379/v1/kv/YXBwL2RiL2hvc3Q?key_encoding=base64url'   # → 200 db2.internal
       parameters:
-        - $ref: '#/components/parameters/Revision'
+        - $ref: '#/components/parameters/RevisionParameter'
         - $ref: '#/components/parameters/At'
         - name: format
           in: query
@@ -287,6 +296,8 @@ paths:
             X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
             Content-Security-Policy: { $ref: '#/components/headers/Content-Security-Policy' }
           content:
+            application/octet-stream:
+              schema: { type: string, format: binary }
             application/json:
               schema:
                 description: An entry with `format=json`; without, any value that was stored as JSON.
@@ -322,7 +333,7 @@ paths:
         curl -I localhost:2379/v1/kv/app/db/host   # → 200 HTTP/1.1 200 OK…
         curl -I localhost:2379/v1/kv/app/none   # → 404
       parameters:
-        - $ref: '#/components/parameters/Revision'
+        - $ref: '#/components/parameters/RevisionParameter'
         - $ref: '#/components/parameters/At'
         - name: format
           in: query
@@ -358,13 +369,15 @@ paths:
             X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
             Content-Security-Policy: { $ref: '#/components/headers/Content-Security-Policy' }
           content:
+            application/octet-stream:
+              schema: { type: string, format: binary }
             '*/*':
               schema: {}
         '304': { $ref: '#/components/responses/NotModified' }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
-        '404': { $ref: '#/components/responses/KeyNotFound' }
+        '404': { $ref: '#/components/responses/KeyNotFoundHead' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '410': { $ref: '#/components/responses/Compacted' }
         '412': { $ref: '#/components/responses/PreconditionFailed' }
@@ -386,10 +399,10 @@ paths:
         curl localhost:2379/v1/kv/app/db/opts   # → 200 {"pool":5,"tls":true}
         curl -X PATCH -H 'Content-Type: application/merge-patch+json' localhost:2379/v1/kv/app/db/host -d '{}'   # → 409 {…"code":"not-json"…}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/Ttl'
-        - $ref: '#/components/parameters/Lease'
+        - $ref: '#/components/parameters/LeaseParameter'
         - $ref: '#/components/parameters/KeepTtl'
         - $ref: '#/components/parameters/Cas'
         - $ref: '#/components/parameters/Prev'
@@ -456,7 +469,7 @@ paths:
         curl -X DELETE localhost:2379/v1/kv/jobs/2   # → 200 {"deleted":0,"revision":…}
         curl -X DELETE 'localhost:2379/v1/kv/jobs/1?prev'   # → 200 {"deleted":1,"revision":…,"previous":[{"key":"jobs/1","value":"mine",…}]}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/Cas'
         - $ref: '#/components/parameters/Prev'
@@ -515,7 +528,7 @@ paths:
         in: query
         description: The first key after the range. Needs `start`.
         schema: { type: string, minLength: 1, maxLength: 4096 }
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -566,7 +579,7 @@ paths:
           description: Group the keys by their part up to and including the first delimiter after the prefix.
           schema: { type: string, minLength: 1, maxLength: 256 }
           example: /
-        - $ref: '#/components/parameters/Revision'
+        - $ref: '#/components/parameters/RevisionParameter'
         - $ref: '#/components/parameters/At'
         - name: modified_after
           in: query
@@ -687,7 +700,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/Key'
       - $ref: '#/components/parameters/KeyEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -744,7 +757,7 @@ paths:
       x-curl: |
         curl -X PUT 'localhost:2379/v1/ttl/presence/ann?ttl=90s'   # → 200 {"key":"presence/ann","ttl_ms":90000,"remaining_ms":90000,…}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - name: ttl
           in: query
@@ -805,7 +818,7 @@ paths:
       x-curl: |
         curl -X DELETE localhost:2379/v1/ttl/presence/ann   # → 200 {"key":"presence/ann","ttl_ms":null}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/IdempotencyKey'
       responses:
@@ -841,7 +854,7 @@ paths:
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/leases:
     parameters:
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -864,7 +877,7 @@ paths:
         curl -X POST 'localhost:2379/v1/leases?ttl=60s&id=a1'   # → 409 {…"code":"lease-exists"…}
         curl -X POST 'localhost:2379/v1/leases?ttl=10ms'   # → 400 {…"code":"bad-ttl"…}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - name: ttl
           in: query
@@ -889,7 +902,7 @@ paths:
             examples:
               worker: { value: { ttl: 15s, name: worker-1, metadata: { zone: b } } }
       responses:
-        '200': { $ref: '#/components/responses/DryRun' }
+        '200': { $ref: '#/components/responses/DryRunOnly' }
         '201':
           description: The lease is granted.
           headers:
@@ -979,8 +992,8 @@ paths:
         '504': { $ref: '#/components/responses/ReadTimeout' }
   /v1/leases/{id}:
     parameters:
-      - $ref: '#/components/parameters/LeaseId'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/LeaseIdParameter'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1037,7 +1050,7 @@ paths:
         curl -X DELETE localhost:2379/v1/leases/a2   # → 200 {"deleted":0,"revision":…}
         curl -X DELETE localhost:2379/v1/leases/a2   # → 404 {…"code":"lease-not-found"…}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/IdempotencyKey'
       responses:
@@ -1072,8 +1085,8 @@ paths:
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/leases/{id}/keepalive:
     parameters:
-      - $ref: '#/components/parameters/LeaseId'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/LeaseIdParameter'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1113,8 +1126,8 @@ paths:
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/leases/{id}/hold:
     parameters:
-      - $ref: '#/components/parameters/LeaseId'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/LeaseIdParameter'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1184,7 +1197,7 @@ paths:
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/locks:
     parameters:
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1244,7 +1257,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1427,7 +1440,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1505,7 +1518,7 @@ paths:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/ClaimLease'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1597,7 +1610,7 @@ paths:
 
   /v1/semaphores:
     parameters:
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1657,7 +1670,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1840,7 +1853,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -1926,7 +1939,7 @@ paths:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/ClaimLease'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -2017,7 +2030,7 @@ paths:
 
   /v1/elections:
     parameters:
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -2077,7 +2090,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -2226,7 +2239,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -2306,7 +2319,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -2372,7 +2385,7 @@ paths:
       - $ref: '#/components/parameters/ClaimName'
       - $ref: '#/components/parameters/NameEncoding'
       - $ref: '#/components/parameters/ClaimLease'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -2439,6 +2452,8 @@ paths:
             schema: { type: string, maxLength: 4096 }
             examples:
               b: { value: b }
+          application/octet-stream:
+            schema: { type: string, format: binary, maxLength: 4096 }
       responses:
         '200':
           description: The claim with its new value.
@@ -2528,7 +2543,7 @@ paths:
         printf '%s\n' '{"key":"imported/a","value":"1"}' '{"key":"imported/b","value":"2"}' | curl -X POST -H 'Content-Type: application/x-ndjson' --data-binary @- localhost:2379/v1/import   # → 200 {"imported":2,"skipped":0,"revision":…}
         printf '%s\n' '{"key":"imported/a","value":"3"}' | curl -X POST -H 'Content-Type: application/x-ndjson' --data-binary @- 'localhost:2379/v1/import?on_conflict=fail'   # → 409 {…"code":"key-exists"…"line":1…}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - name: on_conflict
           in: query
@@ -2540,12 +2555,12 @@ paths:
           description: Put before every key.
           schema: { type: string, maxLength: 4096 }
           example: restored/
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
       requestBody:
-        description: One entry a line.
+        description: One entry a line. As `application/octet-stream`, the body is the same lines.
         required: true
         content:
           application/x-ndjson:
@@ -2555,6 +2570,8 @@ paths:
                 value: |
                   {"key":"imported/a","value":"1"}
                   {"key":"imported/b","value":"2"}
+          application/octet-stream:
+            schema: { type: string, format: binary }
       responses:
         '200':
           description: Every line has been imported or skipped.
@@ -2619,7 +2636,7 @@ paths:
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -2708,7 +2725,7 @@ paths:
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -2801,7 +2818,7 @@ paths:
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -2900,7 +2917,7 @@ paths:
           description: Tell what would change, and change nothing.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/IdempotencyKey'
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -3069,7 +3086,7 @@ paths:
           description: End the stream cleanly after this long, for proxies that would cut it. No limit by default.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 100ms
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
       responses:
@@ -3087,6 +3104,15 @@ paths:
             X-Accel-Buffering: { $ref: '#/components/headers/X-Accel-Buffering' }
             Cache-Control: { $ref: '#/components/headers/Cache-Control' }
           content:
+            application/json:
+              schema: { $ref: '#/components/schemas/WatchPoll' }
+              examples:
+                one:
+                  value:
+                    revision: 43
+                    events:
+                      - { type: delete, revision: 43, key: presence/ann, reason: expired }
+                    more: false
             application/x-ndjson:
               schema: { $ref: '#/components/schemas/WatchEvent' }
             text/event-stream:
@@ -3114,15 +3140,6 @@ paths:
                     compacted_revision: 88
                     revision: 90
                     request_id: 01KAJ5J0Q1T3H7V9XKZC2M4N6P
-            application/json:
-              schema: { $ref: '#/components/schemas/WatchPoll' }
-              examples:
-                one:
-                  value:
-                    revision: 43
-                    events:
-                      - { type: delete, revision: 43, key: presence/ann, reason: expired }
-                    more: false
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -3141,7 +3158,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/Key'
       - $ref: '#/components/parameters/KeyEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -3202,7 +3219,7 @@ paths:
         curl -X POST 'localhost:2379/v1/counters/stock/42?add=-1&min=0&on_limit=clamp'   # → 200 {…"clamped":true…}
         curl -X POST localhost:2379/v1/counters/app/db/host   # → 409 {…"code":"not-a-counter"…}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - name: add
           in: query
@@ -3282,7 +3299,7 @@ paths:
     parameters:
       - $ref: '#/components/parameters/Key'
       - $ref: '#/components/parameters/KeyEncoding'
-      - $ref: '#/components/parameters/Namespace'
+      - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
       - $ref: '#/components/parameters/Pretty'
       - $ref: '#/components/parameters/RequestId'
@@ -3355,7 +3372,7 @@ paths:
         curl -X POST 'localhost:2379/v1/ratelimits/mail?limit=2&per=1h&strict'   # → 429 {…"code":"rate-limited"…}
         curl -X POST 'localhost:2379/v1/ratelimits/mail?limit=2&per=1h&cost=3'   # → 400 {…"code":"cost-over-burst"…}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - name: limit
           in: query
           description: How many permits come back in the time of `per`.
@@ -3432,7 +3449,7 @@ paths:
       x-curl: |
         curl -X DELETE localhost:2379/v1/ratelimits/mail   # → 200 {"deleted":1,…
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
       responses:
@@ -3487,14 +3504,14 @@ paths:
         curl --json '{"if":[{"key":"a","value":"0"}],"then":[{"delete":{"key":"a"}}]}' 'localhost:2379/v1/txn?strict'   # → 412 {…"code":"txn-not-succeeded"…}
         curl --json '{"then":[{"add":{"key":"hits","by":1,"max":1}}]}' localhost:2379/v1/txn   # → 409 {…"code":"out-of-range"…}
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - name: strict
           in: query
           description: Answer 412 when the compares do not hold.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/IdempotencyKey'
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -3585,7 +3602,7 @@ paths:
           in: query
           description: Keep what is younger than this.
           schema: { $ref: '#/components/schemas/Duration' }
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4138,7 +4155,7 @@ paths:
       x-curl: |
         curl localhost:2379/v1/auth   # → 200 {"enabled":false}
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4177,8 +4194,8 @@ paths:
       x-curl: |
         curl -X PUT --json '{"enabled":true}' localhost:2379/v1/auth   # → 409 {…"code":"root-needed"…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4231,7 +4248,7 @@ paths:
       x-curl: |
         curl localhost:2379/v1/auth/login   # → 200 {"password":false,"oidc":null}
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4268,7 +4285,7 @@ paths:
       x-curl: |
         curl --json '{"user":"ann","password":"s3cret"}' localhost:2379/v1/auth/login   # → 409 {…"code":"auth-off"…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4323,7 +4340,7 @@ paths:
       x-curl: |
         curl --json '{}' localhost:2379/v1/auth/oidc   # → 409 {…"code":"auth-off"…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4390,7 +4407,7 @@ paths:
       x-curl: |
         curl -X POST localhost:2379/v1/auth/logout   # → 200 {"ended":false}
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4436,7 +4453,7 @@ paths:
           in: query
           description: Also set a cookie with the token that this request shows, for a browser to keep where no page can read it.
           schema: { type: boolean, default: false }
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4476,7 +4493,7 @@ paths:
       x-curl: |
         curl --json '{"action":"read","prefix":"app/"}' localhost:2379/v1/auth/check   # → 200 {"allowed":true,"because":"authentication is off"}
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4526,7 +4543,7 @@ paths:
       x-curl: |
         curl --json '{"action":"read","prefix":"payroll/"}' localhost:2379/v1/auth/who   # → 200 {"grants":[…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4575,7 +4592,7 @@ paths:
       x-curl: |
         curl localhost:2379/v1/users   # → 200 {"users":[]}
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4616,8 +4633,8 @@ paths:
       x-curl: |
         curl --json '{"name":"ann","password":"s3cret","roles":["reader"]}' localhost:2379/v1/users   # → 201 {"name":"ann",…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4629,7 +4646,7 @@ paths:
             examples:
               one: { value: { name: ann, password: s3cret, roles: [app] } }
       responses:
-        '200': { $ref: '#/components/responses/DryRun' }
+        '200': { $ref: '#/components/responses/DryRunOnly' }
         '201':
           description: The user is there.
           headers:
@@ -4682,7 +4699,7 @@ paths:
           in: query
           description: Add the user's `rules` and `holdings`.
           schema: { type: boolean, default: false }
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4722,8 +4739,8 @@ paths:
       x-curl: |
         curl -X PATCH --json '{"roles":["reader","backup"]}' localhost:2379/v1/users/ann   # → 200
       parameters:
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4779,8 +4796,8 @@ paths:
           in: query
           description: Also end the user's leases, with their keys and claims. This also works after the user was removed.
           schema: { type: boolean, default: false }
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4822,7 +4839,7 @@ paths:
       x-curl: |
         curl localhost:2379/v1/roles   # → 200 {"roles":[…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4862,8 +4879,8 @@ paths:
       x-curl: |
         curl --json '{"name":"app","rules":[{"actions":["read","write"],"prefix":"app/"},{"actions":["lock"],"locks":"deploy*"}]}' localhost:2379/v1/roles   # → 201 {"name":"app",…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4875,7 +4892,7 @@ paths:
             examples:
               one: { value: { name: app, rules: [{ actions: [read, write], prefix: app/ }] } }
       responses:
-        '200': { $ref: '#/components/responses/DryRun' }
+        '200': { $ref: '#/components/responses/DryRunOnly' }
         '201':
           description: The role is there.
           headers:
@@ -4924,7 +4941,7 @@ paths:
       x-curl: |
         curl localhost:2379/v1/roles/app   # → 200 {"name":"app","rules":[{"actions":["lock"],"locks":"deploy*"},{"actions":["read","write"],"prefix":"app/"}],"builtin":false}
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -4963,8 +4980,8 @@ paths:
       x-curl: |
         curl -X PUT --json '{"rules":[{"actions":["read"],"prefix":"app/"}]}' localhost:2379/v1/roles/app   # → 200
       parameters:
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5031,8 +5048,8 @@ paths:
       x-curl: |
         curl -X PATCH --json '{"grant":[{"actions":["take"],"locks":"deploy"}]}' localhost:2379/v1/roles/app   # → 200
       parameters:
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5084,8 +5101,8 @@ paths:
       x-curl: |
         curl -X DELETE localhost:2379/v1/roles/app   # → 200 {"deleted":1,…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5127,7 +5144,7 @@ paths:
       x-curl: |
         curl localhost:2379/v1/tokens   # → 200 {"tokens":[]}
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5167,8 +5184,8 @@ paths:
       x-curl: |
         curl --json '{"name":"ci","roles":["reader"],"ttl":"90d"}' localhost:2379/v1/tokens   # → 201 {…"token":"tnr_…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5180,7 +5197,7 @@ paths:
             examples:
               one: { value: { name: ci, roles: [reader], ttl: 90d } }
       responses:
-        '200': { $ref: '#/components/responses/DryRun' }
+        '200': { $ref: '#/components/responses/DryRunOnly' }
         '201':
           description: The token, for the header `Authorization`, behind `Bearer `.
           headers:
@@ -5228,8 +5245,8 @@ paths:
       x-curl: |
         curl -X DELETE localhost:2379/v1/tokens/3f9a5b0c1d2e4f60   # → 404 {…"code":"token-not-found"…
       parameters:
-        - $ref: '#/components/parameters/Namespace'
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5312,7 +5329,7 @@ paths:
         curl --json '{"name":"team-a","max_keys":1000}' localhost:2379/v1/namespaces   # → 201 {"name":"team-a"…
         curl -X PUT -d v 'localhost:2379/v1/kv/app/x?ns=team-a'   # → 201
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5324,7 +5341,7 @@ paths:
             examples:
               one: { value: { name: team-a, max_keys: 1000, max_history: 7d, hosts: [etcd.team-a.example] } }
       responses:
-        '200': { $ref: '#/components/responses/DryRun' }
+        '200': { $ref: '#/components/responses/DryRunOnly' }
         '201':
           description: It is there.
           headers:
@@ -5412,7 +5429,7 @@ paths:
       x-curl: |
         curl -X PATCH --json '{"max_keys":null}' localhost:2379/v1/namespaces/team-a   # → 200 {"name":"team-a"…
       parameters:
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5467,7 +5484,7 @@ paths:
           description: The namespace's name again; without it, the answer says what would be lost.
           schema: { type: string }
           example: team-a
-        - $ref: '#/components/parameters/DryRun'
+        - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5510,7 +5527,7 @@ paths:
         curl 'localhost:2379/v1/status?pretty'   # → 200
       parameters:
         - $ref: '#/components/parameters/UserNamespace'
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5623,7 +5640,7 @@ paths:
             a hash, so an older revision is answered 400, or 410 if it is compacted. To compare members, leave this out
             and compare the answers that have the same `applied_index`.
           schema: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5763,7 +5780,7 @@ paths:
       x-curl: |
         curl -o "${TMPDIR:-/tmp}/backup.snap" localhost:2379/v1/snapshot   # → 200
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -5811,7 +5828,7 @@ paths:
         curl -X POST -H 'Content-Type: application/octet-stream' --data-binary @/dev/null 'localhost:2379/v1/restore'   # → 412
         curl -X POST -H 'Content-Type: application/octet-stream' --data-binary 'no backup' 'localhost:2379/v1/restore?confirm=tenure'   # → 400
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - name: confirm
           in: query
           description: The cluster's name or id, as `/v1/cluster` tells it, or the namespace's name. Without it nothing is done.
@@ -6061,7 +6078,7 @@ paths:
       x-curl: |
         curl localhost:2379/health   # → 200 {"health":"true","reason":""}
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - name: serializable
           in: query
           description: Check this member alone.
@@ -6153,7 +6170,7 @@ paths:
         curl localhost:2379/metrics   # → 200 # HELP tenure_…
         curl -H 'Accept: application/openmetrics-text' localhost:2379/metrics   # → 200 # HELP tenure_…# EOF
       parameters:
-        - $ref: '#/components/parameters/Namespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
@@ -6318,7 +6335,7 @@ components:
       description: How the name is written in the path. Use `base64url` for a name with a slash, which a proxy may decode.
       schema: { type: string, enum: [percent, base64url], default: percent }
       example: percent
-    Namespace:
+    NamespaceParameter:
       name: ns
       in: query
       description: The namespace that it is for. Without it, that of the header, the port, the host name or the token, or else `default`.
@@ -6335,7 +6352,7 @@ components:
       in: query
       description: Indent JSON answers.
       schema: { type: boolean, default: false }
-    Revision:
+    RevisionParameter:
       name: revision
       in: query
       description: |
@@ -6348,7 +6365,7 @@ components:
       description: Another name of `revision`.
       schema: { $ref: '#/components/schemas/Point' }
       example: 2h
-    DryRun:
+    DryRunParameter:
       name: dry_run
       in: query
       description: Change nothing, and answer 200 with what would change, or as this request would be refused.
@@ -6384,7 +6401,7 @@ components:
       description: The member's name, or its id in hex.
       schema: { type: string, minLength: 1 }
       example: n1
-    LeaseId:
+    LeaseIdParameter:
       name: id
       in: path
       required: true
@@ -6398,7 +6415,7 @@ components:
         Delete the key when this time has passed, 1s to 8760h, counted in steps of 100 ms. Never early.
         Without `ttl`, `lease` and `keep_ttl` a write takes the key off whatever TTL or lease it had.
       schema: { $ref: '#/components/schemas/Duration' }
-    Lease:
+    LeaseParameter:
       name: lease
       in: query
       description: Attach the key to this lease. Not together with `ttl` or `keep_ttl`.
@@ -6453,8 +6470,8 @@ components:
       name: lease
       in: path
       required: true
-      description: The lease of the claim, in hexadecimal.
-      schema: { type: string, pattern: '^[0-9a-fA-F]{1,16}$' }
+      description: 'The id of the claim: the id of its lease in hexadecimal, or the text that it was created with by PUT.'
+      schema: { type: string, minLength: 1, maxLength: 256 }
       example: 3f9a5b0c1d2e4f60
     LeaderTag:
       name: If-None-Match
@@ -6610,7 +6627,7 @@ components:
       schema: { type: string, minLength: 1 }
 
   responses:
-    DryRun:
+    DryRunOnly:
       description: Only for a dry run.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -6625,7 +6642,11 @@ components:
           examples:
             lease: { value: { dry_run: true, succeeded: true, revision: 8, written: 0, deleted: 0, keys: [], watched: [] } }
     BadRequest:
-      description: The request cannot be understood, or asks for something that cannot be.
+      description: |
+        The request cannot be understood, or asks for something that cannot be.
+        `code` is `invalid-parameter`, `invalid-body`, `empty-key`, `range-required`, `bad-cursor`,
+        `revision-in-future`, `duplicate-key`, `bad-ttl`, `tls-required`, `cost-over-burst` or `bad-snapshot`.
+        `invalid-parameter` always has `parameter`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6635,14 +6656,13 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 400 }
-                  code: { enum: [invalid-parameter, invalid-body, empty-key, range-required, bad-cursor, revision-in-future, duplicate-key, bad-ttl, tls-required, cost-over-burst, bad-snapshot] }
-              - if: { properties: { code: { const: invalid-parameter } } }
-                then: { required: [parameter] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 400 }
+                code: { enum: [invalid-parameter, invalid-body, empty-key, range-required, bad-cursor, revision-in-future, duplicate-key, bad-ttl, tls-required, cost-over-burst, bad-snapshot] }
+            - if: { properties: { code: { const: invalid-parameter } } }
+              then: { required: [parameter] }
           examples:
             invalid-parameter:
               value:
@@ -6658,7 +6678,9 @@ components:
                 parameter: prefx
                 suggestion: prefix
     Unauthenticated:
-      description: Authentication is on, and the request shows nobody, or a token or password that does not count.
+      description: |
+        Authentication is on, and the request shows nobody, or a token or password that does not count.
+        `code` is `unauthenticated`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6671,12 +6693,11 @@ components:
           schema: { const: Bearer }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 401 }
-                  code: { enum: [unauthenticated] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 401 }
+                code: { enum: [unauthenticated] }
           examples:
             unauthenticated:
               value:
@@ -6690,7 +6711,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     Forbidden:
-      description: The user has no right to this, or a browser sent the request from another site.
+      description: |
+        The user has no right to this, or a browser sent the request from another site.
+        `code` is `forbidden` or `cross-site`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6700,12 +6723,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 403 }
-                  code: { enum: [forbidden, cross-site] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 403 }
+                code: { enum: [forbidden, cross-site] }
           examples:
             forbidden:
               value:
@@ -6732,7 +6754,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     KeyNotFound:
-      description: The key does not exist; `revision` is the revision at which it did not.
+      description: |
+        The key does not exist; `revision` is the revision at which it did not.
+        `code` is `key-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6743,12 +6767,11 @@ components:
         Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [key-not-found, namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [key-not-found, namespace-not-found] }
           examples:
             key-not-found:
               value:
@@ -6761,8 +6784,20 @@ components:
                 retryable: false
                 revision: 17
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+    KeyNotFoundHead:
+      description: The key or the namespace does not exist. A response to HEAD has no body.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+        Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
     MemberNotFound:
-      description: There is no such member.
+      description: |
+        There is no such member.
+        `code` is `member-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6772,12 +6807,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [member-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [member-not-found] }
           examples:
             member-not-found:
               value:
@@ -6791,7 +6825,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     MemberConflict:
-      description: The cluster is not in a state for it; nothing was changed.
+      description: |
+        The cluster is not in a state for it; nothing was changed.
+        `code` is `member-exists`, `change-in-progress`, `learner-behind`, `would-lose-quorum` or `not-a-voter`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6804,12 +6840,11 @@ components:
           schema: { type: integer, minimum: 0 }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter] }
           examples:
             learner-behind:
               value:
@@ -6824,7 +6859,9 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
                 lag_entries: 5000
     UserNotFound:
-      description: There is no such user.
+      description: |
+        There is no such user.
+        `code` is `user-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6834,12 +6871,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [user-not-found, namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [user-not-found, namespace-not-found] }
           examples:
             user-not-found:
               value:
@@ -6853,7 +6889,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     RoleNotFound:
-      description: There is no such role.
+      description: |
+        There is no such role.
+        `code` is `role-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6863,12 +6901,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [role-not-found, namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [role-not-found, namespace-not-found] }
           examples:
             role-not-found:
               value:
@@ -6882,7 +6919,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     UserOrRoleNotFound:
-      description: There is no such user, or no such role.
+      description: |
+        There is no such user, or no such role.
+        `code` is `user-not-found`, `role-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6892,12 +6931,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [user-not-found, role-not-found, namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [user-not-found, role-not-found, namespace-not-found] }
           examples:
             user-not-found:
               value:
@@ -6911,7 +6949,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     TokenNotFound:
-      description: There is no such named token.
+      description: |
+        There is no such named token.
+        `code` is `token-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6921,12 +6961,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [token-not-found, namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [token-not-found, namespace-not-found] }
           examples:
             token-not-found:
               value:
@@ -6940,7 +6979,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     NamespaceNotFound:
-      description: There is no namespace of this name.
+      description: |
+        There is no namespace of this name.
+        `code` is `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6950,12 +6991,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [namespace-not-found] }
           examples:
             namespace-not-found:
               value:
@@ -6970,7 +7010,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     NamespaceExists:
-      description: There is a namespace of this name.
+      description: |
+        There is a namespace of this name.
+        `code` is `namespace-exists`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6980,12 +7022,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [namespace-exists] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [namespace-exists] }
           examples:
             namespace-exists:
               value:
@@ -7000,7 +7041,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     AccountExists:
-      description: The name is taken, by a user or by a role; some roles are always there as they are.
+      description: |
+        The name is taken, by a user or by a role; some roles are always there as they are.
+        `code` is `user-exists` or `role-exists`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7010,12 +7053,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [user-exists, role-exists] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [user-exists, role-exists] }
           examples:
             user-exists:
               value:
@@ -7029,7 +7071,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     RootNeeded:
-      description: Authentication takes a user `root` with the role `root`.
+      description: |
+        Authentication takes a user `root` with the role `root`.
+        `code` is `root-needed`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7039,12 +7083,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [root-needed] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [root-needed] }
           examples:
             root-needed:
               value:
@@ -7058,7 +7101,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     AuthOff:
-      description: There are no logins while authentication is off.
+      description: |
+        There are no logins while authentication is off.
+        `code` is `auth-off`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7068,12 +7113,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [auth-off] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [auth-off] }
           examples:
             auth-off:
               value:
@@ -7087,7 +7131,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     LeaseNotFound:
-      description: There is no such lease; it may have ended.
+      description: |
+        There is no such lease; it may have ended.
+        `code` is `lease-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7098,12 +7144,11 @@ components:
         Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [lease-not-found, namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [lease-not-found, namespace-not-found] }
           examples:
             lease-not-found:
               value:
@@ -7117,7 +7162,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     KeyOrLeaseNotFound:
-      description: The key does not exist, or the lease that it is to be attached to.
+      description: |
+        The key does not exist, or the lease that it is to be attached to.
+        `code` is `key-not-found`, `lease-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7127,12 +7174,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [key-not-found, lease-not-found, namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [key-not-found, lease-not-found, namespace-not-found] }
           examples:
             key-not-found:
               value:
@@ -7146,7 +7192,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     LeaseExists:
-      description: A lease of this id exists already.
+      description: |
+        A lease of this id exists already.
+        `code` is `lease-exists`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7156,12 +7204,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [lease-exists] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [lease-exists] }
           examples:
             lease-exists:
               value:
@@ -7175,7 +7222,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     SharedLease:
-      description: The key is on a lease that was granted by itself.
+      description: |
+        The key is on a lease that was granted by itself.
+        `code` is `shared-lease`. The problem always has `lease`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7185,13 +7234,12 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [shared-lease] }
-                required: [lease]
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [shared-lease] }
+              required: [lease]
           examples:
             shared-lease:
               value:
@@ -7207,7 +7255,9 @@ components:
                 key: services/web/1
                 lease: '00000000000000a1'
     NoSuchRoute:
-      description: There is nothing at this path.
+      description: |
+        There is nothing at this path.
+        `code` is `no-such-route`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7217,12 +7267,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [no-such-route] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [no-such-route] }
           examples:
             no-such-route:
               value:
@@ -7236,7 +7285,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     MethodNotAllowed:
-      description: The path exists, but not with this method.
+      description: |
+        The path exists, but not with this method.
+        `code` is `method-not-allowed`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7247,12 +7298,11 @@ components:
         Allow: { $ref: '#/components/headers/Allow' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 405 }
-                  code: { enum: [method-not-allowed] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 405 }
+                code: { enum: [method-not-allowed] }
           examples:
             method-not-allowed:
               value:
@@ -7267,7 +7317,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     NotAcceptable:
-      description: None of the accepted content types can be given.
+      description: |
+        None of the accepted content types can be given.
+        `code` is `not-acceptable`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7277,12 +7329,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 406 }
-                  code: { enum: [not-acceptable] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 406 }
+                code: { enum: [not-acceptable] }
           examples:
             not-acceptable:
               value:
@@ -7296,7 +7347,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     RequestTimeout:
-      description: The request body did not arrive in time.
+      description: |
+        The request body did not arrive in time.
+        `code` is `request-timeout`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7307,12 +7360,11 @@ components:
         Retry-After: { $ref: '#/components/headers/Retry-After' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 408 }
-                  code: { enum: [request-timeout] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 408 }
+                code: { enum: [request-timeout] }
           examples:
             request-timeout:
               value:
@@ -7326,7 +7378,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     NotJson:
-      description: The stored value is not JSON and cannot be patched.
+      description: |
+        The stored value is not JSON and cannot be patched.
+        `code` is `not-json`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7336,12 +7390,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [not-json] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [not-json] }
           examples:
             not-json:
               value:
@@ -7355,7 +7408,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     NotACounter:
-      description: The stored value is not a decimal 64-bit integer.
+      description: |
+        The stored value is not a decimal 64-bit integer.
+        `code` is `not-a-counter`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7366,12 +7421,11 @@ components:
         Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [not-a-counter] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [not-a-counter] }
           examples:
             not-a-counter:
               value:
@@ -7385,7 +7439,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     CounterConflict:
-      description: The sum is out of its bounds or of 64 bits, or the stored value is not a decimal 64-bit integer.
+      description: |
+        The sum is out of its bounds or of 64 bits, or the stored value is not a decimal 64-bit integer.
+        `code` is `out-of-range`, `not-a-counter` or `overflow`. `out-of-range` always has `current`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7395,14 +7451,13 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [out-of-range, not-a-counter, overflow] }
-              - if: { properties: { code: { const: out-of-range } } }
-                then: { required: [current] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [out-of-range, not-a-counter, overflow] }
+            - if: { properties: { code: { const: out-of-range } } }
+              then: { required: [current] }
           examples:
             out-of-range:
               value:
@@ -7418,7 +7473,9 @@ components:
                 current: 0
                 min: 0
     KeyExists:
-      description: With `on_conflict=fail`, the key of a line exists; the lines before its batch have been imported.
+      description: |
+        With `on_conflict=fail`, the key of a line exists; the lines before its batch have been imported.
+        `code` is `key-exists`. The problem always has `line`, `imported` and `skipped`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7428,13 +7485,12 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [key-exists] }
-                required: [line, imported, skipped]
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [key-exists] }
+              required: [line, imported, skipped]
           examples:
             key-exists:
               value:
@@ -7451,7 +7507,9 @@ components:
                 imported: 0
                 skipped: 0
     LockHeld:
-      description: Another holds it; `holder` is who, `waiting` how many others wait.
+      description: |
+        Another holds it; `holder` is who, `waiting` how many others wait.
+        `code` is `lock-held`. The problem always has `holder`, `waiting` and `waited_ms`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7461,13 +7519,12 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [lock-held] }
-                required: [holder, waiting, waited_ms]
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [lock-held] }
+              required: [holder, waiting, waited_ms]
           examples:
             lock-held:
               value:
@@ -7485,7 +7542,9 @@ components:
                 waiting: 2
                 waited_ms: 0
     SemaphoreHeld:
-      description: There are not enough permits, or the semaphore has another limit.
+      description: |
+        There are not enough permits, or the semaphore has another limit.
+        `code` is `lock-held` or `limit-mismatch`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7495,12 +7554,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [lock-held, limit-mismatch] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [lock-held, limit-mismatch] }
           examples:
             limit-mismatch:
               value:
@@ -7517,7 +7575,9 @@ components:
                 semaphore: builders
                 limit: 3
     LeaderExists:
-      description: Another leads; `holder` is who, `waiting` how many others wait.
+      description: |
+        Another leads; `holder` is who, `waiting` how many others wait.
+        `code` is `leader-exists`. The problem always has `holder`, `waiting` and `waited_ms`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7527,13 +7587,12 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [leader-exists] }
-                required: [holder, waiting, waited_ms]
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [leader-exists] }
+              required: [holder, waiting, waited_ms]
           examples:
             leader-exists:
               value:
@@ -7551,7 +7610,9 @@ components:
                 waiting: 0
                 waited_ms: 0
     NotLeader:
-      description: The claim waits, or stopped leading meanwhile.
+      description: |
+        The claim waits, or stopped leading meanwhile.
+        `code` is `not-leader`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7561,12 +7622,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 409 }
-                  code: { enum: [not-leader] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [not-leader] }
           examples:
             not-leader:
               value:
@@ -7581,7 +7641,9 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
                 election: scheduler
     ClaimNotFound:
-      description: There is no such claim.
+      description: |
+        There is no such claim.
+        `code` is `claim-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7591,12 +7653,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [claim-not-found, namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [claim-not-found, namespace-not-found] }
           examples:
             claim-not-found:
               value:
@@ -7611,7 +7672,9 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
                 lock: deploy
     ClaimLost:
-      description: The lease of the request does not exist, or the claim or its lease went while it waited.
+      description: |
+        The lease of the request does not exist, or the claim or its lease went while it waited.
+        `code` is `lease-not-found`, `claim-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7621,12 +7684,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 404 }
-                  code: { enum: [lease-not-found, claim-not-found, namespace-not-found] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [lease-not-found, claim-not-found, namespace-not-found] }
           examples:
             lease-not-found:
               value:
@@ -7640,7 +7702,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     Compacted:
-      description: The revision asked for has been compacted.
+      description: |
+        The revision asked for has been compacted.
+        `code` is `compacted`. The problem always has `compacted_revision`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7650,13 +7714,12 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 410 }
-                  code: { enum: [compacted] }
-                required: [compacted_revision]
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 410 }
+                code: { enum: [compacted] }
+              required: [compacted_revision]
           examples:
             compacted:
               value:
@@ -7671,7 +7734,9 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
                 compacted_revision: 10
     PreconditionFailed:
-      description: The condition does not hold; `current` is the entry as it is, absent if there is none. Or a fence does not hold.
+      description: |
+        The condition does not hold; `current` is the entry as it is, absent if there is none. Or a fence does not hold.
+        `code` is `precondition-failed` or `fenced`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7681,12 +7746,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 412 }
-                  code: { enum: [precondition-failed, fenced] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 412 }
+                code: { enum: [precondition-failed, fenced] }
           examples:
             precondition-failed:
               value:
@@ -7702,7 +7766,11 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
                 current: { key: jobs/1, value: mine, create_revision: 10, mod_revision: 10, version: 1 }
     TxnNotSucceeded:
-      description: With `strict`, the compares of the transaction do not hold; the `else` branch ran. Or a fence does not hold; nothing ran.
+      description: |
+        With `strict`, the compares of the transaction do not hold; the `else` branch ran. Or a fence does not hold;
+        nothing ran.
+        `code` is `txn-not-succeeded` or `fenced`. `txn-not-succeeded` always has `succeeded`, `failed_if` and
+        `results`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7712,14 +7780,13 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 412 }
-                  code: { enum: [txn-not-succeeded, fenced] }
-              - if: { properties: { code: { const: txn-not-succeeded } } }
-                then: { required: [succeeded, failed_if, results] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 412 }
+                code: { enum: [txn-not-succeeded, fenced] }
+            - if: { properties: { code: { const: txn-not-succeeded } } }
+              then: { required: [succeeded, failed_if, results] }
           examples:
             txn-not-succeeded:
               value:
@@ -7736,7 +7803,9 @@ components:
                 failed_if: [0]
                 results: []
     Fenced:
-      description: A fence of `Tenure-Fence` does not hold; `holder` is who holds instead, or null.
+      description: |
+        A fence of `Tenure-Fence` does not hold; `holder` is who holds instead, or null.
+        `code` is `fenced`. The problem always has `token` and `holder`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7746,13 +7815,12 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 412 }
-                  code: { enum: [fenced] }
-                required: [token, holder]
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 412 }
+                code: { enum: [fenced] }
+              required: [token, holder]
           examples:
             fenced:
               value:
@@ -7770,7 +7838,9 @@ components:
                 token: 12
                 holder: { token: 19, lease: 3f9a5b0c1d2e4f60 }
     KeyTooLong:
-      description: The key is longer than 4096 bytes.
+      description: |
+        The key is longer than 4096 bytes.
+        `code` is `key-too-long`. The problem always has `limit_bytes`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7780,13 +7850,12 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 414 }
-                  code: { enum: [key-too-long] }
-                required: [limit_bytes]
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 414 }
+                code: { enum: [key-too-long] }
+              required: [limit_bytes]
           examples:
             key-too-long:
               value:
@@ -7801,7 +7870,9 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
                 limit_bytes: 4096
     TooLarge:
-      description: The request's body, or a value that it would make, is longer than allowed.
+      description: |
+        The request's body, or a value that it would make, is longer than allowed.
+        `code` is `too-large`. The problem always has `limit_bytes`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7811,13 +7882,12 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 413 }
-                  code: { enum: [too-large] }
-                required: [limit_bytes]
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 413 }
+                code: { enum: [too-large] }
+              required: [limit_bytes]
           examples:
             too-large:
               value:
@@ -7832,7 +7902,9 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
                 limit_bytes: 1572864
     UnsupportedMediaType:
-      description: The request body is of a content type that this operation does not take, or has a Content-Encoding.
+      description: |
+        The request body is of a content type that this operation does not take, or has a Content-Encoding.
+        `code` is `unsupported-media-type`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7845,12 +7917,11 @@ components:
         Accept-Encoding: { $ref: '#/components/headers/Accept-Encoding' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 415 }
-                  code: { enum: [unsupported-media-type] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 415 }
+                code: { enum: [unsupported-media-type] }
           examples:
             unsupported-media-type:
               value:
@@ -7864,7 +7935,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     IdempotencyKeyReused:
-      description: The `Idempotency-Key` belongs to another request.
+      description: |
+        The `Idempotency-Key` belongs to another request.
+        `code` is `idempotency-key-reused`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7874,12 +7947,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 422 }
-                  code: { enum: [idempotency-key-reused] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 422 }
+                code: { enum: [idempotency-key-reused] }
           examples:
             idempotency-key-reused:
               value:
@@ -7893,7 +7965,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     Throttled:
-      description: This member has too much to do.
+      description: |
+        This member has too much to do.
+        `code` is `throttled`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7904,12 +7978,11 @@ components:
         Retry-After: { $ref: '#/components/headers/Retry-After' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 429 }
-                  code: { enum: [throttled] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 429 }
+                code: { enum: [throttled] }
           examples:
             throttled:
               value:
@@ -7923,7 +7996,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     RateLimited:
-      description: With `strict`, there are not enough permits; or this member protects itself (`throttled`).
+      description: |
+        With `strict`, there are not enough permits; or this member protects itself (`throttled`).
+        `code` is `rate-limited` or `throttled`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7934,12 +8009,11 @@ components:
         Retry-After: { $ref: '#/components/headers/Retry-After' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 429 }
-                  code: { enum: [rate-limited, throttled] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 429 }
+                code: { enum: [rate-limited, throttled] }
           examples:
             rate-limited:
               value:
@@ -7958,7 +8032,9 @@ components:
                 retry_after_ms: 600
                 reset_ms: 60000
     Internal:
-      description: A fault of the server.
+      description: |
+        A fault of the server.
+        `code` is `internal`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7968,12 +8044,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 500 }
-                  code: { enum: [internal] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 500 }
+                code: { enum: [internal] }
           examples:
             internal:
               value:
@@ -7987,7 +8062,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     Unavailable:
-      description: This member cannot serve the request now. Nothing has been written.
+      description: |
+        This member cannot serve the request now. Nothing has been written.
+        `code` is `no-leader`, `too-stale`, `not-ready`, `shutting-down` or `disk-stalled`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7998,12 +8075,11 @@ components:
         Retry-After: { $ref: '#/components/headers/Retry-After' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 503 }
-                  code: { enum: [no-leader, too-stale, not-ready, shutting-down, disk-stalled] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 503 }
+                code: { enum: [no-leader, too-stale, not-ready, shutting-down, disk-stalled] }
           examples:
             no-leader:
               value:
@@ -8017,7 +8093,9 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     ReadTimeout:
-      description: The answer was not there in time.
+      description: |
+        The answer was not there in time.
+        `code` is `timeout` or `revision-not-reached`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -8028,12 +8106,11 @@ components:
         Retry-After: { $ref: '#/components/headers/Retry-After' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 504 }
-                  code: { enum: [timeout, revision-not-reached] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 504 }
+                code: { enum: [timeout, revision-not-reached] }
           examples:
             timeout:
               value:
@@ -8047,7 +8124,10 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     OutcomeUnknown:
-      description: The answer was not there in time. With `outcome-unknown` the write may have happened or may still happen; with `timeout` it has not and will not.
+      description: |
+        The answer was not there in time. With `outcome-unknown` the write may have happened or may still happen; with
+        `timeout` it has not and will not.
+        `code` is `outcome-unknown` or `timeout`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -8057,12 +8137,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 504 }
-                  code: { enum: [outcome-unknown, timeout] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 504 }
+                code: { enum: [outcome-unknown, timeout] }
           examples:
             outcome-unknown:
               value:
@@ -8077,7 +8156,10 @@ components:
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     StorageFull:
-      description: The store is at its quota, the namespace at a limit of its own, or the disk at its reserve. Reads, deletes and compaction go on.
+      description: |
+        The store is at its quota, the namespace at a limit of its own, or the disk at its reserve. Reads, deletes and
+        compaction go on.
+        `code` is `storage-full` or `limit-reached`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -8087,12 +8169,11 @@ components:
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
       content:
         application/problem+json:
-          schema:
-            allOf:
-              - $ref: '#/components/schemas/Problem'
-              - properties:
-                  status: { const: 507 }
-                  code: { enum: [storage-full, limit-reached] }
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 507 }
+                code: { enum: [storage-full, limit-reached] }
           examples:
             storage-full:
               value:
@@ -8185,7 +8266,7 @@ components:
       type: object
       required: [dry_run, succeeded, revision, written, deleted, keys, watched]
       properties:
-        dry_run: { const: true }
+        dry_run: { type: boolean, enum: [true] }
         succeeded:
           description: False if a transaction's conditions do not hold; what is told is its other branch.
           type: boolean
@@ -8209,9 +8290,10 @@ components:
           key_base64: { $ref: '#/components/schemas/Base64' }
           change: { type: string, enum: [created, changed, deleted] }
         additionalProperties: false
-        oneOf:
-          - required: [key]
-          - required: [key_base64]
+        allOf:
+          - oneOf:
+              - required: [key]
+              - required: [key_base64]
     Watched:
       description: Who would hear of these keys, on every member that answers.
       type: array
@@ -8255,7 +8337,7 @@ components:
         revision:
           description: At which it was done; the store's, if there was nothing to do.
           $ref: '#/components/schemas/Revision'
-        dry_run: { const: true }
+        dry_run: { type: boolean, enum: [true] }
         unchanged_since:
           description: The revision at which the keys were looked at.
           $ref: '#/components/schemas/Revision'
@@ -8274,8 +8356,10 @@ components:
         watched: { $ref: '#/components/schemas/Watched' }
       additionalProperties: false
       if: { required: [dry_run] }
-      then: { required: [unchanged_since, items, keys, watched], properties: { revision: false } }
-      else: { required: [revision], properties: { items: false, keys: false, watched: false, unchanged_since: false } }
+      then: { required: [unchanged_since, items, keys, watched], properties: { revision: { not: {} } } }
+      else:
+        required: [revision]
+        properties: { items: { not: {} }, keys: { not: {} }, watched: { not: {} }, unchanged_since: { not: {} } }
     DiffResult:
       type: object
       required: [from, to, items, more]
@@ -8290,7 +8374,7 @@ components:
           description: The `cursor` of the next page.
           type: string
       additionalProperties: false
-      if: { properties: { more: { const: true } } }
+      if: { properties: { more: { type: boolean, enum: [true] } } }
       then: { required: [next] }
     Difference:
       type: object
@@ -8308,9 +8392,10 @@ components:
         by: { type: string }
         by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
       additionalProperties: false
-      oneOf:
-        - required: [key]
-        - required: [key_base64]
+      allOf:
+        - oneOf:
+            - required: [key]
+            - required: [key_base64]
     State:
       type: object
       properties:
@@ -8319,10 +8404,11 @@ components:
         size: { type: integer, minimum: 0 }
         content_type: { type: string }
       additionalProperties: false
-      oneOf:
-        - required: [value]
-        - required: [value_base64]
-        - required: [size]
+      allOf:
+        - oneOf:
+            - required: [value]
+            - required: [value_base64]
+            - required: [size]
     LogResult:
       type: object
       required: [revision, compacted_before, items, more]
@@ -8339,7 +8425,7 @@ components:
           description: The `cursor` of the next page.
           type: string
       additionalProperties: false
-      if: { properties: { more: { const: true } } }
+      if: { properties: { more: { type: boolean, enum: [true] } } }
       then: { required: [next] }
     Revision:
       description: A revision of the store. 0 is the store before its first write.
@@ -8436,9 +8522,10 @@ components:
           description: With `prev`, what was there before; absent if there was nothing.
           $ref: '#/components/schemas/Entry'
       additionalProperties: false
-      oneOf:
-        - required: [key]
-        - required: [key_base64]
+      allOf:
+        - oneOf:
+            - required: [key]
+            - required: [key_base64]
     OutcomeOnly:
       description: |
         The answer to a repeated `Idempotency-Key` whose first answer was too long to be kept: the
@@ -8449,7 +8536,7 @@ components:
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         revision: { $ref: '#/components/schemas/Revision' }
-        outcome_only: { const: true }
+        outcome_only: { type: boolean, enum: [true] }
       additionalProperties: false
 
     DeleteResult:
@@ -8467,7 +8554,8 @@ components:
           items: { $ref: '#/components/schemas/Entry' }
         dry_run:
           description: Nothing was deleted, as asked for.
-          const: true
+          type: boolean
+          enum: [true]
         keys: { $ref: '#/components/schemas/TriedKeys' }
         watched: { $ref: '#/components/schemas/Watched' }
         holdings: { $ref: '#/components/schemas/Holdings' }
@@ -8500,11 +8588,12 @@ components:
           type: string
           minLength: 1
       additionalProperties: false
-      oneOf:
-        - required: [items, more]
-        - required: [count]
-          properties: { items: false, more: false, prefixes: false, next: false }
-      if: { properties: { more: { const: false } } }
+      allOf:
+        - oneOf:
+            - required: [items, more]
+            - required: [count]
+              properties: { items: { not: {} }, more: { not: {} }, prefixes: { not: {} }, next: { not: {} } }
+      if: { properties: { more: { type: boolean, enum: [false] } } }
       then: { not: { required: [next] } }
     ProblemLine:
       type: object
@@ -8552,7 +8641,8 @@ components:
         revision: { $ref: '#/components/schemas/Revision' }
         dry_run:
           description: Nothing was stored, as asked for.
-          const: true
+          type: boolean
+          enum: [true]
       additionalProperties: false
 
     HistoryResult:
@@ -8575,10 +8665,11 @@ components:
           description: The `before` of the next page.
           $ref: '#/components/schemas/Revision'
       additionalProperties: false
-      oneOf:
-        - required: [key]
-        - required: [key_base64]
-      if: { properties: { more: { const: true } } }
+      allOf:
+        - oneOf:
+            - required: [key]
+            - required: [key_base64]
+      if: { properties: { more: { type: boolean, enum: [true] } } }
       then: { required: [next_before] }
     WatchEvent:
       description: One thing that a watch says. What a client does not know it must ignore.
@@ -8619,10 +8710,12 @@ components:
         by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
         initial:
           description: Part of the state that the stream begins with.
-          const: true
+          type: boolean
+          enum: [true]
         partial:
           description: More events of the same revision follow.
-          const: true
+          type: boolean
+          enum: [true]
         code: { type: string }
         status: { type: integer }
         detail: { type: string }
@@ -8637,17 +8730,33 @@ components:
               - required: [key]
               - required: [key_base64]
           else:
-            properties: { key: false, key_base64: false, initial: false, partial: false, previous: false, at: false, by: false }
+            properties:
+              key: { not: {} }
+              key_base64: { not: {} }
+              initial: { not: {} }
+              partial: { not: {} }
+              previous: { not: {} }
+              at: { not: {} }
+              by: { not: {} }
         - if: { properties: { type: { const: put } } }
           then:
             required: [version, create_revision, created]
-            properties: { reason: false }
+            properties: { reason: { not: {} } }
             oneOf:
               - required: [value]
               - required: [value_base64]
               - required: [size]
           else:
-            properties: { value: false, value_base64: false, size: false, content_type: false, version: false, create_revision: false, created: false, lease: false, initial: false }
+            properties:
+              value: { not: {} }
+              value_base64: { not: {} }
+              size: { not: {} }
+              content_type: { not: {} }
+              version: { not: {} }
+              create_revision: { not: {} }
+              created: { not: {} }
+              lease: { not: {} }
+              initial: { not: {} }
         - if: { properties: { type: { const: delete } } }
           then:
             required: [reason]
@@ -8655,7 +8764,13 @@ components:
           then:
             required: [code, detail, retryable, request_id]
           else:
-            properties: { code: false, status: false, detail: false, retryable: false, compacted_revision: false, request_id: false }
+            properties:
+              code: { not: {} }
+              status: { not: {} }
+              detail: { not: {} }
+              retryable: { not: {} }
+              compacted_revision: { not: {} }
+              request_id: { not: {} }
 
     WatchPoll:
       type: object
@@ -8702,14 +8817,19 @@ components:
       additionalProperties: false
       if: { properties: { type: { const: put } } }
       then:
-        properties: { reason: false, version: { minimum: 1 } }
+        properties: { reason: { not: {} }, version: { minimum: 1 } }
         oneOf:
           - required: [value]
           - required: [value_base64]
           - required: [size]
       else:
         required: [reason]
-        properties: { value: false, value_base64: false, size: false, content_type: false, version: { const: 0 } }
+        properties:
+          value: { not: {} }
+          value_base64: { not: {} }
+          size: { not: {} }
+          content_type: { not: {} }
+          version: { const: 0 }
 
     LoggedChange:
       type: object
@@ -8743,14 +8863,19 @@ components:
       additionalProperties: false
       if: { properties: { type: { const: put } } }
       then:
-        properties: { reason: false, version: { minimum: 1 } }
+        properties: { reason: { not: {} }, version: { minimum: 1 } }
         oneOf:
           - required: [value]
           - required: [value_base64]
           - required: [size]
       else:
         required: [reason]
-        properties: { value: false, value_base64: false, size: false, content_type: false, version: { const: 0 } }
+        properties:
+          value: { not: {} }
+          value_base64: { not: {} }
+          size: { not: {} }
+          content_type: { not: {} }
+          version: { const: 0 }
 
     KeyTtl:
       type: object
@@ -8769,9 +8894,10 @@ components:
           format: date-time
         lease: { $ref: '#/components/schemas/LeaseId' }
       additionalProperties: false
-      oneOf:
-        - required: [key]
-        - required: [key_base64]
+      allOf:
+        - oneOf:
+            - required: [key]
+            - required: [key_base64]
     TtlSet:
       type: object
       properties:
@@ -8813,9 +8939,10 @@ components:
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
       additionalProperties: false
-      oneOf:
-        - required: [key]
-        - required: [key_base64]
+      allOf:
+        - oneOf:
+            - required: [key]
+            - required: [key_base64]
     LeaseListResult:
       type: object
       required: [items, more]
@@ -9045,21 +9172,23 @@ components:
         end_base64: { $ref: '#/components/schemas/Base64' }
         prev: { type: boolean, default: false }
       additionalProperties: false
-      oneOf:
-        - required: [key]
-        - required: [key_base64]
-        - required: [prefix]
-        - required: [prefix_base64]
-        - allOf: [{ $ref: '#/components/schemas/Span' }]
+      allOf:
+        - oneOf:
+            - required: [key]
+            - required: [key_base64]
+            - required: [prefix]
+            - required: [prefix_base64]
+            - allOf: [{ $ref: '#/components/schemas/Span' }]
     GetOperation:
       type: object
       properties:
         key: { type: string, minLength: 1, maxLength: 4096 }
         key_base64: { $ref: '#/components/schemas/Base64' }
       additionalProperties: false
-      oneOf:
-        - required: [key]
-        - required: [key_base64]
+      allOf:
+        - oneOf:
+            - required: [key]
+            - required: [key_base64]
     ListOperation:
       description: Without a range, every key.
       type: object
@@ -9076,11 +9205,18 @@ components:
         order: { type: string, enum: [asc, desc], default: asc }
         sort: { type: string, enum: [key, create, mod, version], default: key }
       additionalProperties: false
-      oneOf:
-        - { properties: { prefix: false, prefix_base64: false, start: false, start_base64: false, end: false, end_base64: false } }
-        - required: [prefix]
-        - required: [prefix_base64]
-        - allOf: [{ $ref: '#/components/schemas/Span' }]
+      allOf:
+        - oneOf:
+            - properties:
+                prefix: { not: {} }
+                prefix_base64: { not: {} }
+                start: { not: {} }
+                start_base64: { not: {} }
+                end: { not: {} }
+                end_base64: { not: {} }
+            - required: [prefix]
+            - required: [prefix_base64]
+            - allOf: [{ $ref: '#/components/schemas/Span' }]
     AddOperation:
       type: object
       properties:
@@ -9095,9 +9231,10 @@ components:
         lease: { $ref: '#/components/schemas/LeaseIdGiven' }
         keep_ttl: { type: boolean }
       additionalProperties: false
-      oneOf:
-        - required: [key]
-        - required: [key_base64]
+      allOf:
+        - oneOf:
+            - required: [key]
+            - required: [key_base64]
     TxnResult:
       type: object
       required: [succeeded, revision, results]
@@ -9119,9 +9256,10 @@ components:
           description: |
             The answer to a repeated `Idempotency-Key` whose first answer was too long to be kept; the
             results and the failed compares are left out.
-          const: true
+          type: boolean
+          enum: [true]
       additionalProperties: false
-      if: { properties: { succeeded: { const: false } } }
+      if: { properties: { succeeded: { type: boolean, enum: [false] } } }
       then: { required: [failed_if] }
       else: { not: { required: [failed_if] } }
     OperationResult:
@@ -9597,9 +9735,10 @@ components:
         roles: { type: array, items: { type: string } }
         ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
       additionalProperties: false
-      oneOf:
-        - required: [user]
-        - required: [roles]
+      allOf:
+        - oneOf:
+            - required: [user]
+            - required: [roles]
     NamedTokenAdded:
       type: object
       required: [id, name, user, created_at, expires_at, last_used_at, token]
@@ -9690,7 +9829,8 @@ components:
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
         stopped:
           description: Something in it was found broken. It is only read, until a backup is restored.
-          const: true
+          type: boolean
+          enum: [true]
       additionalProperties: false
     NamespaceList:
       type: object
@@ -10147,7 +10287,7 @@ components:
       type: object
       required: [released, revision]
       properties:
-        released: { type: boolean, const: true }
+        released: { type: boolean, enum: [true] }
         revision: { $ref: '#/components/schemas/Revision' }
       additionalProperties: false
     Broken:
@@ -10327,8 +10467,9 @@ components:
         holder:
           description: Who holds instead; null if nobody does.
           oneOf:
-            - { $ref: '#/components/schemas/Holder' }
+            # Generated clients take the first that fits, and every claim has the fields of a holder.
             - { $ref: '#/components/schemas/Claim' }
+            - { $ref: '#/components/schemas/Holder' }
             - { type: 'null' }
         waiting: { type: integer, minimum: 0 }
         waited_ms: { type: integer, minimum: 0 }
