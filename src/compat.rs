@@ -282,7 +282,6 @@ moved! { Service => watches():
 moved! { Service => claim():
     async fn claim_acquire(context: &Context, request: ClaimRequest, wait: Duration, idempotency: Option<Idempotency>) -> Result<Answer<Acquired>, Failure> = acquire;
     async fn claim_enqueue(context: &Context, request: ClaimRequest, idempotency: Option<Idempotency>) -> Result<Answer<Acquired>, Failure> = enqueue;
-    async fn claim_hold(context: &Context, request: ClaimRequest, wait: Option<Duration>) -> Result<Answer<Result<Hold, Acquired>>, Failure> = hold;
     async fn election_observe(context: &Context, read: ReadOptions, of: &ClaimName) -> Result<Answer<Observer>, Failure> = observe_election;
     async fn claim_queue(context: &Context, read: ReadOptions, of: &ClaimName) -> Result<Answer<ClaimQueue>, Failure> = get_queue;
     async fn claim_queues(context: &Context, read: ReadOptions, list: ClaimList) -> Result<Answer<ClaimPage>, Failure> = list_queues;
@@ -452,6 +451,16 @@ impl Service {
         wait: Duration,
     ) -> Result<Answer<Claim>, Failure> {
         self.claim().get(context, read, of, lease, wait).await
+    }
+
+    #[deprecated(note = "use `claim().hold`")]
+    pub async fn claim_hold(
+        &self,
+        context: &Context,
+        request: ClaimRequest,
+        wait: Option<Duration>,
+    ) -> Result<Answer<Result<Hold, Acquired>>, Failure> {
+        self.claim().hold(context, request, wait, None).await
     }
 
     #[deprecated(note = "use `claim().release`")]

@@ -29,7 +29,7 @@ use futures_util::future::BoxFuture;
 macro_rules! operations {
     ($(
         $operation:ident $method:ident $path:literal $id:literal:
-        $effect:ident, $admits:ident, $reach:ident $(, $field:ident = $value:literal)*
+        $effect:ident, $admits:ident, $scope:ident $(, $field:ident = $value:literal)*
         => $($handler:ident)::+ $(($argument:expr))? $($inline:ident)?;
     )+) => {
         /// A REST operation. Its discriminant is its index in `ROUTES`.
@@ -40,7 +40,7 @@ macro_rules! operations {
 
         static DEFS: &[OperationDef] = &[$(OperationDef {
             $($field: $value,)*
-            ..OperationDef::new(ROUTES[Operation::$operation.index()], Effect::$effect, Admits::$admits, Scope::$reach)
+            ..OperationDef::new(ROUTES[Operation::$operation.index()], Effect::$effect, Admits::$admits, Scope::$scope)
         }),+];
 
         impl Operation {
@@ -98,6 +98,8 @@ operations! {
     LockHold POST "/v1/locks/{name}/hold" "lockHold": Writes, Users, Namespace => claims::hold(Lock);
     LockClaimGet GET "/v1/locks/{name}/claims/{lease}" "lockClaimGet":
         Reads, Users, Namespace => claims::get_claim(Lock);
+    LockClaimPut PUT "/v1/locks/{name}/claims/{lease}" "lockClaimPut":
+        WritesUnfenced, Users, Namespace => claims::put_claim(Lock);
     LockRelease DELETE "/v1/locks/{name}/claims/{lease}" "lockRelease":
         Writes, Users, Namespace => claims::release(Lock);
 
@@ -111,6 +113,8 @@ operations! {
         Writes, Users, Namespace => claims::hold(Semaphore);
     SemaphoreClaimGet GET "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimGet":
         Reads, Users, Namespace => claims::get_claim(Semaphore);
+    SemaphoreClaimPut PUT "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimPut":
+        WritesUnfenced, Users, Namespace => claims::put_claim(Semaphore);
     SemaphoreRelease DELETE "/v1/semaphores/{name}/claims/{lease}" "semaphoreRelease":
         Writes, Users, Namespace => claims::release(Semaphore);
 
@@ -123,7 +127,7 @@ operations! {
     ElectionClaimGet GET "/v1/elections/{name}/claims/{lease}" "electionClaimGet":
         Reads, Users, Namespace => claims::get_claim(Election);
     ElectionProclaim PUT "/v1/elections/{name}/claims/{lease}" "electionProclaim":
-        Writes, Users, Namespace => claims::proclaim;
+        Writes, Users, Namespace => claims::put_or_proclaim;
     ElectionResign DELETE "/v1/elections/{name}/claims/{lease}" "electionResign":
         Writes, Users, Namespace => claims::release(Election);
 

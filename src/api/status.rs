@@ -89,6 +89,8 @@ codes! {
     NamespaceNotFound,
     NamespaceExists,
     LimitReached,
+    ClaimLost,
+    FenceRequired,
 }
 
 /// Whether a failed write may have been applied.
@@ -227,6 +229,10 @@ impl Code {
             Self::LimitMismatch => new_code_info(409, "limit-mismatch", "Limit mismatch")
                 .with_hint("the first caller set the limit: leave `limit` out, or give the same"),
             Self::Fenced => new_code_info(412, "fenced", "Fenced off").with_hint("the claim is lost: stop the work that it guarded"),
+            Self::ClaimLost => new_code_info(409, "claim-lost", "Claim lost")
+                .with_hint("another client may have held it meanwhile: stop the work, then ask again without `token`"),
+            Self::FenceRequired => new_code_info(428, "fence-required", "Fence required")
+                .with_hint("hold the claim, and send its `fence` as Tenure-Fence; `tenure guard` lists the guarded prefixes"),
             Self::RateLimited => new_code_info(429, "rate-limited", "Rate limited").mark_retryable(),
         }
     }
@@ -394,6 +400,7 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
         Rejection::WouldLoseQuorum { .. } => Code::WouldLoseQuorum,
         Rejection::NotAVoter(_) => Code::NotAVoter,
         Rejection::BadSnapshot(_) => Code::BadSnapshot,
+        Rejection::Invalid { .. } if rejection.is_missing_fence() => Code::FenceRequired,
         Rejection::Invalid { field, problem: _ } => {
             members.write_string("parameter", field);
             Code::InvalidParameter
@@ -504,6 +511,8 @@ mod tests {
 404 namespace-not-found
 409 namespace-exists
 507 limit-reached
+409 claim-lost
+428 fence-required
 ";
 
     #[test]

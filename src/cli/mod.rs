@@ -121,6 +121,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         Command::Lock(lock) => Box::pin(commands::claims::run_lock(&mut session, lock)).await,
         Command::Sem(sem) => Box::pin(commands::claims::run_semaphore(&mut session, sem)).await,
         Command::Elect(elect) => Box::pin(commands::claims::run_election(&mut session, *elect)).await,
+        Command::Guard(guard) => Box::pin(commands::guards::run_guard_command(&mut session, &guard)).await,
         Command::Ratelimit(limit) => commands::ratelimit::ratelimit(&mut session, &limit).await,
         Command::History(history) => commands::history::show_history(&mut session, &history).await,
         Command::Log(log) => commands::past::show_change_log(&mut session, &log).await,

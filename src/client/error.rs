@@ -169,7 +169,7 @@ impl Problem {
         }
         match (self.code.as_str(), self.status) {
             ("no-such-route", _) => Kind::Other,
-            ("key-exists", _) | (_, 412) => Kind::ConditionFailed,
+            ("key-exists" | "claim-lost", _) | (_, 412 | 428) => Kind::ConditionFailed,
             ("lock-held" | "leader-exists" | "not-leader" | "limit-mismatch", _) => Kind::Held,
             ("out-of-range" | "overflow" | "rate-limited", _) => Kind::Held,
             (_, 401 | 403) => Kind::Denied,

@@ -8,7 +8,9 @@ use super::{HIDDEN_PREFIX, KeyRange, KeyValue, LeaseId, Revision};
 #[doc(hidden)]
 pub use crate::compat::renamed::model_claim::*;
 use bytes::Bytes;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use std::fmt;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -38,6 +40,21 @@ impl ClaimKind {
         }
     }
 
+    /// Returns what stands before a name of this kind in a fence or a guard.
+    fn tag(self) -> &'static str {
+        match self {
+            Self::Lock => "lock:",
+            Self::Semaphore => "sem:",
+            Self::Election => "election:",
+        }
+    }
+
+    /// Splits the tag off a name such as `sem:builders`. A name without one is a lock's.
+    pub(crate) fn split_tag(text: &str) -> (Self, &str) {
+        let kinds = [Self::Lock, Self::Semaphore, Self::Election];
+        kinds.into_iter().find_map(|kind| Some((kind, text.strip_prefix(kind.tag())?))).unwrap_or((Self::Lock, text))
+    }
+
     /// Returns the key prefix shared by all names of this kind.
     #[must_use]
     pub fn key_prefix(self) -> Vec<u8> {
@@ -62,6 +79,23 @@ impl ClaimName {
     #[must_use]
     pub fn new(kind: ClaimKind, name: impl Into<String>) -> Self {
         Self { kind, name: name.into() }
+    }
+
+    /// Returns the name with its kind's tag, which a lock needs only if its name begins like a tag.
+    #[must_use]
+    pub fn to_tagged(&self) -> String {
+        let is_plain = self.kind == ClaimKind::Lock && ClaimKind::split_tag(&self.name).1 == self.name;
+        if is_plain { self.name.clone() } else { format!("{}{}", self.kind.tag(), self.name) }
+    }
+
+    /// Derives a lease id from bytes that identify one claim on this name. Clients rely on finding the same lease again,
+    /// so this must never change.
+    pub(crate) fn derive_lease_id(&self, claim_id: &[u8]) -> LeaseId {
+        // The prefix ends at the first `/` after the name, so different names and ids never hash the same bytes.
+        let digest = Sha256::new().chain_update(self.claims_prefix()).chain_update(claim_id).finalize();
+        let mut first = [0; 8];
+        first.copy_from_slice(&digest[..8]);
+        (LeaseId::from_be_bytes(first) & LeaseId::MAX).max(1)
     }
 
     /// Returns this name's key without a claim suffix. A semaphore's limit is stored there.
@@ -130,6 +164,15 @@ pub struct Fence {
     pub token: Revision,
 }
 
+impl Fence {
+    /// Returns the fence as a client sends it in `Tenure-Fence`.
+    #[must_use]
+    pub fn to_header_value(&self) -> String {
+        const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b',').add(b'%');
+        format!("{}={}", utf8_percent_encode(&self.of.to_tagged(), ESCAPED), self.token)
+    }
+}
+
 /// Returns how many semaphore permits a claim asks for, which its value holds as decimal text. Any other value, such as
 /// the empty one of a third-party client, asks for one permit.
 #[must_use]
@@ -195,6 +238,13 @@ mod tests {
         assert_eq!([held(1), held(2), held(4), held(5), held(6), held(7)], [0, 1, 1, 2, 3, 4]);
         assert_eq!(count_holders(&lock_name("l"), 7, &claims), 1);
         assert_eq!(count_holders(&lock_name("l"), 7, &[]), 0);
+    }
+
+    #[test]
+    fn derived_lease_id_is_stable_and_depends_on_the_name() {
+        let id = ClaimName::new(ClaimKind::Lock, "deploy").derive_lease_id(b"worker-1");
+        assert_eq!(format!("{id:016x}"), "4457fcfa562d2a2e");
+        assert_ne!(id, ClaimName::new(ClaimKind::Election, "deploy").derive_lease_id(b"worker-1"));
     }
 
     proptest! {

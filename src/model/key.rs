@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// The prefix of the keys of locks, elections, semaphores, rate limits and namespaces. A range includes these keys only
+/// The prefix of the keys of locks, elections, semaphores, guards and rate limits. A range includes these keys only
 /// if its start also has this prefix (`KeyRange::visible_parts`).
 pub const HIDDEN_PREFIX: &[u8] = b"_tenure/";
 /// From feature level 4 on, putting a number to this key makes the store jump to that revision, if it is in the future.
@@ -13,7 +13,7 @@ pub const REVISION_KEY: &str = "_tenure/revision";
 pub const COMPACT_KEY: &str = "_tenure/compact";
 /// Rate limits are stored under this prefix.
 pub const RATE_LIMIT_PREFIX: &str = "_tenure/ratelimits/";
-const HIDDEN_END: &[u8] = b"_tenure0";
+pub(crate) const HIDDEN_END: &[u8] = b"_tenure0";
 
 /// The half-open interval `[start, end)` of keys in byte order; `end: None` is unbounded.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

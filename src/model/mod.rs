@@ -13,6 +13,7 @@ pub mod codec;
 pub mod command;
 pub mod event;
 pub mod failure;
+pub mod guard;
 pub mod key;
 pub mod limits;
 pub mod namespace;
@@ -38,6 +39,7 @@ pub use command::{
 };
 pub use event::{DeleteReason, Event, EventKind, EventPage, RevisionEvents, Stamp};
 pub use failure::{Failure, Fault, Outcome, Rejection, Why};
+pub use guard::Guard;
 pub use key::{HIDDEN_PREFIX, KeyRange};
 pub use namespace::{NamespaceCommand, NamespaceLimits};
 pub use position::LogPosition;

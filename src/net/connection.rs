@@ -5,6 +5,7 @@
 //! for a request head that did not arrive in one piece.
 
 use super::authority::AuthorityRewriter;
+use super::ping::{ClientProbe, PingWriter, Pings};
 use super::share::Counters;
 use super::wire::{SetAckTimeout, TLS_HANDSHAKE_BYTE};
 use hyper::body::{Body, Frame, SizeHint};
@@ -13,7 +14,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -57,6 +58,7 @@ pub(super) struct Activity {
     idle_since: AtomicU64,
     /// The first byte looked like a TLS handshake, on a port without TLS.
     saw_tls_handshake: AtomicBool,
+    pings: Arc<Pings>,
 }
 
 impl Activity {
@@ -115,6 +117,13 @@ impl Activity {
     /// Sets the timeout for unacknowledged data. It takes effect with the next write.
     pub(super) fn set_ack_timeout(&self, AckTimeout(within): AckTimeout) {
         self.ack_timeout_ms.store(u32::try_from(within.as_millis()).unwrap_or(u32::MAX), Relaxed);
+    }
+
+    /// Lets a response's probe ping this connection, if it speaks HTTP/2.
+    pub(super) fn attach_probe(&self, probe: &ClientProbe) {
+        if !self.is_http1() {
+            probe.attach_to(&self.pings);
+        }
     }
 
     /// Counts a request as in flight until the guard is dropped.
@@ -193,11 +202,19 @@ pub(super) struct Socket<S> {
     /// Rewrites a URL in `:authority`. `None` after the first HEADERS frame, or if the peer does not speak HTTP/2.
     authority: Option<AuthorityRewriter>,
     has_written: bool,
+    ping: PingWriter,
 }
 
 impl<S> Socket<S> {
     pub(super) fn new(inner: S, activity: Arc<Activity>) -> Self {
-        Self { inner, activity, preface: Some(0), authority: Some(AuthorityRewriter::new()), has_written: false }
+        Self {
+            inner,
+            activity,
+            preface: Some(0),
+            authority: Some(AuthorityRewriter::new()),
+            has_written: false,
+            ping: PingWriter::default(),
+        }
     }
 
     fn record_read(&mut self, bytes: &[u8]) {
@@ -217,6 +234,7 @@ impl<S> Socket<S> {
             };
         }
         self.activity.io_count.fetch_add(1, Relaxed);
+        self.activity.pings.record_read();
         if self.activity.is_idle() {
             self.activity.mark_used();
             self.activity.is_reading_head.store(true, Relaxed);
@@ -233,6 +251,13 @@ impl<S> Socket<S> {
         }
         let within = self.activity.ack_timeout_ms.swap(0, Relaxed);
         self.inner.set_ack_timeout(Duration::from_millis(within.into()))
+    }
+
+    fn poll_finish_ping(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>>
+    where
+        S: AsyncWrite + Unpin,
+    {
+        self.ping.poll_finish(&mut self.inner, cx)
     }
 
     fn record_write<T>(&mut self, result: &Poll<io::Result<T>>) {
@@ -261,6 +286,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
 
 impl<S: AsyncWrite + SetAckTimeout + Unpin> AsyncWrite for Socket<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        ready!(self.poll_finish_ping(cx))?;
         self.apply_ack_timeout()?;
         let result = Pin::new(&mut self.inner).poll_write(cx, buf);
         self.record_write(&result);
@@ -272,6 +298,7 @@ impl<S: AsyncWrite + SetAckTimeout + Unpin> AsyncWrite for Socket<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_finish_ping(cx))?;
         self.apply_ack_timeout()?;
         let result = Pin::new(&mut self.inner).poll_write_vectored(cx, bufs);
         self.record_write(&result);
@@ -288,6 +315,11 @@ impl<S: AsyncWrite + SetAckTimeout + Unpin> AsyncWrite for Socket<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Self { activity, ping, .. } = &mut *self;
+        if !activity.is_http1() {
+            ping.start_if_due(&activity.pings, cx);
+        }
+        ready!(self.poll_finish_ping(cx))?;
         Pin::new(&mut self.inner).poll_flush(cx)
     }
 

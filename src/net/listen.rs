@@ -3,6 +3,7 @@
 use super::connection::{AckTimeout, Activity, Client, InFlightBody, OverCapacity, SilenceTracker, Socket, TickLimits};
 use super::greeting::{Encrypted, Unprotected, negotiate_tls};
 use super::limits::Limits;
+use super::ping::ClientProbe;
 use super::places::{Slot, Slots};
 use super::proxies::{Proxies, read_proxy_header};
 use super::quiet::LogThrottle;
@@ -367,8 +368,11 @@ async fn serve_connection<H, F, B>(
             if activity.needs_close_header() {
                 answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
-            if let Some(vanishing) = answer.extensions().get::<AckTimeout>() {
-                activity.set_ack_timeout(*vanishing);
+            if let Some(timeout) = answer.extensions().get::<AckTimeout>() {
+                activity.set_ack_timeout(*timeout);
+            }
+            if let Some(probe) = answer.extensions().get::<ClientProbe>() {
+                activity.attach_probe(probe);
             }
             Ok::<_, Infallible>(answer.map(|inner| InFlightBody { inner, _in_flight: in_flight }))
         }

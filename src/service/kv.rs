@@ -1,10 +1,12 @@
 //! Keys and transactions. A read waits for a barrier unless it may be stale, and then uses one immutable view.
 
 use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
-use crate::machine;
+use crate::machine::{self, FEATURE_LEVEL_0_3};
+use crate::model::guard::GUARD_PREFIX;
+use crate::model::limits::NAME_BYTES_MAX;
 use crate::model::{
-    Command, Failure, HistoryOp, HistoryPage, Idempotency, KeyRange, ListOp, ListPage, Op, RangeOp, RangeReply,
-    Rejection, Reply, Revision, Txn, Why,
+    Command, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyRange, ListOp, ListPage, Op, PutOp,
+    RangeOp, RangeReply, Rejection, Reply, Revision, Txn, Why,
 };
 
 impl Kv<'_> {
@@ -18,6 +20,7 @@ impl Kv<'_> {
         if can_grow_store(&txn) {
             self.service.disk().ensure_cluster_has_space()?;
         }
+        self.validate_new_guards(&txn)?;
         // Only apply can handle idempotency keys, fences and dry runs.
         let may_be_read = idempotency.is_none() && context.fences.is_empty() && context.dry_run.is_none();
         let command = Command::Txn(txn);
@@ -122,6 +125,40 @@ impl Kv<'_> {
             applied_index: view.applied().map_or(0, |position| position.index),
         };
         Ok(Answer::new(header, body))
+    }
+
+    /// Rejects the put of a guard that would protect nothing, or whose claim nobody could hold.
+    fn validate_new_guards(self, txn: &Txn) -> Result<(), Rejection> {
+        for op in txn.success.iter().chain(&txn.failure) {
+            match op {
+                Op::Txn(inner) => self.validate_new_guards(inner)?,
+                Op::Put(put) if !put.ignore_value && put.key.starts_with(GUARD_PREFIX.as_bytes()) => {
+                    self.validate_guard(put)?
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn validate_guard(self, put: &PutOp) -> Result<(), Rejection> {
+        let Some(Guard { prefix, claim }) = Guard::from_entry(&put.key, &put.value) else { return Ok(()) };
+        let is_name = str::from_utf8(&put.value).is_ok()
+            && (1..=NAME_BYTES_MAX).contains(&claim.name.len())
+            && !claim.name.chars().any(char::is_control);
+        let (field, problem) = if self.core.cluster_view().feature_level() < FEATURE_LEVEL_0_3 {
+            ("feature_level", "guards work once all members run release 0.3.0 or later")
+        } else if prefix.starts_with(HIDDEN_PREFIX) {
+            ("key", "keys below _tenure/ cannot be guarded")
+        } else if !is_name {
+            (
+                "value",
+                "a guard's value is a name such as `deploy`, `sem:builders` or `election:scheduler`, without a newline",
+            )
+        } else {
+            return Ok(());
+        };
+        Err(Rejection::Invalid { field: field.to_owned(), problem: problem.to_owned() })
     }
 
     /// Answers a transaction that writes nothing like a read, so that losing a race for a key adds nothing to the log.

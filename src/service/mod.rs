@@ -20,6 +20,7 @@ mod core;
 pub(crate) mod disk_room;
 mod health;
 mod invitations;
+mod key_renewal;
 mod kv;
 pub mod leader;
 mod leases;

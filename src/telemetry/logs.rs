@@ -18,11 +18,13 @@ use tracing_subscriber::util::{SubscriberInitExt, TryInitError};
 use tracing_subscriber::{Layer, Registry, reload};
 
 /// Libraries that log more at info and debug than an operator wants.
-const QUIET_LIBRARIES: [(&str, LevelFilter); 6] = [
+const QUIET_LIBRARIES: [(&str, LevelFilter); 7] = [
     ("openraft", LevelFilter::ERROR),
     ("sled", LevelFilter::WARN),
     ("hyper", LevelFilter::INFO),
     ("h2", LevelFilter::INFO),
+    // It warns of each answer to a ping that `net::ping` sent.
+    ("h2::proto::ping_pong", LevelFilter::ERROR),
     ("hyper_util", LevelFilter::INFO),
     ("reqwest", LevelFilter::INFO),
 ];

@@ -123,6 +123,10 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         Rejection::ChangeInProgress => UNHEALTHY,
         Rejection::StaleTerm { .. } => NO_LEADER,
         Rejection::IdempotencyTableFull => TOO_MANY_REQUESTS,
+        Rejection::Invalid { problem, .. } if rejection.is_missing_fence() => {
+            let advice = "write in a transaction that compares the create revision of the holder's key";
+            return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));
+        }
         Rejection::Invalid { .. } => return Status::invalid_argument(format!("etcdserver: {rejection}")),
         // No etcd request can cause these. Report them accurately anyway.
         Rejection::NotACounter { .. }

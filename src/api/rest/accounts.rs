@@ -1,6 +1,6 @@
 //! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
 
-use super::fields::{Fields, parse_json_body};
+use super::fields::Fields;
 use super::query::AllowedParams;
 use super::{idempotency, rules};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
@@ -51,7 +51,7 @@ pub(super) async fn read_write_request(call: &mut Call) -> Result<(Context, Byte
 
 /// Parses the fields of a JSON body. Secrets must come in the body, because queries get logged in transit.
 pub(super) fn parse_body_fields(body: &[u8]) -> Result<Fields<'_>, Problem> {
-    if body.is_empty() { Ok(Fields::empty()) } else { Fields::from_object(parse_json_body(body)?, "") }
+    Fields::from_optional_body(body)
 }
 
 pub(super) fn missing_field_error(name: &str) -> Problem {

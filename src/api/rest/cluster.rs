@@ -265,7 +265,8 @@ fn parse_wait_param(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<Duration,
 }
 
 fn parse_max_lag_param(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<u64, Problem> {
-    Ok(scalars.take_non_negative_int("max_lag")?.map_or(MAX_LAG_DEFAULT, |lag| u64::try_from(lag).unwrap_or(0)))
+    let lag = scalars.take_int_or("max_lag", MAX_LAG_DEFAULT.cast_signed())?;
+    u64::try_from(lag).map_err(|_| Problem::invalid_parameter("max_lag", "`max_lag` is never negative"))
 }
 
 fn write_member_list(json: &mut Writer, members: &[ClusterMember]) {

@@ -64,11 +64,11 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let (min, max) = (scalars.take_int("min")?, scalars.take_int("max")?);
     let op = Op::Add {
         key: key.clone(),
-        by: scalars.take_int("add")?.unwrap_or(1),
-        initial: scalars.take_int("initial")?.unwrap_or(0),
+        by: scalars.take_int_or("add", 1)?,
+        initial: scalars.take_int_or("initial", 0)?,
         min,
         max,
-        clamp: scalars.take_choice("on_limit", &[("fail", false), ("clamp", true)])?.unwrap_or(false),
+        clamp: scalars.take_choice("on_limit", &[("fail", false), ("clamp", true)])?,
         lease,
     };
     scalars.reject_unknown_fields()?;

@@ -34,9 +34,7 @@ fn parse(text: &str) -> Result<Fence, Problem> {
     let (name, token) = text.rsplit_once('=').ok_or_else(|| malformed_fence_error("there is no `=`"))?;
     let token = token.parse().ok().filter(|token| is_valid_fencing_token(*token));
     let token = token.ok_or_else(|| malformed_fence_error("the token is not a revision"))?;
-    let kinds = [("lock:", ClaimKind::Lock), ("sem:", ClaimKind::Semaphore), ("election:", ClaimKind::Election)];
-    let named = kinds.iter().find_map(|(prefix, kind)| Some((*kind, name.strip_prefix(prefix)?)));
-    let (kind, name) = named.unwrap_or((ClaimKind::Lock, name));
+    let (kind, name) = ClaimKind::split_tag(name);
     let name = percent_decode(name).and_then(|bytes| String::from_utf8(bytes).ok());
     let name = name.ok_or_else(|| malformed_fence_error("the name is not percent-encoded UTF-8"))?;
     Ok(Fence { of: ClaimName::new(kind, validate_claim_name(TENURE_FENCE, name)?), token })
@@ -59,6 +57,18 @@ pub(crate) fn validate_claim_name(parameter: &str, name: String) -> Result<Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn formatted_fence_parses_back() {
+        for kind in [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election] {
+            for name in ["deploy", "sem:x", "lock:", "election:a=b", " a, b ", "100%", "%2C", "a/\u{e4}"] {
+                let fence = Fence { of: ClaimName::new(kind, name), token: 7 };
+                let mut headers = HeaderMap::new();
+                headers.insert(TENURE_FENCE, fence.to_header_value().parse().unwrap());
+                assert_eq!(from_headers(&headers, true).unwrap(), [fence]);
+            }
+        }
+    }
 
     #[test]
     fn fence_parses_into_kind_name_and_token() {

@@ -1,8 +1,11 @@
 //! Reads the fields of JSON bodies with strict types, and with errors that name the field's path. Also reads the scalar
 //! parameters of POST actions, which may come in the query or the body.
+//!
+//! Generated clients send `null` for what they were not given, so `null` counts as absent. The exceptions are
+//! `value_json` on its own, and the fields that are read with `take_null`.
 
 use super::keys::{from_base64, validate_key};
-use super::query::{Query, invalid_duration_error, parse_choice, parse_duration, unknown_name_error};
+use super::query::{Query, invalid_duration_error, parse_choice, parse_duration, parse_integer, unknown_name_error};
 use super::when::{invalid_revision_or_time_error, parse_revision_or_time};
 use crate::api::json::{Node, Value, parse};
 use crate::api::problem::Problem;
@@ -19,6 +22,10 @@ pub(crate) fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
 pub(crate) fn parse_json_body(body: &[u8]) -> Result<Node<'_>, Problem> {
     parse(strip_byte_order_mark(body))
         .map_err(|error| Problem::invalid_body(format!("the body is not acceptable JSON: {error}")))
+}
+
+pub(crate) fn is_null(node: &Node<'_>) -> bool {
+    matches!(node.value, Value::Null)
 }
 
 /// A JSON object whose fields are taken one by one. Any field left at the end is refused as unknown.
@@ -42,8 +49,13 @@ impl<'a> Fields<'a> {
         }
     }
 
-    pub(crate) fn empty() -> Self {
-        Self { object_path: String::new(), remaining: Vec::new(), taken: Vec::new() }
+    /// Parses a body that may be empty or `null`.
+    pub(crate) fn from_optional_body(body: &'a [u8]) -> Result<Self, Problem> {
+        let node = if body.is_empty() { None } else { Some(parse_json_body(body)?) };
+        match node.filter(|node| !is_null(node)) {
+            Some(node) => Self::from_object(node, ""),
+            None => Ok(Self { object_path: String::new(), remaining: Vec::new(), taken: Vec::new() }),
+        }
     }
 
     /// Returns a field's path, for error messages.
@@ -61,6 +73,15 @@ impl<'a> Fields<'a> {
     }
 
     pub(crate) fn take(&mut self, name: &'static str) -> Option<Node<'a>> {
+        self.take_even_if_null(name).filter(|node| !is_null(node))
+    }
+
+    /// Drops all fields that are `null`. It is for objects whose fields are alternatives, of which only one is read.
+    pub(crate) fn drop_nulls(&mut self) {
+        self.remaining.retain(|(_, node)| !is_null(node));
+    }
+
+    fn take_even_if_null(&mut self, name: &'static str) -> Option<Node<'a>> {
         self.taken.push(name);
         let at = self.remaining.iter().position(|(known, _)| known == name)?;
         Some(self.remaining.swap_remove(at).1)
@@ -69,7 +90,7 @@ impl<'a> Fields<'a> {
     /// Takes a field if it is `null`, and returns whether it was.
     pub(crate) fn take_null(&mut self, name: &str) -> bool {
         let before = self.remaining.len();
-        self.remaining.retain(|(known, node)| known != name || !matches!(node.value, Value::Null));
+        self.remaining.retain(|(known, node)| known != name || !is_null(node));
         self.remaining.len() < before
     }
 
@@ -100,7 +121,7 @@ impl<'a> Fields<'a> {
         match self.take(name).map(|node| node.value) {
             None => Ok(None),
             Some(Value::Number(text)) => {
-                text.parse().map(Some).map_err(|_| self.invalid_field_error(name, "a 64-bit integer"))
+                parse_integer(text).map(Some).ok_or_else(|| self.invalid_field_error(name, "a 64-bit integer"))
             }
             Some(_) => Err(self.invalid_field_error(name, "a 64-bit integer")),
         }
@@ -127,7 +148,7 @@ impl<'a> Fields<'a> {
         let duration = match self.take(name).map(|node| node.value) {
             None => return Ok(None),
             Some(Value::String(text)) => parse_duration(&text),
-            Some(Value::Number(text)) => text.parse().ok().map(Duration::from_secs),
+            Some(Value::Number(text)) => parse_integer(text).map(Duration::from_secs),
             Some(_) => None,
         };
         duration.map(Some).ok_or_else(|| invalid_duration_error(&place))
@@ -171,12 +192,12 @@ impl<'a> Fields<'a> {
 
     /// Reads `value`, `value_base64` or `value_json`.
     pub(crate) fn take_value(&mut self) -> Result<Option<RequestValue>, Problem> {
-        let json = self.take("value_json");
+        let json = self.take_even_if_null("value_json");
         match (self.take_bytes("value", "value_base64")?, json) {
-            (Some(_), Some(_)) => {
+            (Some(_), Some(json)) if !is_null(&json) => {
                 Err(self.invalid_field_error("value_json", "possible together with another form of the value"))
             }
-            (Some(value), None) => Ok(Some(RequestValue { value, is_json: false })),
+            (Some(value), _) => Ok(Some(RequestValue { value, is_json: false })),
             // Keep the original bytes, so that nothing is rounded, reordered or escaped differently.
             (None, Some(node)) => Ok(Some(RequestValue { value: Bytes::copy_from_slice(node.raw), is_json: true })),
             (None, None) => Ok(None),
@@ -192,7 +213,7 @@ pub(crate) struct RequestValue {
 }
 
 /// The scalar parameters of a POST action, from the query or the JSON body. A parameter given in both must have the
-/// same value.
+/// same value, unless one of the two is its default.
 #[derive(Debug)]
 pub(crate) struct QueryOrBodyParams<'q, 'a> {
     query: &'q Query,
@@ -202,8 +223,7 @@ pub(crate) struct QueryOrBodyParams<'q, 'a> {
 impl<'q, 'a> QueryOrBodyParams<'q, 'a> {
     /// Parses the body. An empty body has no fields.
     pub(crate) fn new(query: &'q Query, body: &'a [u8]) -> Result<Self, Problem> {
-        let fields = if body.is_empty() { Fields::empty() } else { Fields::from_object(parse_json_body(body)?, "")? };
-        Ok(Self { query, fields })
+        Ok(Self { query, fields: Fields::from_optional_body(body)? })
     }
 
     /// Marks a body field as known without reading it, because it is read elsewhere.
@@ -240,7 +260,11 @@ impl<'q, 'a> QueryOrBodyParams<'q, 'a> {
         let body = match self.fields.take(name).map(|node| node.value) {
             None => None,
             Some(Value::String(text)) => Some(parse_revision_or_time(&text).ok_or_else(wrong)?),
-            Some(Value::Number(text)) => Some(parse_revision_or_time(text).ok_or_else(wrong)?),
+            Some(Value::Number(text)) => Some(
+                parse_integer::<i64>(text)
+                    .and_then(|number| parse_revision_or_time(&number.to_string()))
+                    .ok_or_else(wrong)?,
+            ),
             Some(_) => return Err(wrong()),
         };
         merge_query_and_body_value(name, self.query.get_revision_or_time(name)?, body)
@@ -258,26 +282,34 @@ impl<'q, 'a> QueryOrBodyParams<'q, 'a> {
         )
     }
 
-    pub(crate) fn take_choice<T: Copy>(
-        &mut self,
-        name: &'static str,
-        choices: &[(&str, T)],
-    ) -> Result<Option<T>, Problem> {
-        self.take_string(name)?.map(|text| parse_choice(name, &text, choices)).transpose()
+    /// Reads one of `choices`. The first is the default.
+    pub(crate) fn take_choice<T: Copy>(&mut self, name: &'static str, choices: &[(&str, T)]) -> Result<T, Problem> {
+        let (body, default) = (self.fields.take_string(name)?, choices.first().map_or("", |(text, _)| text));
+        parse_choice(name, merge_with_default(name, self.query.get_string(name)?, body.as_deref(), default)?, choices)
     }
 
     /// Reads a boolean that defaults to false.
     pub(crate) fn take_flag(&mut self, name: &'static str) -> Result<bool, Problem> {
-        Ok(self.take_optional_flag(name)?.unwrap_or(false))
+        self.take_flag_or(name, false)
     }
 
-    pub(crate) fn take_optional_flag(&mut self, name: &'static str) -> Result<Option<bool>, Problem> {
-        merge_query_and_body_value(name, self.query.get_optional_flag(name)?, self.fields.take_bool(name)?)
+    pub(crate) fn take_flag_or(&mut self, name: &'static str, default: bool) -> Result<bool, Problem> {
+        merge_with_default(name, self.query.get_optional_flag(name)?, self.fields.take_bool(name)?, default)
+    }
+
+    pub(crate) fn take_int_or(&mut self, name: &'static str, default: i64) -> Result<i64, Problem> {
+        merge_with_default(name, self.query.get_int(name)?, self.fields.take_int(name)?, default)
     }
 
     pub(crate) fn reject_unknown_fields(self) -> Result<(), Problem> {
         self.fields.reject_unknown_fields()
     }
+}
+
+/// A default counts as not given, because generated clients spell it out in one place while you set the other.
+fn merge_with_default<T: PartialEq>(name: &str, query: Option<T>, body: Option<T>, default: T) -> Result<T, Problem> {
+    let (query, body) = (query.filter(|value| *value != default), body.filter(|value| *value != default));
+    Ok(merge_query_and_body_value(name, query, body)?.unwrap_or(default))
 }
 
 fn merge_query_and_body_value<T: PartialEq>(
@@ -340,11 +372,35 @@ mod tests {
     fn type_errors_name_the_field_path() {
         let problem = problem_to_json(parse_fields(r#"{"by":"1"}"#).take_int("by").unwrap_err());
         assert!(problem.contains("`then[0].put.by` is not a 64-bit integer"), "{problem}");
-        for wrong in [r#"{"by":1.0}"#, r#"{"by":9223372036854775808}"#, r#"{"by":null}"#] {
+        for wrong in [r#"{"by":1.5}"#, r#"{"by":9223372036854775808}"#] {
             assert!(parse_fields(wrong).take_int("by").is_err(), "{wrong}");
         }
         assert!(parse_fields(r#"{"key":""}"#).require_key().is_err());
         assert!(parse_fields(r#"{}"#).require_key().is_err());
+    }
+
+    #[test]
+    fn null_counts_as_absent_except_for_value_json_alone() {
+        let mut put = parse_fields(r#"{"by":null,"value":"1","value_base64":null,"value_json":null}"#);
+        assert_eq!(put.take_int("by").unwrap(), None);
+        assert_eq!(put.take_value().unwrap().unwrap().value, "1");
+        put.reject_unknown_fields().unwrap();
+        assert_eq!(parse_fields(r#"{"value":null,"value_json":null}"#).take_value().unwrap().unwrap().value, "null");
+        assert!(parse_fields(r#"{"vlaue":null}"#).reject_unknown_fields().is_err());
+        Fields::from_optional_body(b"null").unwrap().reject_unknown_fields().unwrap();
+    }
+
+    #[test]
+    fn default_in_one_place_yields_to_a_value_in_the_other() {
+        let query = Query::parse(
+            Some("add=1&cost=3&dry_run=False"),
+            &AllowedParams { allowed: &[&["add", "cost", "dry_run"]] },
+        );
+        let (query, body) = (query.unwrap(), br#"{"add":3,"cost":1,"dry_run":true}"#);
+        let mut scalars = QueryOrBodyParams::new(&query, body).unwrap();
+        assert_eq!((scalars.take_int_or("add", 1).unwrap(), scalars.take_int_or("cost", 1).unwrap()), (3, 3));
+        assert!(scalars.take_flag("dry_run").unwrap());
+        assert!(QueryOrBodyParams::new(&query, br#"{"cost":2}"#).unwrap().take_int_or("cost", 1).is_err());
     }
 
     #[test]
@@ -354,7 +410,7 @@ mod tests {
         let mut scalars = QueryOrBodyParams::new(&query, br#"{"add":5,"for":60,"on_limit":"clamp"}"#).unwrap();
         assert_eq!(scalars.take_int("add").unwrap(), Some(5));
         assert_eq!(scalars.take_duration("for").unwrap(), Some(Duration::from_secs(60)));
-        assert_eq!(scalars.take_choice("on_limit", &[("fail", 0), ("clamp", 1)]).unwrap(), Some(1));
+        assert_eq!(scalars.take_choice("on_limit", &[("fail", 0), ("clamp", 1)]).unwrap(), 1);
         scalars.reject_unknown_fields().unwrap();
         let mut scalars = QueryOrBodyParams::new(&query, br#"{"add":6}"#).unwrap();
         assert!(problem_to_json(scalars.take_int("add").unwrap_err()).contains(r#""parameter":"add""#));

@@ -2,7 +2,8 @@
 //!
 //! Invariants: the response starts only after a first renewal. Each line reports an event, and the last one says why
 //! the stream ended. If the client disconnects, its lease is revoked unless it opted out. A member that shuts down
-//! revokes nothing, so the client can continue on another member.
+//! revokes nothing, so the client can continue on another member. An HTTP/2 client must answer a ping before each
+//! renewal. With `renew=false` the client renews by itself, and the stream only ties the lease to the connection.
 
 use super::fields::QueryOrBodyParams;
 use super::leases::lease_id_from_path;
@@ -16,15 +17,16 @@ use crate::api::receive;
 use crate::env::{Clock, TaskSet};
 use crate::model::limits::HOLD_TIMEOUT_S;
 use crate::model::{Failure, LeaseId, Rejection};
-use crate::net::AckTimeout;
-use crate::service::{Context, Service};
+use crate::net::{AckTimeout, ClientProbe};
+use crate::service::{Context, ReadOptions, Service};
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-const HOLD: AllowedParams = AllowedParams { allowed: &[&["revoke_on_disconnect", "every"], NAMESPACE, ALWAYS] };
+const HOLD: AllowedParams =
+    AllowedParams { allowed: &[&["revoke_on_disconnect", "every", "renew"], NAMESPACE, ALWAYS] };
 
 /// The longest gap between two lines, so that each side notices when the other is gone.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
@@ -40,7 +42,8 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let mut context = call.build_context(&query)?;
     let body = receive::read_whole_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
-    let revoke = scalars.take_optional_flag("revoke_on_disconnect")?.unwrap_or(true);
+    let revoke = scalars.take_flag_or("revoke_on_disconnect", true)?;
+    let renews = scalars.take_flag_or("renew", true)?;
     let every = scalars.take_duration("every")?;
     scalars.reject_unknown_fields()?;
     call.admission = None;
@@ -59,6 +62,7 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let admission = call.reserve_response_budget(0)?;
     let clock = Arc::clone(&call.state.clock);
     let now = clock.monotonic();
+    let probe = ClientProbe::default();
     let held = LeaseHoldStream {
         guard: RevokeOnDrop {
             service: call.service.clone(),
@@ -69,6 +73,8 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
         },
         clock,
         context,
+        renews,
+        probe: probe.clone(),
         renew_interval: every,
         renew_at: now + every,
         heartbeat_at: now + HEARTBEAT_INTERVAL,
@@ -81,6 +87,7 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     });
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), NDJSON);
     reply.response.extensions_mut().insert(AckTimeout(ttl.min(Duration::from_secs(HOLD_TIMEOUT_S))));
+    reply.response.extensions_mut().insert(probe);
     Ok(reply)
 }
 
@@ -88,6 +95,9 @@ struct LeaseHoldStream {
     guard: RevokeOnDrop,
     clock: Arc<dyn Clock>,
     context: Context,
+    /// False if the client renews by itself. The stream then only checks whether the lease has ended.
+    renews: bool,
+    probe: ClientProbe,
     renew_interval: Duration,
     renew_at: Duration,
     heartbeat_at: Duration,
@@ -119,6 +129,14 @@ impl LeaseHoldStream {
             }
             self.sleep_until(self.renew_at).await;
             let id = self.guard.id;
+            let next_check = self.clock.monotonic() + self.renew_interval;
+            if !self.renews || tokio::time::timeout(self.renew_interval, self.probe.wait_for_client()).await.is_err() {
+                if self.has_lease_ended().await {
+                    return self.end_with_code("lease-not-found");
+                }
+                self.renew_at = next_check;
+                continue;
+            }
             let now = self.clock.monotonic();
             match self.guard.service.lease().keep_alive(&self.context, id).await {
                 Ok(answer) => {
@@ -133,6 +151,16 @@ impl LeaseHoldStream {
                 }
             }
         }
+    }
+
+    /// A lease that is missing here is looked up again after a barrier, because this member may be behind.
+    async fn has_lease_ended(&self) -> bool {
+        let (leases, id) = (self.guard.service.lease(), self.guard.id);
+        leases.ttl_ms(id).is_none()
+            && matches!(
+                leases.describe(&self.context, ReadOptions::default(), id, None).await,
+                Err(Failure::Rejected(_))
+            )
     }
 
     async fn sleep_until(&self, at: Duration) {

@@ -52,6 +52,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
         "application/ndjson",
         "application/jsonl",
         "application/json",
+        "application/octet-stream",
     ])?;
     idempotency::reject_if_present(call)?;
     let choices = [("overwrite", OnConflict::Overwrite), ("skip", OnConflict::Skip), ("fail", OnConflict::Fail)];

@@ -15,7 +15,7 @@ use crate::api::receive;
 use crate::api::status::Code;
 use crate::model::limits::WAIT_MAX_MS;
 use crate::model::{
-    Failure, Fault, KeyRange, KeyValue, Op, OpReply, PutOp, RangeOp, Reply, Revision, Txn, TxnReply, Why,
+    Failure, Fault, KeyRange, KeyValue, LeaseChoice, Op, OpReply, PutOp, RangeOp, Reply, Revision, Txn, TxnReply, Why,
 };
 use crate::service::{Answer, Context, Header, ReadOptions, WaitOp};
 use bytes::Bytes;
@@ -43,6 +43,8 @@ const GET: AllowedParams =
 const HEAD: AllowedParams =
     AllowedParams { allowed: &[&["revision", "at", "format"], READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
 const PUT: AllowedParams =
+    AllowedParams { allowed: &[&["cas", "prev", "renew"], LEASE_PARAMS, KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
+const PATCH: AllowedParams =
     AllowedParams { allowed: &[&["cas", "prev"], LEASE_PARAMS, KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
 const DELETE: AllowedParams = AllowedParams { allowed: &[&["cas", "prev"], KEY_ENCODING, WRITE, NAMESPACE, ALWAYS] };
 
@@ -201,12 +203,17 @@ pub(crate) async fn put(call: &mut Call) -> Outcome {
     let value = receive::read_whole_body(call).await?;
     let idempotency = idempotency::from_request(call, &query, &value, &write.context.caller)?;
     let lease = lease_choice_from_query(call, &query)?;
-    let op = Op::Put(PutOp { key, value, content_type, lease, prev_kv: write.prev_kv, ignore_value: false });
-    write.run(call, op, idempotency).await
+    let put = PutOp { key, value, content_type, lease, prev_kv: write.prev_kv, ignore_value: false };
+    if query.get_flag("renew")?
+        && let Some(renewed) = Box::pin(write.renew_if_unchanged(call, &put)).await?
+    {
+        return Ok(renewed);
+    }
+    write.run(call, Op::Put(put), idempotency).await
 }
 
 pub(crate) async fn patch(call: &mut Call) -> Outcome {
-    let query = call.parse_query(&PUT)?;
+    let query = call.parse_query(&PATCH)?;
     let key = call.decode_key(&query)?;
     let given = call.header_text(CONTENT_TYPE.as_str())?.unwrap_or_default();
     let essence = given.split(';').next().unwrap_or_default().trim();
@@ -246,6 +253,25 @@ impl ConditionalWrite {
     fn prepare(call: &Call, query: &Query, key: Bytes) -> Result<Self, Problem> {
         let conditions = Conditions::from_write_request(call, query.get_revision("cas")?, &key)?;
         Ok(Self { context: call.build_context(query)?, prev_kv: query.get_flag("prev")?, conditions, key })
+    }
+
+    /// Responds with the key's current revision if only its TTL has to be renewed.
+    async fn renew_if_unchanged(&self, call: &mut Call, put: &PutOp) -> Result<Option<Answered>, Problem> {
+        if !matches!(put.lease, LeaseChoice::Implicit { .. }) {
+            return Err(
+                Problem::invalid_parameter("renew", "`renew` needs `ttl`").with_hint("for example ?ttl=15s&renew")
+            );
+        }
+        if !self.conditions.compares.is_empty() || self.prev_kv {
+            let problem = "`renew` writes whatever the key holds: leave `cas`, `prev`, If-Match and If-None-Match out";
+            return Err(Problem::invalid_parameter("renew", problem));
+        }
+        let Some(Answer { header, body: kv, .. }) = call.service.kv().renew_if_unchanged(&self.context, put).await?
+        else {
+            return Ok(None);
+        };
+        let result = OpReply::Put { key: kv.key, version: kv.version, created: false, lease: kv.lease, prev: None };
+        self.success_response(call, header, kv.mod_revision, result).map(Some)
     }
 
     async fn run(mut self, call: &mut Call, op: Op, idempotency: Option<crate::model::Idempotency>) -> Outcome {

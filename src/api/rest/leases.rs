@@ -1,6 +1,6 @@
 //! Leases, which serve as sessions: `/v1/leases`. `hold` has its own module.
 
-use super::fields::{Fields, QueryOrBodyParams, parse_json_body};
+use super::fields::{Fields, QueryOrBodyParams};
 use super::list::add_next_page_link;
 use super::query::AllowedParams;
 use super::ttl::{parse_lease_id, validate_and_round_ttl};
@@ -49,10 +49,7 @@ fn parse_grant_request(scalars: &mut QueryOrBodyParams<'_, '_>, body: &[u8]) -> 
 
 /// Returns the body's `metadata` object as its original bytes.
 pub(super) fn parse_metadata(body: &[u8]) -> Result<Option<Bytes>, Problem> {
-    if body.is_empty() {
-        return Ok(None);
-    }
-    let mut fields = Fields::from_object(parse_json_body(body)?, "")?;
+    let mut fields = Fields::from_optional_body(body)?;
     let Some(node) = fields.take("metadata") else { return Ok(None) };
     if !matches!(node.value, Value::Object(_)) {
         return Err(fields.invalid_field_error("metadata", "an object"));

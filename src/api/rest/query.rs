@@ -4,6 +4,7 @@
 use crate::api::problem::Problem;
 use crate::model::Revision;
 use crate::model::limits::REVISION_MAX;
+use std::str::FromStr;
 use std::time::Duration;
 
 /// The parameter names that one operation accepts.
@@ -118,10 +119,10 @@ impl Query {
         match self.find(name) {
             None => Ok(None),
             Some(None) => Ok(Some(true)),
-            Some(Some(value)) => match &value[..] {
-                // Libraries write a parameter without a value as `name=`.
-                b"true" | b"" => Ok(Some(true)),
-                b"false" => Ok(Some(false)),
+            Some(Some(value)) => match &value.to_ascii_lowercase()[..] {
+                // Libraries write a parameter without a value as `name=`. Python prints `True`, and PHP `1`.
+                b"true" | b"1" | b"" => Ok(Some(true)),
+                b"false" | b"0" => Ok(Some(false)),
                 _ => Err(Problem::invalid_parameter(name, format!("`{name}` is `true` or `false`"))),
             },
         }
@@ -129,8 +130,9 @@ impl Query {
 
     pub(crate) fn get_int(&self, name: &str) -> Result<Option<i64>, Problem> {
         let Some(text) = self.get_string(name)? else { return Ok(None) };
-        let value = text.parse().ok().filter(|_| !text.starts_with('+'));
-        value.map(Some).ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is not a 64-bit integer")))
+        parse_integer(text)
+            .map(Some)
+            .ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is not a 64-bit integer")))
     }
 
     pub(crate) fn get_revision(&self, name: &str) -> Result<Option<Revision>, Problem> {
@@ -238,6 +240,28 @@ fn edit_distance(a: &str, b: &str) -> usize {
     rows[a.len()][b.len()]
 }
 
+/// Parses a whole number, also as languages print one that they hold as a float: `5.0`, `1e+06` or `1.5E7`. The result is
+/// exact, and a number with a fraction is `None`.
+pub(crate) fn parse_integer<T: FromStr>(text: &str) -> Option<T> {
+    if text.starts_with('+') {
+        return None;
+    }
+    if let Ok(number) = text.parse() {
+        return Some(number);
+    }
+    // In a query, an unescaped `+` arrives as a space.
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let exponent: u8 = exponent.strip_prefix(' ').unwrap_or(exponent).parse().ok()?;
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    if !is_digits(whole.strip_prefix('-').unwrap_or(whole)) || !is_digits(fraction) {
+        return None;
+    }
+    let fraction = fraction.trim_end_matches('0');
+    let zeros = usize::from(exponent).checked_sub(fraction.len())?;
+    format!("{whole}{fraction}{}", "0".repeat(zeros)).parse().ok()
+}
+
 /// The most digits of a number in a duration. That is enough for 30 years in seconds.
 const DURATION_DIGITS_MAX: usize = 9;
 
@@ -249,6 +273,10 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
         let short = text.len() <= DURATION_DIGITS_MAX;
         return text.parse().ok().filter(|_| short).map(Duration::from_secs);
+    }
+    // A language that holds seconds as a float prints `15.0`.
+    if let Some(seconds) = text.strip_suffix(".0").filter(|whole| whole.bytes().all(|byte| byte.is_ascii_digit())) {
+        return parse_duration(seconds);
     }
     let mut rest = text;
     let mut total_ms: u64 = 0;
@@ -296,6 +324,17 @@ mod tests {
     use super::*;
     use crate::api::problem::ProblemContext;
     use proptest::prelude::*;
+
+    #[test]
+    fn whole_numbers_are_read_exactly_in_every_notation() {
+        let table = [("5.0", 5), ("-5.00", -5), ("1e+06", 1_000_000), ("1e 06", 1_000_000), ("1.5E7", 15_000_000)];
+        for (text, number) in table.into_iter().chain([("9.007199254740993e15", 9_007_199_254_740_993)]) {
+            assert_eq!(parse_integer::<i64>(text), Some(number), "{text}");
+        }
+        for text in ["", "+5", "5.", ".0", "5.5", "1e-1", "1.25e1", "1e19", "1e999", "1e", "--1.0", "NaN", "0x10"] {
+            assert_eq!(parse_integer::<i64>(text), None, "{text}");
+        }
+    }
 
     const NAMES: AllowedParams =
         AllowedParams { allowed: &[&["prefix", "limit", "keys_only", "wait"], &["timeout", "pretty"]] };

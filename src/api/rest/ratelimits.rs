@@ -90,7 +90,7 @@ pub(crate) async fn take_permits(call: &mut Call) -> Outcome {
     let body = receive::read_whole_body(call).await?;
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let policy = build_policy(scalars.take_int("limit")?, scalars.take_duration("per")?, scalars.take_int("burst")?);
-    let cost = scalars.take_int("cost")?.unwrap_or(1);
+    let cost = scalars.take_int_or("cost", 1)?;
     let strict = scalars.take_flag("strict")?;
     scalars.reject_unknown_fields()?;
     let Policy { limit, rate } = policy?;

@@ -2,11 +2,11 @@
 
 use super::dto::{self, ValueDisplay};
 use super::fence::{is_valid_fencing_token, validate_claim_name};
-use super::fields::{Fields, RequestValue, parse_json_body};
+use super::fields::{Fields, RequestValue, is_null, parse_json_body};
 use super::idempotency;
 use super::kv::unexpected_reply_error;
 use super::media::{EXPECTED_MEDIA_TYPE, is_media_type};
-use super::query::{AllowedParams, unknown_name_error};
+use super::query::{AllowedParams, parse_integer, unknown_name_error};
 use super::ttl::{LeaseIdGenerator, format_lease_expiry, lease_choice_from_fields, parse_lease_id};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, WRITE};
 use crate::api::json::{Node, Value, Writer};
@@ -162,6 +162,7 @@ fn parse_key_or_range(fields: &mut Fields<'_>) -> Result<KeyRange, Problem> {
 }
 
 fn parse_compare(mut fields: Fields<'_>) -> Result<Compare, Problem> {
+    fields.drop_nulls();
     if let Some(fence) = parse_fence_compare(&mut fields)? {
         fields.reject_unknown_fields()?;
         return Ok(Compare::from_fence(fence));
@@ -240,7 +241,7 @@ fn parse_numeric_target(
     let Value::Number(text) = operand else {
         return Err(fields.invalid_field_error(target, "an integer, or an object with one comparison"));
     };
-    let value = text.parse().map_err(|_| fields.invalid_field_error(target, "a 64-bit integer"))?;
+    let value = parse_integer(text).ok_or_else(|| fields.invalid_field_error(target, "a 64-bit integer"))?;
     Ok(match target {
         "revision" => CompareTarget::ModRevision(value),
         "create_revision" => CompareTarget::CreateRevision(value),
@@ -261,7 +262,7 @@ fn parse_compare_operator<'a>(
         ("gt", CompareOp::Greater),
         ("gte", CompareOp::GreaterOrEqual),
     ];
-    let mut members = members.into_iter();
+    let mut members = members.into_iter().filter(|(_, node)| !is_null(node));
     let (Some((name, node)), None) = (members.next(), members.next()) else {
         return Err(fields.invalid_field_error(target, "an object with exactly one of eq, ne, lt, lte, gt, gte"));
     };
@@ -273,6 +274,7 @@ fn parse_compare_operator<'a>(
 }
 
 fn parse_operation(mut fields: Fields<'_>, new_id: LeaseIdGenerator<'_>) -> Result<(Op, ResultShape), Problem> {
+    fields.drop_nulls();
     let names: Vec<String> = fields.names().map(str::to_owned).collect();
     let [name] = &names[..] else {
         return Err(Problem::invalid_body(format!(

@@ -69,7 +69,7 @@ fn parse_watch_request(call: &Call, query: &Query) -> Result<(WatchRequest, Even
     let polls = query.contains("wait");
     if polls {
         reject_stream_only_params(query)?;
-    } else if query.contains("limit") {
+    } else if query.get_positive_int("limit")?.is_some_and(|limit| limit != WATCH_POLL_EVENTS_DEFAULT) {
         return Err(Problem::invalid_parameter("limit", "`limit` is for long-polls: give `wait` too"));
     }
     let fallback = if initial { OnCompacted::Resync } else { OnCompacted::Fail };
@@ -90,10 +90,11 @@ fn parse_watch_request(call: &Call, query: &Query) -> Result<(WatchRequest, Even
     Ok((request, shape))
 }
 
-/// Refuses the parameters that apply only to streams. Called for long-polls.
+/// Refuses the parameters that apply only to streams, unless they have their default. Called for long-polls.
 fn reject_stream_only_params(query: &Query) -> Result<(), Problem> {
+    let has_default_bookmarks = parse_bookmark_interval(query)? == Some(Duration::from_millis(BOOKMARK_DEFAULT_MS));
     for name in ["on_compacted", "bookmarks", "format"] {
-        if query.contains(name) {
+        if query.contains(name) && !(name == "bookmarks" && has_default_bookmarks) {
             return Err(Problem::invalid_parameter(name, format!("`{name}` is for streams: leave it or `wait` out")));
         }
     }

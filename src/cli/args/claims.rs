@@ -1,5 +1,6 @@
-//! The arguments of `lock`, `sem` and `elect`.
+//! The arguments of `lock`, `sem`, `elect` and `guard`.
 
+use super::{RawBytes, raw_bytes_parser};
 use crate::cli::exit::HELD;
 use crate::node::config::parse;
 use clap::{Args, Subcommand};
@@ -145,4 +146,31 @@ pub(in crate::cli) struct Proclaim {
     /// What the leader is known for
     #[arg(value_name = "VALUE")]
     pub(in crate::cli) value: String,
+}
+
+const GUARD_HELP: &str = "\
+Without an option, this lists the guards that cover PREFIX or lie below it, or all guards.
+
+Once a prefix is guarded, write to it from a command that holds the claim:
+  tenure lock deploy -- tenure put app/version v2
+Other writes fail with exit code 4. Keys still expire with their lease.";
+
+#[derive(Debug, Args)]
+#[command(after_help = GUARD_HELP)]
+pub(in crate::cli) struct GuardArgs {
+    /// The start of the keys to guard, byte for byte
+    #[arg(value_parser = raw_bytes_parser(), value_name = "PREFIX")]
+    pub(in crate::cli) prefix: Option<RawBytes>,
+    /// Require the fence of this lock
+    #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
+    pub(in crate::cli) lock: Option<String>,
+    /// Require the fence of a holder of this semaphore
+    #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
+    pub(in crate::cli) sem: Option<String>,
+    /// Require the fence of this election's leader
+    #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
+    pub(in crate::cli) election: Option<String>,
+    /// Remove the guard of PREFIX
+    #[arg(long, group = "change", requires = "prefix")]
+    pub(in crate::cli) remove: bool,
 }

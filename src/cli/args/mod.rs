@@ -136,6 +136,8 @@ pub(super) enum Command {
     Sem(Sem),
     /// Stand for an election, follow one, or run a command only while leading
     Elect(Box<Elect>),
+    /// Make a prefix accept only writes that carry the fence of a lock, or list such prefixes
+    Guard(GuardArgs),
     /// Show the state of each endpoint
     Status(Status),
     /// Check that each endpoint can serve: exit code 0, or 10

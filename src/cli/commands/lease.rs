@@ -8,8 +8,8 @@ use crate::cli::args::{LeaseCommand, LeaseGet, LeaseGrant, LeaseHold, LeaseId, L
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::{Mode, escape_bytes};
 use crate::cli::session::{Session, with_idempotency_key};
-use crate::client::{Lines, Method, Request, format_api_duration};
-pub(super) use held::{HoldEnd, grant_request, hold_request, hold_until_lost, revoke_best_effort};
+use crate::client::{Method, Request, format_api_duration};
+pub(super) use held::{HoldEnd, HoldPlan, grant_request, hold_until_lost, revoke_best_effort};
 use held::{LEASES, Lease, lease_path};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -163,13 +163,13 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
     let mode = session.mode.require_one_of(&[Mode::Human, Mode::Ndjson])?;
     let id = args.id.as_deref().unwrap_or_default();
     lease_path(id, "")?;
-    let request = hold_request(id, args.every, args.keep);
-    if session.print_if_curl(&request)? {
+    let plan = HoldPlan { id, every: args.every, keep: args.keep };
+    if session.print_if_curl(&plan.to_request())? {
         return Ok(());
     }
-    let mut lines = Lines::new(session.open_stream(&request).await?);
+    let mut lease = plan.start(&session.client).await?;
     let ended = |why: &str, code| Err(CliError::new(code, format!("lease {id} is no longer held: {why}")));
-    while let Some(line) = lines.next().await? {
+    while let Some(line) = lease.next_line().await? {
         let held: held::Line =
             serde_json::from_slice(&line).map_err(|error| CliError::other(format!("hold: {error}")))?;
         match (mode, held.ttl_ms) {

@@ -12,6 +12,7 @@ pub(super) mod discover;
 pub(super) mod doctor;
 pub(super) mod edit;
 mod etcd;
+pub(super) mod guards;
 pub(super) mod history;
 pub(super) mod import;
 pub(super) mod lease;

@@ -10,7 +10,7 @@ mod process;
 
 use super::claims::{host_name, sleep_until};
 use super::is_transient;
-use super::lease::{HoldEnd, grant_request, hold_request, hold_until_lost, revoke_best_effort};
+use super::lease::{HoldEnd, HoldPlan, grant_request, hold_until_lost, revoke_best_effort};
 use crate::cli::args::Register;
 use crate::cli::exit::{CliError, HELD};
 use crate::cli::guard::{CommandEnd, GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
@@ -339,9 +339,9 @@ impl<'a> Registration<'a> {
             match now {
                 Ok(now) => {
                     self.report_status("is registered".to_owned());
-                    let request = hold_request(&now.lease, None, false);
+                    let plan = HoldPlan { id: &now.lease, every: None, keep: false };
                     tokio::select! {
-                        loss = hold_until_lost(self.client, &request, self.args.ttl) => if let HoldEnd::Failed(error) = loss {
+                        loss = hold_until_lost(self.client, plan, self.args.ttl) => if let HoldEnd::Failed(error) = loss {
                             self.report_status(format!("cannot be kept registered: {error}"));
                         },
                         () = self.wait_for_key_change(now.revision) => {}

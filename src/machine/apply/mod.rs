@@ -7,6 +7,7 @@
 mod auth;
 mod compare;
 mod fence;
+mod guard;
 mod lease;
 mod ops;
 mod patch;
@@ -145,6 +146,11 @@ impl Machine {
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
         validate(command.get())?;
+        let (fences, command) = command.as_fenced().unwrap_or((&[], command));
+        let source =
+            ReadSource { root: &self.root, pending: &self.pending_records, newest: self.root.numbers.revision };
+        source.check_fences(fences)?;
+        source.check_guards(command, fences)?;
         self.execute_command(command, events)
     }
 
@@ -153,11 +159,6 @@ impl Machine {
         command: Authorized<&Command>,
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
-        if let Some((fences, inner)) = command.as_fenced() {
-            let newest = self.root.numbers.revision;
-            ReadSource { root: &self.root, pending: &self.pending_records, newest }.check_fences(fences)?;
-            return self.execute_command(inner, events);
-        }
         if let Some(txn) = command.as_txn() {
             let mut work = OpenTxn::begin(self);
             return match work.run_txn(txn) {

@@ -9,6 +9,7 @@ mod changes;
 mod diff;
 mod events;
 mod extent;
+mod guards;
 mod history;
 mod list;
 mod queue;

@@ -6,6 +6,7 @@
 use crate::machine::state::auth::User;
 use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
 use crate::machine::state::root::Root;
+use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::REVISION_KEY;
 use crate::model::{
     ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, KeyRange, LeaseChoice, LeaseId, Need, Op, PutOp,
@@ -62,6 +63,11 @@ impl UserRights<'_> {
             // Writing this key raises the revision permanently. A rule for `_tenure/` is meant for locks, not for that.
             Need::Write(range) if range.start == REVISION_KEY && self.has_feature_level_4() => {
                 writes(range) && root.auth.can_write_all_keys(user)
+            }
+            // A guard decides who may write below its prefix, so only those who may write there can change it.
+            Need::Write(range) if self.has_feature_level_4() && range.start.starts_with(GUARD_PREFIX.as_bytes()) => {
+                let prefix = range.single_key().map(|key| key.slice(GUARD_PREFIX.len()..));
+                writes(range) && prefix.is_none_or(|prefix| writes(&KeyRange::prefix(prefix)))
             }
             Need::Write(range) => writes(range),
             Need::Lease(id) => on_lease(*id, &writes),

@@ -1,13 +1,14 @@
 //! Acquires a claim: by trying once, by waiting for it, or by only joining the queue.
 //!
 //! Invariant: a claim is withdrawn if its client disconnects during the proposal. The proposal runs in its own task,
-//! and a result that is never received leaves the queue when dropped.
+//! and a result that is never received leaves the queue when dropped. A request with an idempotency key is the
+//! exception: its claim stays until its lease ends, so that a repetition finds it.
 
-use super::place::{Hold, QueuedClaim};
+use super::place::{Confirmed, QueuedClaim};
 use super::queue::{QueueHead, read_semaphore_limit};
-use super::{Claim, ClaimRequest, Session, txns};
+use super::{Claim, ClaimRequest, Hold, Session, txns};
 use crate::machine::View;
-use crate::model::{ClaimKind, Failure, Idempotency, LeaseId, Outcome, Rejection, Reply, Txn, TxnReply};
+use crate::model::{ClaimKind, Failure, Idempotency, LeaseId, Outcome, Rejection, Reply, Txn, TxnReply, Why};
 use crate::service::{Answer, Claims, Context, Header, mark_outcome_unknown, to_millis};
 use crate::telemetry::Metrics;
 use std::time::Duration;
@@ -21,13 +22,30 @@ pub enum Acquired {
     Refused { holder: Option<Claim>, waiting: u64, waited_ms: u64 },
 }
 
+/// A request's transaction, and how it treats the claim.
+pub(super) struct ClaimProposal {
+    pub(super) txn: Txn,
+    pub(super) lease: LeaseId,
+    /// The transaction claims the name only if it is free.
+    pub(super) only_if_free: bool,
+    pub(super) is_repeatable: bool,
+    pub(super) idempotency: Option<Idempotency>,
+}
+
 /// The result of a request's transaction.
-struct Submitted {
-    place: QueuedClaim,
+pub(super) struct Submitted {
+    pub(super) place: QueuedClaim,
     /// The claim as the transaction left it. `None` if a try found the name taken.
-    claim: Option<Claim>,
-    header: Header,
+    pub(super) claim: Option<Claim>,
+    pub(super) header: Header,
     replayed: bool,
+}
+
+impl Submitted {
+    /// Whether the claim, and with it the TTL of its own lease, began with this request.
+    pub(super) fn is_new(&self) -> bool {
+        self.place.withdraw_on_drop && !self.replayed
+    }
 }
 
 /// A guard that counts a waiter in the metrics.
@@ -58,44 +76,57 @@ impl Claims<'_> {
         wait: Duration,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Acquired>, Failure> {
-        let tries = wait.is_zero() && request.of.kind != ClaimKind::Semaphore;
-        let mut done = self.submit_detached(context, request, tries, idempotency).await?;
+        let only_if_free = wait.is_zero() && request.of.kind != ClaimKind::Semaphore;
+        let mut done = self.submit_detached(context, request, only_if_free, idempotency).await?;
         let place = &mut done.place;
         if let Some(claim) = done.claim.take_if(|claim| claim.held) {
             place.keep_after_drop();
             return Ok(Answer { header: done.header, body: Acquired::Held(claim), replayed: done.replayed });
         }
-        if tries {
+        if only_if_free {
             let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
             place.keep_after_drop();
             let refused = Acquired::Refused { holder, waiting, waited_ms: 0 };
             return Ok(Answer { header: done.header, body: refused, replayed: done.replayed });
         }
-        self.wait_for_turn(done, wait).await.map_err(mark_outcome_unknown)
+        self.wait_or_leave(context, done, wait).await.map_err(mark_outcome_unknown)
     }
 
-    async fn wait_for_turn(self, done: Submitted, wait: Duration) -> Result<Answer<Acquired>, Failure> {
+    async fn wait_or_leave(
+        self,
+        context: &Context,
+        done: Submitted,
+        wait: Duration,
+    ) -> Result<Answer<Acquired>, Failure> {
         let Submitted { mut place, replayed, .. } = done;
+        let began = self.core.parts().clock.monotonic();
+        let mut turn = self.wait_for_turn(&place, wait).await?;
+        let waited_ms = to_millis(self.core.parts().clock.monotonic().saturating_sub(began));
+        if turn.is_none() && !place.leave_queue().await? {
+            turn = Some(self.wait_for_turn(&place, context.timeout).await?.ok_or(Failure::not_proposed(Why::Timeout))?);
+        }
+        let (header, body) = match turn {
+            Some(Confirmed { header, claim, .. }) => (header, Acquired::Held(claim)),
+            None => {
+                let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
+                (self.core.header(), Acquired::Refused { holder, waiting, waited_ms })
+            }
+        };
+        place.keep_after_drop();
+        Ok(Answer { header, body, replayed })
+    }
+
+    /// Waits until the claim is held, and keeps its own lease alive meanwhile. Returns `None` after `wait`.
+    pub(super) async fn wait_for_turn(self, place: &QueuedClaim, wait: Duration) -> Result<Option<Confirmed>, Failure> {
         let parts = self.core.parts();
         let (began, _counted) = (parts.clock.monotonic(), WaiterGuard::new(&parts.metrics));
         let turn = tokio::time::timeout(wait, place.run_with_keep_alive(place.wait_until_confirmed_held())).await;
-        let waited = parts.clock.monotonic().saturating_sub(began);
-        match turn {
-            Ok(confirmed) => {
-                let (header, claim) = confirmed?;
-                place.keep_after_drop();
-                parts.metrics.claim_handovers.inc();
-                parts.metrics.claim_wait.observe(waited.as_secs_f64());
-                Ok(Answer { header, body: Acquired::Held(claim), replayed })
-            }
-            Err(_) => {
-                place.leave_queue().await?;
-                let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
-                place.keep_after_drop();
-                let refused = Acquired::Refused { holder, waiting, waited_ms: to_millis(waited) };
-                Ok(Answer { header: self.core.header(), body: refused, replayed })
-            }
+        let confirmed = turn.ok().transpose()?;
+        if confirmed.is_some() {
+            parts.metrics.claim_handovers.inc();
+            parts.metrics.claim_wait.observe(parts.clock.monotonic().saturating_sub(began).as_secs_f64());
         }
+        Ok(confirmed)
     }
 
     /// Queues a claim and answers at once. The client keeps the lease alive itself.
@@ -119,59 +150,85 @@ impl Claims<'_> {
         context: &Context,
         request: ClaimRequest,
         wait: Option<Duration>,
+        idempotency: Option<Idempotency>,
     ) -> Result<Answer<Result<Hold, Acquired>>, Failure> {
-        let Submitted { mut place, claim, header, .. } = self.submit_detached(context, request, false, None).await?;
+        let Submitted { mut place, claim, header, replayed } =
+            self.submit_detached(context, request, false, idempotency).await?;
         let claim = claim.ok_or_else(missing_claim_error)?;
-        if !claim.held && wait.is_some_and(|wait| wait.is_zero()) {
-            place.leave_queue().await.map_err(mark_outcome_unknown)?;
+        if !claim.held
+            && wait.is_some_and(|wait| wait.is_zero())
+            && place.leave_queue().await.map_err(mark_outcome_unknown)?
+        {
             let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
             place.keep_after_drop();
             let refused = Acquired::Refused { holder, waiting, waited_ms: 0 };
             return Ok(Answer::new(header, Err(refused)));
         }
         let until = wait.map(|wait| self.core.parts().clock.monotonic().saturating_add(wait));
-        Ok(Answer::new(header, Ok(Hold::new(place, claim, until))))
+        Ok(Answer { header, body: Ok(Hold::new(place, claim, until)), replayed })
     }
 
-    /// Proposes the request's transaction in its own task. With `tries`, it claims the name only if it is free.
+    /// Submits the request in its own task.
     async fn submit_detached(
         self,
         context: &Context,
         request: ClaimRequest,
-        tries: bool,
+        only_if_free: bool,
         idempotency: Option<Idempotency>,
+    ) -> Result<Submitted, Failure> {
+        let (service, context) = (self.service.clone(), context.clone());
+        self.run_detached(async move { service.claim().submit(&context, &request, only_if_free, idempotency).await })
+            .await
+    }
+
+    async fn submit(
+        self,
+        context: &Context,
+        request: &ClaimRequest,
+        only_if_free: bool,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Submitted, Failure> {
+        let lease = match (&request.session, &idempotency) {
+            (Session::Lease(lease), _) => *lease,
+            (Session::New { .. }, None) => self.service.lease().new_id(),
+            // A claim can outlive the record of its idempotency key. A late repetition then finds it by its lease.
+            (Session::New { .. }, Some(Idempotency { key, fingerprint })) => {
+                request.of.derive_lease_id(&[&fingerprint[..], key.as_bytes()].concat())
+            }
+        };
+        let txn = if only_if_free { txns::claim_if_free(request, lease) } else { txns::enqueue(request, lease) };
+        let proposal = ClaimProposal { txn, lease, only_if_free, is_repeatable: idempotency.is_some(), idempotency };
+        let mut done = self.propose_claim(context, request, proposal).await?;
+        // The client counts the TTL from this request, not from the one that created the claim.
+        if !done.is_new()
+            && done.place.own_ttl_ms.is_some()
+            && let Some(claim) = &mut done.claim
+        {
+            let renewed = self.service.lease().keep_alive(context, claim.lease).await.map_err(mark_outcome_unknown)?;
+            claim.remaining_ms = Some(renewed.body);
+        }
+        Ok(done)
+    }
+
+    pub(super) async fn propose_claim(
+        self,
+        context: &Context,
+        request: &ClaimRequest,
+        ClaimProposal { txn, lease, only_if_free, is_repeatable, idempotency }: ClaimProposal,
     ) -> Result<Submitted, Failure> {
         if let Some(limit) = request.limit.filter(|limit| request.permits > *limit) {
             return Err(too_many_permits_error(limit));
         }
-        let (service, context) = (self.service.clone(), context.clone());
-        self.run_detached(async move { service.claim().propose_claim(&context, &request, tries, idempotency).await })
-            .await
-    }
-
-    async fn propose_claim(
-        self,
-        context: &Context,
-        request: &ClaimRequest,
-        tries: bool,
-        idempotency: Option<Idempotency>,
-    ) -> Result<Submitted, Failure> {
-        let (lease, own_ttl_ms) = match &request.session {
-            Session::New { ttl_ms, .. } => (self.service.lease().new_id(), Some(*ttl_ms)),
-            Session::Lease(lease) => (*lease, None),
+        let own_ttl_ms = match request.session {
+            Session::New { ttl_ms, .. } => Some(ttl_ms),
+            Session::Lease(_) => None,
         };
-        let txn = if tries { txns::claim_if_free(request, lease) } else { txns::enqueue(request, lease) };
-        let (Answer { header, body, replayed }, view) =
-            match self.propose_and_take_view(context, txn, idempotency).await {
-                Ok(answered) => answered,
-                Err(failure) => {
-                    if own_ttl_ms.is_some() && matches!(failure, Failure::Unavailable { outcome: Outcome::Unknown, .. })
-                    {
-                        self.revoke_lease_later(context, lease);
-                    }
-                    return Err(failure);
-                }
-            };
+        let answered = self.propose_and_take_view(context, txn, idempotency).await;
+        let is_unknown = matches!(answered, Err(Failure::Unavailable { outcome: Outcome::Unknown, .. }));
+        if is_unknown && own_ttl_ms.is_some() && !is_repeatable {
+            self.revoke_lease_later(context, lease);
+        }
+        let (Answer { header, body, replayed }, view) = answered?;
         let Reply::Txn(reply) = &body else {
             return Err(Failure::Fault("the answer to a claim was not kept for its repetition".to_owned()));
         };
@@ -195,8 +252,9 @@ impl Claims<'_> {
             own_ttl_ms,
             withdraw_on_drop: leaves,
             is_waiting: leaves,
+            is_repeatable,
         };
-        let claim = place.load_claim_and_token(&view, header.revision, tries && !reply.succeeded)?;
+        let claim = place.load_claim_and_token(&view, header.revision, only_if_free && !reply.succeeded)?;
         let limit = read_semaphore_limit(&view, &context.caller, of, header.revision)?;
         drop(view);
         if let Some(limit) = limit.filter(|limit| request.permits > *limit) {
@@ -271,7 +329,7 @@ impl Claims<'_> {
     }
 }
 
-fn missing_claim_error() -> Failure {
+pub(super) fn missing_claim_error() -> Failure {
     Failure::Fault("a claim was queued and is not there".to_owned())
 }
 

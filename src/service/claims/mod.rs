@@ -3,12 +3,15 @@
 //!
 //! Invariants: only the queue decides whether a claim is held, so our clients and those of etcd's concurrency package
 //! exclude each other; a client is told that it holds a claim only if it did when its own write was applied, or if a
-//! later linearizable read confirmed both claim and lease; a client that stops waiting leaves the queue; the same lease
-//! asking again gets the same claim. A handover involves no timer: a waiter is woken by the deletion that unblocks it.
+//! later linearizable read confirmed both claim and lease; a client that stops waiting leaves the queue, unless its
+//! request can be repeated; the same lease, claim id or idempotency key gets the same claim. A handover involves no
+//! timer: a waiter is woken by the deletion that unblocks it.
 
 mod acquire;
 mod election;
+mod hold;
 mod place;
+mod put;
 mod queue;
 mod release;
 #[cfg(test)]
@@ -18,7 +21,8 @@ pub(super) mod txns;
 pub use acquire::Acquired;
 pub(super) use election::ensure_watch_open;
 pub use election::{Leader, Observer};
-pub use place::{Hold, HoldStep};
+pub use hold::{Hold, HoldStep};
+pub(crate) use put::{ClaimPut, ClaimPutResult};
 pub use queue::{ClaimList, ClaimPage};
 
 use crate::model::{ClaimName, LeaseId, LeaseLabel, Revision};

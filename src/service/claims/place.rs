@@ -1,14 +1,14 @@
 //! A claim's place in its queue: waiting for its turn, and leaving when the caller stops waiting.
 //!
-//! Invariants: dropping a `QueuedClaim` without calling `keep_after_drop` leaves the queue; a wait reads the state only
-//! after registering for the change that it waits for, so no change is missed; a lease that was created for a waiting
-//! call is kept alive by the member that serves the call.
+//! Invariants: dropping a `QueuedClaim` without calling `keep_after_drop` leaves the queue, unless the request can be
+//! repeated; a wait reads the state only after registering for the change that it waits for, so no change is missed; a
+//! lease that was created for a waiting call is kept alive by the member that serves the call.
 
 use super::queue::{ClaimStatus, QueueHead, claim_gone_error};
 use super::{Claim, txns};
 use crate::machine::View;
-use crate::model::{Caller, ClaimName, Failure, KeyRange, LeaseId, Rejection, Revision, Why, limits};
-use crate::service::{Claims, Context, Header, Service, mark_outcome_unknown};
+use crate::model::{Caller, ClaimName, Failure, Fence, KeyRange, LeaseId, Rejection, Revision, Why, limits};
+use crate::service::{Claims, Context, Header, Service};
 use crate::storage::mutant::{self, Mutant};
 use crate::watch::{Hub, KeyWait, Kinds, WatchItem, WatchSpec, Watcher};
 use bytes::Bytes;
@@ -19,9 +19,6 @@ const WITHDRAWAL_ATTEMPTS: u32 = 5;
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause before retrying a confirmation that found no leader.
 const CONFIRM_RETRY_DELAY: Duration = Duration::from_millis(50);
-const RENEW_RETRY_DELAY: Duration = Duration::from_millis(200);
-/// How often a stream reports the status of its claim.
-const STATUS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A queued claim, managed on behalf of one call.
 #[derive(Debug)]
@@ -39,11 +36,22 @@ pub(super) struct QueuedClaim {
     /// The claim is the caller's own, and has not been reported as held. It is withdrawn if the caller loses its
     /// permission.
     pub(super) is_waiting: bool,
+    /// The request has a claim id or an idempotency key. A repetition may be using the claim on another connection, so
+    /// a disconnect does not withdraw it.
+    pub(super) is_repeatable: bool,
+}
+
+/// A claim that a linearizable view has shown as held.
+pub(super) struct Confirmed {
+    pub(super) header: Header,
+    pub(super) claim: Claim,
+    /// When the confirmation began, on the monotonic clock. The claim's own lease was renewed after that.
+    pub(super) began_at: Duration,
 }
 
 impl Drop for QueuedClaim {
     fn drop(&mut self) {
-        if self.withdraw_on_drop || self.check_waiter_permission().is_err() {
+        if (self.withdraw_on_drop && !self.is_repeatable) || self.check_waiter_permission().is_err() {
             let (service, context) = (self.service.clone(), self.context_with_timeout(WITHDRAWAL_TIMEOUT));
             let (key, token, is_waiting) = (self.key.clone(), self.token, self.is_waiting);
             let tasks = self.service.core.parts().tasks.clone();
@@ -86,7 +94,7 @@ impl QueuedClaim {
         if self.is_waiting { self.service.claim().check_key_permission(&self.context, &self.key) } else { Ok(()) }
     }
 
-    fn context_with_timeout(&self, timeout: Duration) -> Context {
+    pub(super) fn context_with_timeout(&self, timeout: Duration) -> Context {
         self.context.for_follow_up(timeout)
     }
 
@@ -153,7 +161,7 @@ impl QueuedClaim {
 
     /// Waits until a linearizable view confirms that the claim is held and its lease is alive. The answer is built from
     /// that view.
-    pub(super) async fn wait_until_confirmed_held(&self) -> Result<(Header, Claim), Failure> {
+    pub(super) async fn wait_until_confirmed_held(&self) -> Result<Confirmed, Failure> {
         loop {
             self.wait_until_held_locally().await?;
             match self.confirm_held().await {
@@ -168,7 +176,8 @@ impl QueuedClaim {
         }
     }
 
-    async fn confirm_held(&self) -> Result<Option<(Header, Claim)>, Failure> {
+    async fn confirm_held(&self) -> Result<Option<Confirmed>, Failure> {
+        let began_at = self.service.core.parts().clock.monotonic();
         let context = self.context_with_timeout(WITHDRAWAL_TIMEOUT);
         match self.own_ttl_ms {
             _ if mutant::is_active(Mutant::ClaimNotConfirmed) => {}
@@ -186,11 +195,11 @@ impl QueuedClaim {
         }
         self.check_waiter_permission()?;
         let (header, claim) = self.require_in_view(&view)?;
-        Ok(claim.held.then_some((header, claim)))
+        Ok(claim.held.then_some(Confirmed { header, claim, began_at }))
     }
 
     /// Reads the claim from this member's current state.
-    fn read_current(&self) -> Result<(Header, Claim), Failure> {
+    pub(super) fn read_current(&self) -> Result<(Header, Claim), Failure> {
         self.require_in_view(&self.service.core.view())
     }
 
@@ -210,18 +219,18 @@ impl QueuedClaim {
         Ok((self.service.core.header_at(view.revision()), claim))
     }
 
-    /// Leaves the queue now, if this call created the claim.
-    pub(super) async fn leave_queue(&self) -> Result<(), Failure> {
-        if self.withdraw_on_drop {
-            let txn = txns::delete_claims(&[(self.key.clone(), self.token)]);
-            let answer = self.service.kv().txn(&self.context_with_timeout(WITHDRAWAL_TIMEOUT), txn, None).await?;
-            self.service
-                .core
-                .wait_for_revision(answer.header.revision, WITHDRAWAL_TIMEOUT)
-                .await
-                .map_err(mark_outcome_unknown)?;
+    /// Leaves the queue now, if this call created the claim. Returns false if the claim of a repeatable request stays
+    /// because it has just become a holder: a repetition may have reported that already.
+    pub(super) async fn leave_queue(&self) -> Result<bool, Failure> {
+        if !self.withdraw_on_drop {
+            return Ok(true);
         }
-        Ok(())
+        let txn = match self.is_repeatable {
+            true => txns::delete_unless_held(&self.key, Fence { of: self.name.clone(), token: self.token }),
+            false => txns::delete_claims(&[(self.key.clone(), self.token)]),
+        };
+        let answer = self.service.claim().run_txn(&self.context_with_timeout(WITHDRAWAL_TIMEOUT), txn, None).await?;
+        Ok(!(self.is_repeatable && answer.body))
     }
 
     /// Returns the holder and the number of other waiters.
@@ -295,112 +304,6 @@ impl Claims<'_> {
             }
             tokio::time::sleep(pause).await;
             pause *= 3;
-        }
-    }
-}
-
-/// A claim that lasts as long as `next` keeps being called.
-#[derive(Debug)]
-pub struct Hold {
-    queued: QueuedClaim,
-    /// The deadline for waiting, on the monotonic clock.
-    wait_deadline: Option<Duration>,
-    held: bool,
-    /// The claim as it was created, which is reported first.
-    initial_claim: Option<Claim>,
-    /// The last renewal found no leader: the TTL bounds how long that can go on.
-    renew_soon: bool,
-}
-
-/// A status update from a `Hold`.
-#[derive(Debug, Clone)]
-pub enum HoldStep {
-    Stands(Claim),
-    /// The wait timed out while another claim was held.
-    Refused {
-        holder: Option<Claim>,
-        waiting: u64,
-    },
-    /// The claim is lost, or the member is shutting down.
-    Lost(Failure),
-}
-
-impl Hold {
-    pub(super) fn new(mut place: QueuedClaim, claim: Claim, until: Option<Duration>) -> Self {
-        place.is_waiting &= !claim.held;
-        Self { queued: place, wait_deadline: until, held: claim.held, initial_claim: Some(claim), renew_soon: false }
-    }
-
-    /// Returns the next status: the first one immediately, then on each change, and again every few seconds. Nothing
-    /// follows `Refused` or `Lost`. The lease is kept alive only during these calls.
-    pub async fn next(&mut self) -> HoldStep {
-        if let Some(claim) = self.initial_claim.take() {
-            return HoldStep::Stands(claim);
-        }
-        let step = if self.held { self.next_step_as_holder().await } else { self.next_step_as_waiter().await };
-        step.unwrap_or_else(HoldStep::Lost)
-    }
-
-    /// Returns the time until the next status update. The claim's own lease is renewed at the same time, so that the
-    /// status is true when it is sent.
-    fn next_update_delay(&self) -> Duration {
-        if self.renew_soon {
-            return RENEW_RETRY_DELAY;
-        }
-        let ttl_ms = self.queued.own_ttl_ms.unwrap_or(u64::MAX);
-        Duration::from_millis(ttl_ms / 3).min(STATUS_INTERVAL)
-    }
-
-    async fn renew_own_lease(&mut self) -> Result<(), Failure> {
-        let Some(ttl_ms) = self.queued.own_ttl_ms else { return Ok(()) };
-        let within = Duration::from_millis(ttl_ms).saturating_sub(self.next_update_delay());
-        let renewed =
-            self.queued.service.lease().keep_alive(&self.queued.context_with_timeout(within), self.queued.lease).await;
-        self.renew_soon = matches!(renewed, Err(Failure::Unavailable { .. }));
-        match renewed {
-            Ok(_) | Err(Failure::Unavailable { .. }) => Ok(()),
-            Err(failure) => Err(failure),
-        }
-    }
-
-    async fn next_step_as_holder(&mut self) -> Result<HoldStep, Failure> {
-        let place = &self.queued;
-        let mut own = place.service.core.watch_hub()?.register_key_wait(place.key.clone())?;
-        place.read_current()?;
-        tokio::select! {
-            running = own.changed() => if !running {
-                return Err(Failure::not_proposed(Why::ShuttingDown));
-            },
-            () = tokio::time::sleep(self.next_update_delay()) => {}
-            () = place.service.stopping().cancelled() => return Err(Failure::not_proposed(Why::ShuttingDown)),
-        }
-        self.renew_own_lease().await?;
-        self.queued.read_current().map(|(_, claim)| HoldStep::Stands(claim))
-    }
-
-    async fn next_step_as_waiter(&mut self) -> Result<HoldStep, Failure> {
-        let place = &self.queued;
-        let now = place.service.core.parts().clock.monotonic();
-        let left = self.wait_deadline.map_or(Duration::MAX, |until| until.saturating_sub(now));
-        let pause = self.next_update_delay();
-        tokio::select! {
-            confirmed = place.wait_until_confirmed_held() => {
-                let (_, claim) = confirmed?;
-                self.held = true;
-                place.service.core.parts().metrics.claim_handovers.inc();
-                self.queued.is_waiting = false;
-                Ok(HoldStep::Stands(claim))
-            }
-            () = tokio::time::sleep(pause.min(left)) => {
-                if left > pause {
-                    self.renew_own_lease().await?;
-                    return self.queued.read_as_waiting().map(|(_, claim)| HoldStep::Stands(claim));
-                }
-                place.leave_queue().await?;
-                let QueueHead { holder, waiting } = place.read_holder_and_other_waiters()?;
-                Ok(HoldStep::Refused { holder, waiting })
-            }
-            () = place.service.stopping().cancelled() => Err(Failure::not_proposed(Why::ShuttingDown)),
         }
     }
 }

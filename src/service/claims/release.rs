@@ -1,8 +1,8 @@
 //! Reads, releases and force-releases claims.
 
-use super::place::QueuedClaim;
+use super::place::{Confirmed, QueuedClaim};
 use super::{Claim, txns};
-use crate::model::{ClaimKind, ClaimName, Failure, Idempotency, LeaseId, Rejection};
+use crate::model::{Caller, ClaimKind, ClaimName, Failure, HIDDEN_PREFIX, Idempotency, LeaseId, Rejection};
 use crate::service::{Answer, Claims, Context, ReadOptions};
 use std::time::Duration;
 
@@ -42,10 +42,11 @@ impl Claims<'_> {
             own_ttl_ms: None,
             withdraw_on_drop: false,
             is_waiting,
+            is_repeatable: false,
         };
         let (header, claim) =
             match tokio::time::timeout(wait, place.run_with_keep_alive(place.wait_until_confirmed_held())).await {
-                Ok(confirmed) => confirmed?,
+                Ok(confirmed) => confirmed.map(|Confirmed { header, claim, .. }| (header, claim))?,
                 Err(_) => place.read_as_waiting()?,
             };
         place.keep_after_drop();
@@ -95,13 +96,29 @@ impl Claims<'_> {
             self.core.read_barrier(context).await?;
         };
         // The lease ended with its last key, unless other keys were attached to it.
-        if ends && self.core.view().lease(lease).is_some() {
+        if ends && self.core.view().lease(lease).is_some() && !self.has_claim_with_id(lease)? {
             match self.service.lease().revoke(context, lease, None).await {
                 Ok(_) | Err(Failure::Rejected(_)) => {}
                 Err(failure) => return Err(failure),
             }
         }
         Ok(Answer { header: answer.header, body: (), replayed: answer.replayed })
+    }
+
+    /// Whether a claim that has its own id uses this lease. It may be on another name, or have been created just now.
+    fn has_claim_with_id(self, lease: LeaseId) -> Result<bool, Failure> {
+        let view = self.core.view();
+        for key in
+            view.lease_keys(&Caller::System, lease, usize::MAX).iter().filter(|key| key.starts_with(HIDDEN_PREFIX))
+        {
+            if view
+                .get(&Caller::System, key, 0)?
+                .is_some_and(|kv| kv.content_type.as_deref() == Some(txns::CLAIM_WITH_ID))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Deletes the holders' claims and returns them. A semaphore without any claims left forgets its limit.

@@ -7,6 +7,10 @@ use crate::model::{
 };
 use bytes::Bytes;
 
+/// The content type of the key of a claim that has an id of its own. Such a claim outlives the release of another claim
+/// on the same lease, because two names may be claimed with the same hexadecimal id.
+pub(super) const CLAIM_WITH_ID: &str = "application/vnd.tenure.claim";
+
 fn build_compare(key: &Bytes, op: CompareOp, target: CompareTarget) -> Compare {
     Compare { range: KeyRange::key(key.clone()), op, target }
 }
@@ -25,31 +29,47 @@ fn encode_claim_value(request: &ClaimRequest) -> Bytes {
     }
 }
 
-fn build_claim_ops(request: &ClaimRequest, lease: LeaseId) -> Vec<Op> {
-    let mut ops = Vec::with_capacity(2);
-    if let Session::New { ttl_ms, label } = &request.session {
-        ops.push(Op::Session { id: lease, ttl_ms: *ttl_ms, label: label.clone() });
+fn build_claim_put(request: &ClaimRequest, lease: LeaseId, content_type: Option<&str>) -> Op {
+    Op::Put(PutOp {
+        key: request.of.claim_key(lease),
+        value: encode_claim_value(request),
+        content_type: content_type.map(str::to_owned),
+        lease: LeaseChoice::Attach(lease),
+        prev_kv: false,
+        ignore_value: false,
+    })
+}
+
+/// Returns `put`, after the grant of its lease if the request asks for a new one.
+fn prepend_grant(request: &ClaimRequest, lease: LeaseId, put: Op) -> Vec<Op> {
+    match &request.session {
+        Session::New { ttl_ms, label } => vec![Op::Session { id: lease, ttl_ms: *ttl_ms, label: label.clone() }, put],
+        Session::Lease(_) => vec![put],
     }
-    ops.push(build_put(&request.of.claim_key(lease), encode_claim_value(request), LeaseChoice::Attach(lease)));
-    ops
 }
 
 /// Queues a claim if the lease has none. An existing candidate updates its value, as with etcd's `Campaign`.
 pub(super) fn enqueue(request: &ClaimRequest, lease: LeaseId) -> Txn {
+    build_enqueue(request, lease, build_claim_put(request, lease, None), request.of.kind == ClaimKind::Election)
+}
+
+/// Like `enqueue`, for a claim that has an id. An existing candidate keeps its value unless `updates_value` is set.
+pub(super) fn enqueue_with_id(request: &ClaimRequest, lease: LeaseId, updates_value: bool) -> Txn {
+    build_enqueue(request, lease, build_claim_put(request, lease, Some(CLAIM_WITH_ID)), updates_value)
+}
+
+fn build_enqueue(request: &ClaimRequest, lease: LeaseId, put: Op, updates_value: bool) -> Txn {
     let key = request.of.claim_key(lease);
-    let mut txn = Txn {
-        compares: vec![build_compare(&key, CompareOp::Equal, CompareTarget::CreateRevision(0))],
-        success: build_claim_ops(request, lease),
+    let update = updates_value.then(|| Txn {
+        compares: vec![build_compare(&key, CompareOp::NotEqual, CompareTarget::Value(encode_claim_value(request)))],
+        success: vec![put.clone()],
         failure: Vec::new(),
+    });
+    let txn = Txn {
+        compares: vec![build_compare(&key, CompareOp::Equal, CompareTarget::CreateRevision(0))],
+        success: prepend_grant(request, lease, put),
+        failure: update.into_iter().map(|update| Op::Txn(Box::new(update))).collect(),
     };
-    if request.of.kind == ClaimKind::Election {
-        let value = encode_claim_value(request);
-        txn.failure.push(Op::Txn(Box::new(Txn {
-            compares: vec![build_compare(&key, CompareOp::NotEqual, CompareTarget::Value(value.clone()))],
-            success: vec![build_put(&key, value, LeaseChoice::Attach(lease))],
-            failure: Vec::new(),
-        })));
-    }
     if request.of.kind == ClaimKind::Semaphore { wrap_with_limit_check(request, txn) } else { txn }
 }
 
@@ -77,7 +97,8 @@ fn wrap_with_limit_check(request: &ClaimRequest, queue: Txn) -> Txn {
 pub(super) fn claim_if_free(request: &ClaimRequest, lease: LeaseId) -> Txn {
     let nobody =
         Compare { range: request.of.claims_range(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
-    Txn { compares: vec![nobody], success: build_claim_ops(request, lease), failure: Vec::new() }
+    let success = prepend_grant(request, lease, build_claim_put(request, lease, None));
+    Txn { compares: vec![nobody], success, failure: Vec::new() }
 }
 
 /// Deletes the claims if they all still have these tokens.
@@ -86,6 +107,18 @@ pub(in crate::service) fn delete_claims(keys: &[(Bytes, Revision)]) -> Txn {
         keys.iter().map(|(key, token)| build_compare(key, CompareOp::Equal, CompareTarget::CreateRevision(*token)));
     let deletes = keys.iter().map(|(key, _)| Op::Delete { range: KeyRange::key(key.clone()), prev_kv: false });
     Txn { compares: compares.collect(), success: deletes.collect(), failure: Vec::new() }
+}
+
+/// Deletes the claim at `key` unless it is held. The transaction succeeds if it is held.
+pub(super) fn delete_unless_held(key: &Bytes, fence: Fence) -> Txn {
+    let delete = Op::Txn(Box::new(delete_claims(&[(key.clone(), fence.token)])));
+    Txn { compares: vec![Compare::from_fence(fence)], success: Vec::new(), failure: vec![delete] }
+}
+
+/// Like `proclaim`, for a claim that has an id.
+pub(super) fn proclaim_with_id(request: &ClaimRequest, lease: LeaseId, token: Revision) -> Txn {
+    let compares = vec![Compare::from_fence(Fence { of: request.of.clone(), token })];
+    Txn { compares, success: vec![build_claim_put(request, lease, Some(CLAIM_WITH_ID))], failure: Vec::new() }
 }
 
 /// Deletes a semaphore's limit if it has no claims.

@@ -2,7 +2,7 @@
 
 use super::encode;
 use super::hold::write_problem_line;
-use super::request::{claim_name_from_path, name_and_lease_from_path, validate_election_value};
+use super::request::{claim_name_from_path, has_json_body, name_and_lease_from_path, validate_election_value};
 use crate::api::body::Body;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, parse_read_options};
 use crate::api::json::Writer;
@@ -11,7 +11,7 @@ use crate::api::receive;
 use crate::api::rest::conditions::{ETagList, parse_etag_header, strong_etag};
 use crate::api::rest::fields::{Fields, parse_json_body};
 use crate::api::rest::idempotency;
-use crate::api::rest::query::AllowedParams;
+use crate::api::rest::query::{AllowedParams, Query};
 use crate::api::rest::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use crate::api::rest::watch::read_last_event_id;
 use crate::model::ClaimKind;
@@ -61,14 +61,21 @@ pub(crate) async fn get_or_wait_for_leader(call: &mut Call) -> Outcome {
     Ok(answered)
 }
 
-/// Handles `PUT …/claims/{lease}`. The value is the raw body, or a field of a JSON body.
-pub(crate) async fn proclaim(call: &mut Call) -> Outcome {
+/// Handles `PUT …/claims/{lease}`. With `ttl` it is the call that locks have too. Without, it only publishes a value.
+pub(crate) async fn put_or_proclaim(call: &mut Call) -> Outcome {
+    if Query::parse_single_param(call.parts.uri.query(), "ttl")?.contains("ttl") {
+        Box::pin(super::put_claim(call, ClaimKind::Election)).await
+    } else {
+        proclaim(call).await
+    }
+}
+
+/// Publishes the leader's value, which is the raw body or a field of a JSON body.
+async fn proclaim(call: &mut Call) -> Outcome {
     let query = call.parse_query(&NAMESPACED_PARAMS)?;
     let (of, lease) = name_and_lease_from_path(call, ClaimKind::Election)?;
     let context = call.build_context(&query)?;
-    let given = call.header_text("content-type")?.unwrap_or_default();
-    let is_json =
-        given.split(';').next().is_some_and(|essence| essence.trim().eq_ignore_ascii_case("application/json"));
+    let is_json = has_json_body(call)?;
     let body = receive::read_whole_body(call).await?;
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     let value = if is_json {

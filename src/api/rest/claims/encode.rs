@@ -3,16 +3,38 @@
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::status::Code;
-use crate::model::ClaimKind;
-use crate::service::claims::{Claim, ClaimQueue};
+use crate::model::{ClaimKind, Fence, Revision};
+use crate::service::claims::{Claim, ClaimPutResult, ClaimQueue};
 
 pub(super) fn write_claim(json: &mut Writer, claim: &Claim) {
     json.begin_object();
+    write_claim_fields(json, claim, Some(claim.token));
+    if let Some(remaining_ms) = claim.remaining_ms {
+        json.write_u64("remaining_ms", remaining_ms);
+    }
+    json.end_object();
+}
+
+/// Writes the response to `PUT …/claims/{id}`. A waiting claim shows no token, so that nobody takes it for held.
+pub(super) fn write_claim_status(json: &mut Writer, id: &str, ClaimPutResult { claim, waited_ms }: &ClaimPutResult) {
+    json.begin_object();
+    json.write_string("id", id);
+    write_claim_fields(json, claim, claim.held.then_some(claim.token));
+    if claim.held {
+        json.write_string("fence", &Fence { of: claim.of.clone(), token: claim.token }.to_header_value());
+    }
+    json.write_u64("waited_ms", *waited_ms);
+    json.end_object();
+}
+
+fn write_claim_fields(json: &mut Writer, claim: &Claim, token: Option<Revision>) {
     json.write_string("name", &claim.of.name);
     json.write_string("kind", claim.of.kind.singular());
     json.write_string("state", if claim.held { "held" } else { "waiting" });
     json.write_u64("position", claim.position);
-    json.write_i64("token", claim.token);
+    if let Some(token) = token {
+        json.write_i64("token", token);
+    }
     json.write_string("lease", &format!("{:016x}", claim.lease));
     if let Some(owner) = &claim.label.name {
         json.write_string("owner", owner);
@@ -26,10 +48,6 @@ pub(super) fn write_claim(json: &mut Writer, claim: &Claim) {
         json.write_raw_json("metadata", metadata);
     }
     json.write_u64("ttl_ms", claim.ttl_ms);
-    if let Some(remaining_ms) = claim.remaining_ms {
-        json.write_u64("remaining_ms", remaining_ms);
-    }
-    json.end_object();
 }
 
 fn write_claim_list<'a>(json: &mut Writer, name: &str, all: impl Iterator<Item = &'a Claim>) {

@@ -1,7 +1,7 @@
 //! `POST …/{name}/hold`: holds a claim for as long as the connection is open, and streams its state.
 //!
-//! Invariants: each line is the claim's current state. If the claim ends, the last line is a problem. A client that
-//! disconnects or stops reading keeps the claim no longer than its lease.
+//! Invariants: each line is the claim's current state. If the claim ends or the member shuts down, the last line is a
+//! problem. A client that disconnects, or that stops answering HTTP/2 pings, keeps the claim no longer than its lease.
 
 use super::encode;
 use super::request::{AcquireRequest, allowed_params_for_kind, claim_name_from_path, parse_acquire_request};
@@ -26,15 +26,15 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let of = claim_name_from_path(call, kind)?;
     call.require_content_type(&["application/json"])?;
     let context = call.build_context(&query)?;
-    idempotency::reject_if_present(call)?;
     let body = receive::read_whole_body(call).await?;
     let AcquireRequest { request, wait, enqueue } = parse_acquire_request(&query, &body, of)?;
     if enqueue {
         return Err(Problem::invalid_parameter("enqueue", "`hold` is told when it holds: leave `enqueue` out"));
     }
+    let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     call.admission = None;
     let admission = call.reserve_response_budget(0)?;
-    let answer = call.service.claim().hold(&context, request, wait).await?;
+    let answer = call.service.claim().hold(&context, request, wait, idempotency).await?;
     let hold = match answer.body {
         Ok(hold) => hold,
         Err(Acquired::Refused { holder, waiting, waited_ms }) => {
@@ -44,13 +44,16 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
         }
         Err(_) => return Err(super::super::kv::unexpected_reply_error("a claim that is none")),
     };
-    let telling = ClaimHoldStream { hold: Some(hold), kind, request_id: call.request_id.clone() };
-    let lines = unfold(telling, |mut telling| async move {
-        let line = telling.next_line().await?;
-        Some((Ok::<_, io::Error>(line), telling))
+    let probe = hold.client_probe();
+    let stream = ClaimHoldStream { hold: Some(hold), kind, request_id: call.request_id.clone() };
+    let lines = unfold(stream, |mut stream| async move {
+        let line = stream.next_line().await?;
+        Some((Ok::<_, io::Error>(line), stream))
     });
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), NDJSON);
     reply.response.extensions_mut().insert(AckTimeout(Duration::from_secs(HOLD_TIMEOUT_S)));
+    reply.response.extensions_mut().insert(probe);
+    idempotency::set_replayed_header(reply.response.headers_mut(), answer.replayed);
     Ok(reply)
 }
 

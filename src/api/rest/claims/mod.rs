@@ -4,10 +4,12 @@
 mod election;
 mod encode;
 mod hold;
+mod put;
 mod request;
 
-pub(crate) use election::{get_or_wait_for_leader, observe, proclaim};
+pub(crate) use election::{get_or_wait_for_leader, observe, put_or_proclaim};
 pub(crate) use hold::post as hold;
+pub(crate) use put::put_claim;
 
 use super::cursor::{Cursor, hash_filter_parts};
 use super::idempotency;
@@ -15,7 +17,6 @@ use super::list::add_next_page_link;
 use super::query::AllowedParams;
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ, parse_read_options};
 use crate::api::json::Writer;
-use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::model::ClaimKind;
 use crate::model::limits::{LIST_PAGE_DEFAULT, LIST_PAGE_MAX, WAIT_MAX_MS};
@@ -79,10 +80,6 @@ pub(crate) async fn acquire(call: &mut Call, kind: ClaimKind) -> Outcome {
     let AcquireRequest { request, wait, enqueue } = parse_acquire_request(&query, &body, of)?;
     let wait = wait.unwrap_or_default();
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
-    if idempotency.is_some() && !wait.is_zero() {
-        return Err(Problem::invalid_parameter("idempotency-key", "a call that waits takes no `Idempotency-Key`")
-            .with_hint("grant a lease and name it: the same lease asking again gets the same claim"));
-    }
     let service = call.service.clone();
     let answer = if enqueue {
         service.claim().enqueue(&context, request, idempotency).await?

@@ -3,9 +3,9 @@
 use crate::api::call::{ALWAYS, Call, NAMESPACE};
 use crate::api::problem::Problem;
 use crate::api::rest::fence::validate_claim_name;
-use crate::api::rest::fields::{Fields, QueryOrBodyParams, parse_json_body};
+use crate::api::rest::fields::{Fields, QueryOrBodyParams};
 use crate::api::rest::leases::parse_metadata;
-use crate::api::rest::query::{AllowedParams, Query};
+use crate::api::rest::query::{AllowedParams, Query, percent_decode};
 use crate::api::rest::ttl::{parse_lease_id, validate_and_round_ttl};
 use crate::api::status::Code;
 use crate::model::limits::{CLAIM_WAIT_MAX_MS, ELECTION_VALUE_BYTES_MAX, LEASE_NAME_BYTES_MAX};
@@ -19,8 +19,8 @@ const LOCK: AllowedParams = AllowedParams { allowed: &[ACQUIRE_PARAMS, NAMESPACE
 const SEMAPHORE: AllowedParams = AllowedParams { allowed: &[ACQUIRE_PARAMS, &["limit", "permits"], NAMESPACE, ALWAYS] };
 const CAMPAIGN: AllowedParams = AllowedParams { allowed: &[ACQUIRE_PARAMS, &["value"], NAMESPACE, ALWAYS] };
 
-const CLAIM_TTL: Duration = Duration::from_secs(30);
-const ELECTION_TTL: Duration = Duration::from_secs(15);
+const CLAIM_TTL_MS: u64 = 30_000;
+const ELECTION_TTL_MS: u64 = 15_000;
 
 /// Reads the name, which is one segment of the path.
 pub(super) fn claim_name_from_path(call: &Call, kind: ClaimKind) -> Result<ClaimName, Problem> {
@@ -28,10 +28,29 @@ pub(super) fn claim_name_from_path(call: &Call, kind: ClaimKind) -> Result<Claim
     Ok(ClaimName::new(kind, validate_claim_name("name", name)?))
 }
 
+/// Reads the claim's id, which is the last segment of `…/{name}/claims/{lease}`.
+pub(super) fn claim_id_from_path(call: &Call) -> Result<String, Problem> {
+    let segment = call.raw_path_tail().rsplit('/').next().unwrap_or_default();
+    let id = percent_decode(segment).and_then(|bytes| String::from_utf8(bytes).ok());
+    let id = id.ok_or_else(|| Problem::invalid_parameter("lease", "the claim's id is not percent-encoded UTF-8"))?;
+    validate_claim_name("lease", id)
+}
+
+/// Returns the lease of the claim with this id. An id that is a lease's id stays itself, and other text is hashed.
+pub(super) fn claim_id_to_lease(name: &ClaimName, id: &str) -> LeaseId {
+    parse_lease_id("lease", id).unwrap_or_else(|_| name.derive_lease_id(id.as_bytes()))
+}
+
 /// Reads the name and the lease of `…/{name}/claims/{lease}`.
 pub(super) fn name_and_lease_from_path(call: &Call, kind: ClaimKind) -> Result<(ClaimName, LeaseId), Problem> {
-    let lease = call.raw_path_tail().rsplit('/').next().unwrap_or_default();
-    Ok((claim_name_from_path(call, kind)?, parse_lease_id("lease", lease)?))
+    let name = claim_name_from_path(call, kind)?;
+    let lease = claim_id_to_lease(&name, &claim_id_from_path(call)?);
+    Ok((name, lease))
+}
+
+pub(super) fn has_json_body(call: &Call) -> Result<bool, Problem> {
+    let given = call.header_text("content-type")?.unwrap_or_default();
+    Ok(given.split(';').next().is_some_and(|essence| essence.trim().eq_ignore_ascii_case("application/json")))
 }
 
 /// A request for a claim, and how to wait for it.
@@ -43,68 +62,81 @@ pub(super) struct AcquireRequest {
 
 pub(super) fn parse_acquire_request(query: &Query, body: &[u8], of: ClaimName) -> Result<AcquireRequest, Problem> {
     let mut scalars = QueryOrBodyParams::new(query, body)?;
-    let ttl = scalars.take_duration("ttl")?;
     let lease = scalars.take_string("lease")?.map(|text| parse_lease_id("lease", &text)).transpose()?;
-    let owner = scalars.take_string("owner")?;
-    let (wait, enqueue) = (scalars.take_duration("wait")?, scalars.take_flag("enqueue")?);
-    let (limit, permits) = match of.kind {
-        ClaimKind::Semaphore => {
-            (take_positive_int(&mut scalars, "limit")?, take_positive_int(&mut scalars, "permits")?.unwrap_or(1))
-        }
-        ClaimKind::Lock | ClaimKind::Election => (None, 1),
-    };
-    let value = match of.kind {
-        ClaimKind::Election => {
-            scalars.ignore_field("value_base64");
-            parse_candidate_value(&mut scalars, body)?
-        }
-        ClaimKind::Lock | ClaimKind::Semaphore => Bytes::new(),
-    };
-    let label = LeaseLabel { name: owner, metadata: parse_metadata(body)? };
-    scalars.ignore_field("metadata");
-    scalars.reject_unknown_fields()?;
-    if wait.is_some_and(|wait| wait > Duration::from_millis(CLAIM_WAIT_MAX_MS)) {
-        return Err(Problem::invalid_parameter("wait", "`wait` is at most 10m")
-            .with_hint("wait longer with `enqueue`, or with `hold`"));
-    }
+    let enqueue = scalars.take_flag("enqueue")?;
+    let params = ClaimParams::parse(scalars, body, of.kind)?;
+    let wait = params.wait;
     if enqueue && wait.is_some_and(|wait| !wait.is_zero()) {
         return Err(Problem::invalid_parameter("enqueue", "`enqueue` answers at once: leave `wait` out"));
     }
-    let session = build_lease_session(&of, lease, ttl, label)?;
-    Ok(AcquireRequest { request: ClaimRequest { of, session, value, permits, limit }, wait, enqueue })
+    Ok(AcquireRequest { request: params.into_request(of, lease)?, wait, enqueue })
 }
 
-fn take_positive_int(scalars: &mut QueryOrBodyParams<'_, '_>, name: &'static str) -> Result<Option<u64>, Problem> {
-    let Some(value) = scalars.take_int(name)? else { return Ok(None) };
-    let value = u64::try_from(value).ok().filter(|value| *value > 0);
-    value.map(Some).ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is at least 1")))
+/// The parameters that every call which may create a claim has.
+pub(super) struct ClaimParams {
+    pub(super) ttl_ms: Option<u64>,
+    pub(super) wait: Option<Duration>,
+    pub(super) label: LeaseLabel,
+    /// A candidate's value.
+    pub(super) value: Option<Bytes>,
+    limit: Option<u64>,
+    permits: u64,
 }
 
-/// The owner and metadata of a claim belong to its lease, so they can only be given for a new lease.
-fn build_lease_session(
-    of: &ClaimName,
-    lease: Option<LeaseId>,
-    ttl: Option<Duration>,
-    label: LeaseLabel,
-) -> Result<Session, Problem> {
-    let owner = label.name.as_deref();
-    if owner.is_some_and(|owner| {
-        owner.is_empty() || owner.len() > LEASE_NAME_BYTES_MAX || owner.chars().any(char::is_control)
-    }) {
-        let rule = format!("`owner` has 1 to {LEASE_NAME_BYTES_MAX} bytes and no control characters");
-        return Err(Problem::invalid_parameter("owner", rule));
-    }
-    let Some(lease) = lease else {
-        let default = if of.kind == ClaimKind::Election { ELECTION_TTL } else { CLAIM_TTL };
-        return Ok(Session::New { ttl_ms: validate_and_round_ttl("ttl", ttl.unwrap_or(default))?, label });
-    };
-    let also = [("ttl", ttl.is_some()), ("owner", label.name.is_some()), ("metadata", label.metadata.is_some())];
-    match also.iter().find(|(_, given)| *given) {
-        Some((name, _)) => {
-            Err(Problem::invalid_parameter(name, format!("with `lease`, `{name}` is that of the lease")))
+impl ClaimParams {
+    /// Reads all that is left in `scalars`, and rejects unknown fields.
+    pub(super) fn parse(mut scalars: QueryOrBodyParams<'_, '_>, body: &[u8], kind: ClaimKind) -> Result<Self, Problem> {
+        let ttl = scalars.take_duration("ttl")?;
+        let owner = scalars.take_string("owner")?;
+        let wait = scalars.take_duration("wait")?;
+        let (limit, permits) = match kind {
+            ClaimKind::Semaphore => {
+                let limit = scalars.take_int("limit")?.map(|limit| require_positive("limit", limit)).transpose()?;
+                (limit, require_positive("permits", scalars.take_int_or("permits", 1)?)?)
+            }
+            ClaimKind::Lock | ClaimKind::Election => (None, 1),
+        };
+        let value = match kind {
+            ClaimKind::Election => parse_candidate_value(&mut scalars, body)?,
+            ClaimKind::Lock | ClaimKind::Semaphore => None,
+        };
+        let label = LeaseLabel { name: owner, metadata: parse_metadata(body)? };
+        scalars.ignore_field("metadata");
+        scalars.reject_unknown_fields()?;
+        if wait.is_some_and(|wait| wait > Duration::from_millis(CLAIM_WAIT_MAX_MS)) {
+            return Err(Problem::invalid_parameter("wait", "`wait` is at most 10m")
+                .with_hint("to wait longer, repeat PUT …/claims/ID, or use `enqueue` or `hold`"));
         }
-        None => Ok(Session::Lease(lease)),
+        if label.name.as_deref().is_some_and(|owner| {
+            owner.is_empty() || owner.len() > LEASE_NAME_BYTES_MAX || owner.chars().any(char::is_control)
+        }) {
+            let rule = format!("`owner` has 1 to {LEASE_NAME_BYTES_MAX} bytes and no control characters");
+            return Err(Problem::invalid_parameter("owner", rule));
+        }
+        let ttl_ms = ttl.map(|ttl| validate_and_round_ttl("ttl", ttl)).transpose()?;
+        Ok(Self { ttl_ms, wait, label, value, limit, permits })
     }
+
+    /// Builds the request. The TTL, owner and metadata of a claim belong to its lease, so only a new lease gets them.
+    pub(super) fn into_request(self, of: ClaimName, lease: Option<LeaseId>) -> Result<ClaimRequest, Problem> {
+        let Self { ttl_ms, label, value, limit, permits, .. } = self;
+        let given =
+            [("ttl", ttl_ms.is_some()), ("owner", label.name.is_some()), ("metadata", label.metadata.is_some())];
+        let default_ttl_ms = if of.kind == ClaimKind::Election { ELECTION_TTL_MS } else { CLAIM_TTL_MS };
+        let session = match (lease, given.into_iter().find(|(_, is_given)| *is_given)) {
+            (None, _) => Session::New { ttl_ms: ttl_ms.unwrap_or(default_ttl_ms), label },
+            (Some(lease), None) => Session::Lease(lease),
+            (Some(_), Some((name, _))) => {
+                return Err(Problem::invalid_parameter(name, format!("with `lease`, `{name}` is that of the lease")));
+            }
+        };
+        Ok(ClaimRequest { of, session, value: value.unwrap_or_default(), permits, limit })
+    }
+}
+
+fn require_positive(name: &str, value: i64) -> Result<u64, Problem> {
+    let value = u64::try_from(value).ok().filter(|value| *value > 0);
+    value.ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is at least 1")))
 }
 
 pub(super) fn allowed_params_for_kind(kind: ClaimKind) -> &'static AllowedParams {
@@ -116,15 +148,13 @@ pub(super) fn allowed_params_for_kind(kind: ClaimKind) -> &'static AllowedParams
 }
 
 /// Reads a candidate's `value` from the query or the body, or `value_base64` from the body.
-fn parse_candidate_value(scalars: &mut QueryOrBodyParams<'_, '_>, body: &[u8]) -> Result<Bytes, Problem> {
-    if let Some(value) = scalars.take_string("value")? {
-        return validate_election_value(Bytes::from(value.into_bytes()));
-    }
-    let encoded = match body {
-        [] => None,
-        body => Fields::from_object(parse_json_body(body)?, "")?.take_bytes("value", "value_base64")?,
+fn parse_candidate_value(scalars: &mut QueryOrBodyParams<'_, '_>, body: &[u8]) -> Result<Option<Bytes>, Problem> {
+    scalars.ignore_field("value_base64");
+    let value = match scalars.take_string("value")? {
+        Some(text) => Some(Bytes::from(text)),
+        None => Fields::from_optional_body(body)?.take_bytes("value", "value_base64")?,
     };
-    validate_election_value(encoded.unwrap_or_default())
+    value.map(validate_election_value).transpose()
 }
 
 pub(super) fn validate_election_value(value: Bytes) -> Result<Bytes, Problem> {

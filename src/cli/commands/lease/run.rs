@@ -1,6 +1,6 @@
 //! `lease hold … -- COMMAND`: keeps a lease and its keys alive while a command runs.
 
-use super::held::{HoldEnd, Lease, grant_request, hold_request, hold_until_lost, lease_path, revoke_best_effort};
+use super::held::{HoldEnd, HoldPlan, Lease, grant_request, hold_until_lost, lease_path, revoke_best_effort};
 use crate::cli::args::{KeyValueArg, LeaseHold};
 use crate::cli::exit::CliError;
 use crate::cli::guard::{GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
@@ -67,13 +67,13 @@ impl LeaseKeeper<'_> {
     /// Keeps the lease alive across member failures, and grants it again if it has ended. Never returns.
     async fn keep_alive_forever(&self) -> std::convert::Infallible {
         let ttl = Duration::from_millis(self.lease.ttl_ms);
-        let request = hold_request(&self.lease.id, self.args.every, self.args.keep);
+        let plan = HoldPlan { id: &self.lease.id, every: self.args.every, keep: self.args.keep };
         let (mut has_ended, mut is_told) = (false, false);
         loop {
             let failure = if has_ended {
                 self.regrant_lease(ttl).await.err()
             } else {
-                match hold_until_lost(self.client, &request, ttl).await {
+                match hold_until_lost(self.client, plan, ttl).await {
                     HoldEnd::LeaseEnded => {
                         has_ended = true;
                         continue;

@@ -1,0 +1,81 @@
+//! `PUT …/{name}/claims/{id}`: creates, finds or renews the claim with an id that the client chose.
+//!
+//! Invariant: the response has a token and a fence only if the claim is held. The call is safe to repeat as it is, so
+//! an `Idempotency-Key` is accepted and has no effect.
+
+use super::encode;
+use super::request::{
+    ClaimParams, claim_id_from_path, claim_id_to_lease, claim_name_from_path, has_json_body, validate_election_value,
+};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
+use crate::api::json::Writer;
+use crate::api::problem::Problem;
+use crate::api::receive;
+use crate::api::rest::fence::{TENURE_FENCE, is_valid_fencing_token};
+use crate::api::rest::fields::QueryOrBodyParams;
+use crate::api::rest::query::AllowedParams;
+use crate::api::status::Code;
+use crate::model::{ClaimKind, ClaimName, Failure, Rejection, Revision};
+use crate::service::claims::ClaimPut;
+use hyper::StatusCode;
+
+const PUT_PARAMS: &[&str] = &["ttl", "wait", "owner", "token"];
+const LOCK: AllowedParams = AllowedParams { allowed: &[PUT_PARAMS, NAMESPACE, ALWAYS] };
+const SEMAPHORE: AllowedParams = AllowedParams { allowed: &[PUT_PARAMS, &["limit", "permits"], NAMESPACE, ALWAYS] };
+const ELECTION: AllowedParams = AllowedParams { allowed: &[PUT_PARAMS, &["value"], NAMESPACE, ALWAYS] };
+
+pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
+    let query = call.parse_query(match kind {
+        ClaimKind::Lock => &LOCK,
+        ClaimKind::Semaphore => &SEMAPHORE,
+        ClaimKind::Election => &ELECTION,
+    })?;
+    let (name, id) = (claim_name_from_path(call, kind)?, claim_id_from_path(call)?);
+    // A candidate may send its value as the whole body, as it does to publish one.
+    let is_raw_value = kind == ClaimKind::Election && !has_json_body(call)?;
+    if !is_raw_value {
+        call.require_content_type(&["application/json"])?;
+    }
+    let mut context = call.build_context(&query)?;
+    if !context.fences.is_empty() {
+        return Err(Problem::invalid_parameter(TENURE_FENCE, "this call takes no fence: name the claim's `token`"));
+    }
+    let body = receive::read_whole_body(call).await?;
+    let json = if is_raw_value { &[][..] } else { &body };
+    let mut scalars = QueryOrBodyParams::new(&query, json)?;
+    let token = scalars.take_int("token")?;
+    if token.is_some_and(|token| !is_valid_fencing_token(token)) {
+        return Err(Problem::invalid_parameter("token", "`token` is the positive number that the held claim has")
+            .with_hint("leave it out until the claim is held"));
+    }
+    let mut params = ClaimParams::parse(scalars, json, kind)?;
+    if is_raw_value && !body.is_empty() && params.value.replace(validate_election_value(body.clone())?).is_some() {
+        return Err(Problem::invalid_parameter("value", "give `value` in the query or as the body, not both"));
+    }
+    params.label.name.get_or_insert_with(|| id.clone());
+    let (ttl_ms, has_value, wait) = (params.ttl_ms, params.value.is_some(), params.wait.unwrap_or_default());
+    let (request, lease) = (params.into_request(name.clone(), None)?, claim_id_to_lease(&name, &id));
+    let put = ClaimPut { request, lease, ttl_ms, has_value, token, wait };
+    // A call that may wait has that long to find a leader, too. A renewal never waits.
+    if token.is_none() {
+        context.timeout += wait;
+    }
+    let answer = call.service.claim().put(&context, put).await.map_err(|failure| match failure {
+        Failure::Rejected(Rejection::LeaseNotFound(_) | Rejection::ClaimNotFound { .. }) => {
+            claim_lost_error(&name, token)
+        }
+        other => other.into(),
+    })?;
+    let status = if answer.body.claim.held { StatusCode::OK } else { StatusCode::ACCEPTED };
+    let mut json = Writer::with_capacity(256);
+    encode::write_claim_status(&mut json, &id, &answer.body);
+    call.json_response(status, Some(answer.header), json)
+}
+
+fn claim_lost_error(name: &ClaimName, token: Option<Revision>) -> Problem {
+    let detail = match token {
+        Some(token) => format!("the claim with token {token} no longer holds {name}"),
+        None => format!("the claim on {name} ended while it waited"),
+    };
+    Problem::new(Code::ClaimLost, detail).with_string_field(name.kind.singular(), &name.name)
+}

@@ -1,0 +1,117 @@
+//! Asks an HTTP/2 client whether it is still running. The kernel of a stopped process goes on acknowledging data, but
+//! only the process itself answers a PING frame.
+//!
+//! hyper can only ping all connections at one fixed interval, so the socket writes this frame itself. Invariant: it is
+//! written between two of hyper's frames. That holds right after hyper has flushed, and until its next write.
+
+use futures_util::task::AtomicWaker;
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::{AcqRel, Acquire, Release};
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
+use tokio::io::AsyncWrite;
+use tokio::sync::Notify;
+
+/// A PING frame (RFC 9113 §6.7): length 8, type 6, no flags, stream 0, and the payload.
+const PING_FRAME: &[u8] = b"\0\0\x08\x06\0\0\0\0\0tenure\0\0";
+
+/// A response extension that lets the response's stream check on its client.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ClientProbe(Arc<OnceLock<Arc<Pings>>>);
+
+impl ClientProbe {
+    /// Waits until the client shows that it is running. Returns at once on HTTP/1, which has no way to ask.
+    pub(crate) async fn wait_for_client(&self) {
+        let Some(pings) = self.0.get() else { return };
+        let heard = pings.heard.notified();
+        pings.is_awaited.store(true, Release);
+        pings.is_due.store(true, Release);
+        pings.connection.wake();
+        heard.await;
+    }
+
+    pub(super) fn attach_to(&self, pings: &Arc<Pings>) {
+        self.0.get_or_init(|| Arc::clone(pings));
+    }
+}
+
+/// The state that a connection's probes share with its socket.
+#[derive(Debug, Default)]
+pub(super) struct Pings {
+    is_due: AtomicBool,
+    is_awaited: AtomicBool,
+    connection: AtomicWaker,
+    heard: Notify,
+}
+
+impl Pings {
+    /// Wakes the waiting probes. Any bytes count as an answer, because only a running client sends them.
+    pub(super) fn record_read(&self) {
+        if self.is_awaited.load(Acquire) && self.is_awaited.swap(false, AcqRel) {
+            self.heard.notify_waiters();
+        }
+    }
+}
+
+/// The part of a PING frame that the socket has yet to write.
+#[derive(Debug, Default)]
+pub(super) struct PingWriter {
+    unsent: &'static [u8],
+}
+
+impl PingWriter {
+    /// Starts a frame if a probe has asked for one. Call this only between two of hyper's frames.
+    pub(super) fn start_if_due(&mut self, pings: &Pings, cx: &Context<'_>) {
+        pings.connection.register(cx.waker());
+        if self.unsent.is_empty() && pings.is_due.load(Acquire) && pings.is_due.swap(false, AcqRel) {
+            self.unsent = PING_FRAME;
+        }
+    }
+
+    /// Finishes a started frame. Nothing else may be written until this is ready.
+    pub(super) fn poll_finish(
+        &mut self,
+        socket: &mut (impl AsyncWrite + Unpin),
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        while !self.unsent.is_empty() {
+            match ready!(Pin::new(&mut *socket).poll_write(cx, self.unsent))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => self.unsent = &self.unsent[written..],
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt as _;
+    use std::future::poll_fn;
+    use tokio::io::AsyncReadExt as _;
+
+    #[tokio::test]
+    async fn probe_sends_one_whole_frame_and_waits_for_the_next_read() {
+        let (probe, pings) = (ClientProbe::default(), Arc::new(Pings::default()));
+        assert!(probe.wait_for_client().now_or_never().is_some(), "HTTP/1 is not asked");
+        probe.attach_to(&pings);
+        pings.record_read();
+        let mut waiting = Box::pin(probe.wait_for_client());
+        assert!((&mut waiting).now_or_never().is_none(), "an earlier read is no answer");
+        // The socket takes five bytes at a time.
+        let (mut socket, mut client) = tokio::io::duplex(5);
+        let (mut writer, mut frame) = (PingWriter::default(), [0; 17]);
+        let write = poll_fn(|cx| {
+            writer.start_if_due(&pings, cx);
+            writer.poll_finish(&mut socket, cx)
+        });
+        tokio::try_join!(write, client.read_exact(&mut frame)).unwrap();
+        assert_eq!(frame, PING_FRAME);
+        assert!((&mut waiting).now_or_never().is_none());
+        pings.record_read();
+        assert!(waiting.now_or_never().is_some());
+    }
+}

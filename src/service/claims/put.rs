@@ -1,0 +1,153 @@
+//! The one call that a program repeats in a loop: it creates a claim, finds it again, or renews it. The client names
+//! the claim, and that name decides its lease.
+//!
+//! Invariants: a call that names a token never creates a claim, so a holder always learns that it has lost one. Every
+//! answer follows a grant or a renewal of the lease that began after the call did. A disconnect or a timeout leaves the
+//! claim in the queue until its lease expires.
+
+use super::acquire::{ClaimProposal, Submitted, missing_claim_error};
+use super::place::Confirmed;
+use super::{Claim, ClaimRequest, Session, txns};
+use crate::model::{Failure, LeaseId, Rejection, Revision};
+use crate::service::{Answer, Claims, Context, mark_outcome_unknown, to_millis};
+use std::time::Duration;
+
+/// How many times to try if the lease keeps appearing or ending between the look and the write.
+const ENQUEUE_ATTEMPTS: u32 = 3;
+
+#[derive(Debug, Clone)]
+pub(crate) struct ClaimPut {
+    /// The claim to create if there is none. Its session describes the lease to grant if there is none.
+    pub(crate) request: ClaimRequest,
+    pub(crate) lease: LeaseId,
+    /// The TTL that the client counts on, if it gave one.
+    pub(crate) ttl_ms: Option<u64>,
+    /// The client gave a candidate's value. Otherwise an existing candidate keeps its own.
+    pub(crate) has_value: bool,
+    /// The token of the claim that the client believes it holds.
+    pub(crate) token: Option<Revision>,
+    pub(crate) wait: Duration,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct ClaimPutResult {
+    pub(crate) claim: Claim,
+    /// How long the call waited before the renewal that the claim's TTL counts from.
+    pub(crate) waited_ms: u64,
+}
+
+impl Claims<'_> {
+    /// Creates, finds or renews a claim, and waits at most `put.wait` until it is held.
+    ///
+    /// # Errors
+    /// `LeaseNotFound` or `ClaimNotFound` if the claim with `put.token` has ended, or if the claim ended during the wait.
+    pub(crate) async fn put(self, context: &Context, put: ClaimPut) -> Result<Answer<ClaimPutResult>, Failure> {
+        if let Some(token) = put.token {
+            return self.renew_held(context, &put, token).await;
+        }
+        let began = self.core.parts().clock.monotonic();
+        let Submitted { mut place, claim, header, .. } = self.enqueue_or_renew(context, &put).await?;
+        let claim = claim.ok_or_else(missing_claim_error)?;
+        let (header, claim, waited) = if claim.held || put.wait.is_zero() {
+            (header, claim, Duration::ZERO)
+        } else {
+            match self.wait_for_turn(&place, put.wait).await.map_err(mark_outcome_unknown)? {
+                Some(Confirmed { header, claim, began_at }) => (header, claim, began_at.saturating_sub(began)),
+                None => place.read_as_waiting().map(|(header, claim)| (header, claim, put.wait))?,
+            }
+        };
+        place.keep_after_drop();
+        Ok(Answer::new(header, ClaimPutResult { claim, waited_ms: to_millis(waited) }))
+    }
+
+    async fn enqueue_or_renew(self, context: &Context, put: &ClaimPut) -> Result<Submitted, Failure> {
+        // A transaction cannot compare whether a lease exists. Apply rejects a wrong guess, and it is then reversed.
+        let mut has_lease = self.core.view().lease(put.lease).is_some();
+        for _ in 0..ENQUEUE_ATTEMPTS {
+            match self.try_enqueue_or_renew(context, put, has_lease).await {
+                Err(Failure::Rejected(Rejection::LeaseExists(_))) => has_lease = true,
+                Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => has_lease = false,
+                settled => return settled,
+            }
+        }
+        Err(Rejection::LeaseNotFound(put.lease).into())
+    }
+
+    async fn try_enqueue_or_renew(
+        self,
+        context: &Context,
+        put: &ClaimPut,
+        has_lease: bool,
+    ) -> Result<Submitted, Failure> {
+        let (lease, mut request) = (put.lease, put.request.clone());
+        if has_lease {
+            request.session = Session::Lease(lease);
+            self.service.lease().ttl_ms(lease).map_or(Ok(()), |ttl_ms| put.check_ttl(ttl_ms))?;
+        }
+        let txn = txns::enqueue_with_id(&request, lease, put.has_value);
+        let proposal = ClaimProposal { txn, lease, only_if_free: false, is_repeatable: true, idempotency: None };
+        let mut done = self.propose_claim(context, &request, proposal).await?;
+        let was_granted = done.is_new() && !has_lease;
+        let claim = done.claim.as_mut().ok_or_else(missing_claim_error)?;
+        put.check_ttl(claim.ttl_ms)?;
+        put.check_permits(claim.permits)?;
+        if !was_granted {
+            let renewed = self.service.lease().keep_alive(context, lease).await.map_err(mark_outcome_unknown)?;
+            claim.ttl_ms = renewed.body;
+        }
+        done.place.own_ttl_ms = Some(claim.ttl_ms);
+        Ok(done)
+    }
+
+    async fn renew_held(
+        self,
+        context: &Context,
+        put: &ClaimPut,
+        token: Revision,
+    ) -> Result<Answer<ClaimPutResult>, Failure> {
+        let (name, lease) = (&put.request.of, put.lease);
+        let key = name.claim_key(lease);
+        let lost = || Failure::from(Rejection::ClaimNotFound { of: name.clone(), lease });
+        self.check_key_permission(context, &key)?;
+        // A renewal also acts as a barrier once this member has caught up with it.
+        let renewed = self.service.lease().keep_alive(context, lease).await?;
+        self.core.wait_for_revision(renewed.header.revision, context.timeout).await?;
+        let (mut header, claim) = {
+            let view = self.core.view();
+            (
+                self.core.header_at(view.revision()),
+                self.read_claim(&view, &context.caller, name, &key, view.revision())?,
+            )
+        };
+        let mut claim = claim.filter(|claim| claim.held && claim.token == token).ok_or_else(lost)?;
+        put.check_ttl(claim.ttl_ms)?;
+        if put.has_value && claim.value != put.request.value {
+            let updated = self.run_txn(context, txns::proclaim_with_id(&put.request, lease, token), None).await?;
+            if !updated.body {
+                return Err(lost());
+            }
+            (header, claim.value) = (updated.header, put.request.value.clone());
+        }
+        Ok(Answer::new(header, ClaimPutResult { claim, waited_ms: 0 }))
+    }
+}
+
+impl ClaimPut {
+    /// Rejects an existing lease that expires sooner than the client would believe.
+    fn check_ttl(&self, actual_ms: u64) -> Result<(), Rejection> {
+        if self.ttl_ms.is_none_or(|ttl_ms| ttl_ms <= actual_ms) {
+            return Ok(());
+        }
+        let problem = format!("this id has a lease with a TTL of {actual_ms} ms: give that TTL, or choose another id");
+        Err(Rejection::Invalid { field: "ttl".to_owned(), problem })
+    }
+
+    fn check_permits(&self, actual: u64) -> Result<(), Rejection> {
+        if self.request.permits <= actual {
+            return Ok(());
+        }
+        let problem =
+            format!("this id has a claim with `permits` {actual}: give that number, or release the claim first");
+        Err(Rejection::Invalid { field: "permits".to_owned(), problem })
+    }
+}
