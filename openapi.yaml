@@ -43,6 +43,19 @@ info:
     checked atomically with the write. `cas=<revision>` and `cas=0` say the same without a header. A
     condition that does not hold is answered 412 with the current entry.
 
+    ## Guards
+    A guard makes the keys below a prefix accept only writes that carry the fence of one lock, semaphore or election.
+    It is the key `_tenure/guards/<prefix>`, with a value such as `deploy`, `sem:builders` or `election:scheduler`.
+    Put that key to set the guard, and delete it to remove the guard. Both need the right to write that key and the
+    prefix. Guards belong to a namespace, and work once all members run release 0.3.0 or later. A malformed value, or a
+    prefix below `_tenure/`, gets 400.
+
+    A write needs the fence of every guard that covers one of its keys. Send it in `Tenure-Fence`. A transaction may
+    instead compare `{"lock":…,"token":…}`, or the create revision of the holder's key, as etcd's clients do. A write
+    without the fence gets 428 `fence-required`, and one with a stale `Tenure-Fence` gets 412 `fenced`. This includes
+    dry runs, changes of a key's TTL, and range deletes that overlap the prefix. Guarded keys are still deleted when
+    their lease expires or is revoked, and a restore is not checked.
+
     ## Errors
     Every error under `/v1` is an RFC 9457 problem document. `code` is the stable name to switch on.
     `applied` says whether the request changed the store: `no` is certain; `unknown` (with 504
@@ -63,8 +76,13 @@ info:
     A flag without a value is true. Durations are `500ms`, `30s`, `5m`, `24h`, or a number of seconds.
     Times in answers are RFC 3339 in UTC.
 
-    Giving a parameter its default is the same as leaving it out. So is `null` for an optional body or field, except
-    where `null` has a meaning of its own, as in `value_json`.
+    The schemas show the usual form of each parameter. The server also accepts what generated clients send:
+    - A parameter that has its default counts as left out. If the query has the default and the body has another value,
+      or the reverse, the other value is used.
+    - `null` for an optional body or field counts as left out. There are two exceptions: `value_json: null` without
+      another form of the value stores `null`, and `null` for a namespace's limit removes the limit.
+    - A boolean in a query may be `true` or `false` in any letter case, or `1` or `0`.
+    - A whole number may be written as `5.0` or `1e+06`, and a number of seconds as `15.0`.
 
     Wherever a revision is asked for, a time does as well, whatever type the parameter has: `2026-12-17T09:00Z`, or
     `2h`, which is so long ago. Answers name the revision that it was.
@@ -136,6 +154,9 @@ paths:
       description: |
         The request body is the value. Without a condition the write always happens; with one it
         happens only if the condition holds at that moment.
+
+        To keep a key alive, repeat the same put with `ttl` and `renew`. It restarts the TTL without a new revision,
+        and writes the key again if it has expired or changed.
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/app/db/host -d db1.internal   # → 201 {"key":"app/db/host","revision":…,"version":1,"created":true}
         curl -X PUT localhost:2379/v1/kv/app/db/host -d db2.internal   # → 200 {"key":"app/db/host","revision":…,"version":2,"created":false}
@@ -146,12 +167,22 @@ paths:
         curl -X PUT -H 'Idempotency-Key: 8f14e45f' 'localhost:2379/v1/kv/jobs/2?cas=0' -d mine   # → 201
         curl -X PUT -H 'Idempotency-Key: 8f14e45f' 'localhost:2379/v1/kv/jobs/2?cas=0' -d mine   # → 201
         curl -X PUT 'localhost:2379/v1/kv/sessions/ann?ttl=30s' -d here   # → 201 {…"lease":…"expires_at":…}
+        curl -X PUT 'localhost:2379/v1/kv/sessions/ann?ttl=30s&renew' -d here   # → 200 {…"version":1,"created":false…}
+        curl -X PUT 'localhost:2379/v1/kv/sessions/ann?renew' -d here   # → 400 {…"parameter":"renew"…}
       parameters:
         - $ref: '#/components/parameters/DryRunParameter'
         - $ref: '#/components/parameters/TenureFence'
         - $ref: '#/components/parameters/Ttl'
         - $ref: '#/components/parameters/LeaseParameter'
         - $ref: '#/components/parameters/KeepTtl'
+        - name: renew
+          in: query
+          description: |
+            If the key already has this value and content type, only restart or set its TTL. The answer is then 200 with
+            the key's existing revision and version, and watchers get no event. Otherwise this is an ordinary put, as it
+            also is for a key on a shared lease, and for a caller who may not read the key. Needs `ttl`. Not together
+            with `cas`, `prev`, `If-Match` or `If-None-Match`. An `Idempotency-Key` has no effect on a renewal.
+          schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Cas'
         - $ref: '#/components/parameters/Prev'
         - $ref: '#/components/parameters/IfMatch'
@@ -172,7 +203,7 @@ paths:
           application/json: {}
       responses:
         '200':
-          description: The key existed and has the new value.
+          description: The key existed and has the new value. With `renew`, it may have had that value already.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -220,6 +251,7 @@ paths:
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -451,6 +483,7 @@ paths:
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -505,6 +538,7 @@ paths:
         '412': { $ref: '#/components/responses/PreconditionFailed' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -690,6 +724,7 @@ paths:
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '412': { $ref: '#/components/responses/Fenced' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -803,6 +838,7 @@ paths:
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -847,6 +883,7 @@ paths:
         '412': { $ref: '#/components/responses/Fenced' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -1145,13 +1182,26 @@ paths:
         that vanishes without a word is noticed when its connection has acknowledged nothing for the TTL, or for
         15 s if that is less.
 
+        On HTTP/2 the member pings the client before each renewal, and renews only if it answers. On HTTP/1.1 a frozen
+        client cannot be told from a quiet one, so it keeps its lease. The same is true behind a proxy, which answers
+        the pings itself. To avoid that, pass `renew=false` and call `leaseKeepalive` yourself: a stopped process then
+        loses its lease after the TTL, and a killed one at once.
+
         The fields may be given as JSON or as query parameters.
       x-curl: |
         curl -N -X POST localhost:2379/v1/leases/7f/hold   # → 404 {…"code":"lease-not-found"…}
+        curl -X POST 'localhost:2379/v1/leases?ttl=1s&id=d1'   # → 201
+        curl -N -X POST 'localhost:2379/v1/leases/d1/hold?renew=false'   # → 200 {"type":"renewed",…{"type":"ended","code":"lease-not-found"}
       parameters:
         - name: revoke_on_disconnect
           in: query
           description: End the lease when the connection ends.
+          schema: { type: boolean, default: true }
+        - name: renew
+          in: query
+          description: |
+            With `false`, the member renews the lease only once, at the start. After that first `renewed` line, the stream
+            has only `heartbeat` and `ended`. A disconnect still revokes the lease.
           schema: { type: boolean, default: true }
         - name: every
           in: query
@@ -1167,7 +1217,7 @@ paths:
               stays: { value: { revoke_on_disconnect: false, every: 5s } }
       responses:
         '200':
-          description: The lease is renewed from now on.
+          description: The lease was renewed, and the stream follows.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1310,6 +1360,11 @@ paths:
         renews the lease before `ttl_ms` has passed, or loses the lock. Waiters come in their order; `token` grows
         with every grant: send it as `Tenure-Fence` with the writes that the lock guards.
 
+        With an `Idempotency-Key`, the claim outlives a broken connection until its lease ends. Repeat the request to
+        find and renew the same claim, and release it with DELETE. A repetition after the claim has ended gets 404.
+        `owner` is only a label, and never identifies a claim. A program that holds a lock in a loop is simpler with
+        `lockClaimPut`.
+
         The claims are keys below `_tenure/locks/`, in the layout of etcd's concurrency package: its clients and
         these exclude each other. The fields may be given as JSON or as query parameters of the same names.
       x-curl: |
@@ -1319,6 +1374,8 @@ paths:
         curl --json '{"owner":"ci-44","enqueue":true,"metadata":{"run":7}}' localhost:2379/v1/locks/deploy   # → 202 {…"state":"waiting","position":1…}
         curl localhost:2379/v1/locks/deploy   # → 200 {"name":"deploy","held":true,"holder":…"waiters":[…]…}
         curl -X PUT -H 'Tenure-Fence: deploy=1' localhost:2379/v1/kv/release -d v2   # → 412 {…"code":"fenced"…}
+        curl -X POST -H 'Idempotency-Key: 5d41402a' 'localhost:2379/v1/locks/report?wait=5s'   # → 200 {…"state":"held"…}
+        curl -i -X POST -H 'Idempotency-Key: 5d41402a' 'localhost:2379/v1/locks/report?wait=5s'   # → 200 …idempotency-replayed: true…"state":"held"…
       parameters:
         - name: ttl
           in: query
@@ -1449,10 +1506,20 @@ paths:
       tags: [locks]
       summary: Hold a lock while connected
       description: |
-        A stream of lines, each the claim as it stands: first while it waits, then while it holds, whenever that
-        changes and at least every 5 s. Closing the connection gives it up. The server keeps the lease alive as long
-        as the stream is read. A last line with `type` `problem` says that the claim was lost, or, with `wait`, that it was not
-        had in time.
+        A stream of lines, each with the claim's current state: first while it waits, then while it is held. A line comes
+        with every change, and at least every 5 s. Closing the connection releases the claim. A last line with the `type`
+        `problem` says that the claim was lost, that `wait` ran out, or that the member is shutting down.
+
+        Unless you pass `lease`, the member renews the claim's lease, and sends a `held` line only right after a renewal.
+        If the stream is silent for the TTL, treat the claim as lost. On HTTP/2 the member pings the client before each
+        renewal, and renews only if it answers. On HTTP/1.1 a frozen client cannot be told from a quiet one, so it keeps
+        its claim. The same is true behind a proxy, which answers the pings itself. `lockClaimPut` has no such limit.
+
+        A member that shuts down ends the stream with the problem `shutting-down`. It withdraws a waiting claim, and
+        leaves a held one in place. Continue on another member with `PUT …/claims/<lease>?ttl=…&token=…`.
+
+        With an `Idempotency-Key`, the claim outlives a broken connection until its lease ends. Repeat the request to
+        find and renew the same claim, and release it with DELETE. A repetition after the claim has ended gets 404.
       x-curl: |
         curl -X POST 'localhost:2379/v1/locks/other?ttl=60s'   # → 200
         curl -N -X POST 'localhost:2379/v1/locks/other/hold?owner=me&wait=0s'   # → 409
@@ -1474,6 +1541,7 @@ paths:
           in: query
           description: Claim with this lease instead of a new one. The same lease asking again gets the same claim.
           schema: { type: string, pattern: '^[0-9a-fA-F]{1,16}$' }
+        - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
       requestBody:
         description: The fields, if they are not given as query parameters.
@@ -1493,6 +1561,7 @@ paths:
             Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             X-Accel-Buffering: { $ref: '#/components/headers/X-Accel-Buffering' }
+            Idempotency-Replayed: { $ref: '#/components/headers/Idempotency-Replayed' }
             Cache-Control: { $ref: '#/components/headers/Cache-Control' }
           content:
             application/x-ndjson:
@@ -1507,6 +1576,7 @@ paths:
         '412': { $ref: '#/components/responses/Fenced' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -1567,12 +1637,107 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/ReadTimeout' }
+    put:
+      operationId: lockClaimPut
+      tags: [locks]
+      summary: Acquire or renew a lock
+      description: |
+        The one call that a program repeats to get a lock and keep it. You choose the claim's id, so the call is safe to
+        repeat on any member. Every running program needs an id of its own.
+
+        **Without `token`,** the call creates the claim or finds it, renews its lease, and waits up to `wait` for the
+        lock. The member keeps renewing while it waits. The answer is 200 if the claim is held, and 202 if it is still
+        waiting. A waiting claim keeps its place in the queue, even after a disconnect: call again within the TTL, or
+        DELETE it. If the claim is deleted during the wait, the answer is 409 `claim-lost`.
+
+        **With `token`,** the call only renews. It never creates a claim, and never waits. If the claim with that token
+        is not held, the answer is 409 `claim-lost`: somebody else may have held the lock, so stop the work. Pass the
+        token with every call after the first 200.
+
+        A held claim is safe until `waited_ms` + `ttl_ms` after the time that you sent the request. Send its `fence` as
+        `Tenure-Fence` with your writes. A guard on their prefix rejects the writes that lack it.
+
+        This call takes no `Tenure-Fence` itself (400). An `Idempotency-Key` is accepted and has no effect.
+      x-curl: |
+        curl -X PUT 'localhost:2379/v1/locks/migrate/claims/worker-7?ttl=60s&wait=60s' | tee claim.json   # → 200 {"id":"worker-7",…"state":"held",…"token":…"fence":"migrate=…","waited_ms":0}
+        curl -X PUT 'localhost:2379/v1/locks/migrate/claims/worker-8?ttl=60s&wait=100ms'   # → 202 {"id":"worker-8",…"state":"waiting","position":1,"lease":…}
+        curl -X PUT "localhost:2379/v1/locks/migrate/claims/worker-7?ttl=60s&token=$(grep -o 'migrate=[0-9]*' claim.json | cut -d= -f2)"   # → 200 {…"state":"held"…}
+        curl -X PUT localhost:2379/v1/kv/_tenure/guards/schema/ -d migrate   # → 201
+        curl -X PUT localhost:2379/v1/kv/schema/version -d 2   # → 428 {…"code":"fence-required"…}
+        curl -X PUT -H "Tenure-Fence: $(grep -o 'migrate=[0-9]*' claim.json)" localhost:2379/v1/kv/schema/version -d 2   # → 201
+        curl -X DELETE localhost:2379/v1/locks/migrate/claims/worker-7   # → 200 {"released":true,…
+        curl -X PUT "localhost:2379/v1/locks/migrate/claims/worker-7?ttl=60s&token=$(grep -o 'migrate=[0-9]*' claim.json | cut -d= -f2)"   # → 409 {…"code":"claim-lost"…}
+        curl -X DELETE localhost:2379/v1/kv/_tenure/guards/schema/   # → 200
+      parameters:
+        - name: ttl
+          in: query
+          description: |
+            The TTL of a new lease, 1s to 365 days; 30s if it is left out. An existing lease keeps its TTL, and asking for
+            a longer one gets 400.
+          schema: { $ref: '#/components/schemas/Duration' }
+          example: 30s
+        - $ref: '#/components/parameters/ClaimPutWait'
+        - $ref: '#/components/parameters/ClaimPutToken'
+        - $ref: '#/components/parameters/ClaimPutOwner'
+      requestBody:
+        description: The fields, if they are not given as query parameters. `metadata` can only be given here.
+        required: false
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/LockClaimPut' }
+            examples:
+              wait: { value: { ttl: 30s, wait: 60s, metadata: { run: 7 } } }
+      responses:
+        '200':
+          description: The claim is held.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/ClaimStatus' }
+              examples:
+                held: { value: { id: worker-7, name: deploy, kind: lock, state: held, position: 0, token: 19, lease: 3f9a5b0c1d2e4f60, owner: worker-7, ttl_ms: 30000, fence: 'deploy=19', waited_ms: 0 } }
+        '202':
+          description: The claim is still waiting. Call again within its TTL, or DELETE it.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/ClaimStatus' }
+              examples:
+                waiting: { value: { id: worker-7, name: deploy, kind: lock, state: waiting, position: 1, lease: 3f9a5b0c1d2e4f60, owner: worker-7, ttl_ms: 30000, waited_ms: 60000 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/ClaimNotHeld' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
     delete:
       operationId: lockRelease
       tags: [locks]
       summary: Release a lock
       description: |
-        Deletes the claim, be it held or waiting. A lease that was made for the claim ends with it, one that the caller granted lives on.
+        Deletes the claim, whether it is held or waiting. A lease that was made for the claim ends with it, unless a claim
+        that was created by PUT still uses it. A lease that the caller granted lives on.
       x-curl: |
         curl -X DELETE localhost:2379/v1/locks/nightly/claims/c1   # → 200 {"released":true,…
         curl -X DELETE localhost:2379/v1/locks/nightly/claims/c1   # → 404 {…"code":"claim-not-found"…}
@@ -1720,7 +1885,7 @@ paths:
       description: |
         As with a lock, but up to `limit` permits are held at a time. The first caller sets the limit, which is
         kept until `semaphoreBreak` finds nobody left. Nobody is passed by: a claim for many permits holds up
-        those behind it until there are enough.
+        those behind it until there are enough. `Idempotency-Key` works as for `lockAcquire`.
       x-curl: |
         curl -X POST 'localhost:2379/v1/semaphores/builders?limit=3&ttl=60s'   # → 200 {…"state":"held"…"permits":1…}
         curl -X POST 'localhost:2379/v1/semaphores/builders?permits=3'   # → 409 {…"code":"lock-held"…}
@@ -1862,10 +2027,20 @@ paths:
       tags: [semaphores]
       summary: Hold permits while connected
       description: |
-        A stream of lines, each the claim as it stands: first while it waits, then while it holds, whenever that
-        changes and at least every 5 s. Closing the connection gives it up. The server keeps the lease alive as long
-        as the stream is read. A last line with `type` `problem` says that the claim was lost, or, with `wait`, that it was not
-        had in time.
+        A stream of lines, each with the claim's current state: first while it waits, then while it is held. A line comes
+        with every change, and at least every 5 s. Closing the connection releases the claim. A last line with the `type`
+        `problem` says that the claim was lost, that `wait` ran out, or that the member is shutting down.
+
+        Unless you pass `lease`, the member renews the claim's lease, and sends a `held` line only right after a renewal.
+        If the stream is silent for the TTL, treat the claim as lost. On HTTP/2 the member pings the client before each
+        renewal, and renews only if it answers. On HTTP/1.1 a frozen client cannot be told from a quiet one, so it keeps
+        its claim. The same is true behind a proxy, which answers the pings itself. `semaphoreClaimPut` has no such limit.
+
+        A member that shuts down ends the stream with the problem `shutting-down`. It withdraws a waiting claim, and
+        leaves a held one in place. Continue on another member with `PUT …/claims/<lease>?ttl=…&token=…`.
+
+        With an `Idempotency-Key`, the claim outlives a broken connection until its lease ends. Repeat the request to
+        find and renew the same claim, and release it with DELETE. A repetition after the claim has ended gets 404.
       x-curl: |
         curl -X POST 'localhost:2379/v1/semaphores/one?limit=1&ttl=60s'   # → 200
         curl -N -X POST 'localhost:2379/v1/semaphores/one/hold?wait=0s'   # → 409
@@ -1895,6 +2070,7 @@ paths:
           in: query
           description: How many permits to take.
           schema: { type: integer, format: int64, minimum: 1, default: 1 }
+        - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
       requestBody:
         description: The fields, if they are not given as query parameters.
@@ -1914,6 +2090,7 @@ paths:
             Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             X-Accel-Buffering: { $ref: '#/components/headers/X-Accel-Buffering' }
+            Idempotency-Replayed: { $ref: '#/components/headers/Idempotency-Replayed' }
             Cache-Control: { $ref: '#/components/headers/Cache-Control' }
           content:
             application/x-ndjson:
@@ -1928,6 +2105,7 @@ paths:
         '412': { $ref: '#/components/responses/Fenced' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -1987,12 +2165,96 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/ReadTimeout' }
+    put:
+      operationId: semaphoreClaimPut
+      tags: [semaphores]
+      summary: Acquire or renew permits of a semaphore
+      description: |
+        The one call that a program repeats to get permits and keep them. It works like `lockClaimPut`, with `limit` and
+        `permits` as in `semaphoreAcquire`. An existing claim keeps its number of permits: to get more, release it first.
+      x-curl: |
+        curl -X PUT 'localhost:2379/v1/semaphores/uploads/claims/worker-7?limit=3&permits=2&ttl=60s'   # → 200 {…"state":"held",…"permits":2,…"fence":"sem:uploads=…}
+        curl --json '{"permits":2,"wait":"100ms"}' -X PUT localhost:2379/v1/semaphores/uploads/claims/worker-8   # → 202 {…"state":"waiting"…}
+        curl -X PUT 'localhost:2379/v1/semaphores/uploads/claims/worker-9?limit=4'   # → 409 {…"code":"limit-mismatch"…}
+        curl -X PUT 'localhost:2379/v1/semaphores/uploads/claims/worker-9?token=1'   # → 409 {…"code":"claim-lost"…}
+      parameters:
+        - name: ttl
+          in: query
+          description: |
+            The TTL of a new lease, 1s to 365 days; 30s if it is left out. An existing lease keeps its TTL, and asking for
+            a longer one gets 400.
+          schema: { $ref: '#/components/schemas/Duration' }
+          example: 30s
+        - $ref: '#/components/parameters/ClaimPutWait'
+        - $ref: '#/components/parameters/ClaimPutToken'
+        - $ref: '#/components/parameters/ClaimPutOwner'
+        - name: limit
+          in: query
+          description: How many permits there are. The first caller sets it; later ones leave it out or give the same.
+          schema: { type: integer, format: int64, minimum: 1 }
+        - name: permits
+          in: query
+          description: How many permits to take. Asking for more than an existing claim has gets 400.
+          schema: { type: integer, format: int64, minimum: 1, default: 1 }
+      requestBody:
+        description: The fields, if they are not given as query parameters. `metadata` can only be given here.
+        required: false
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/SemaphoreClaimPut' }
+            examples:
+              wait: { value: { limit: 3, ttl: 30s, wait: 60s } }
+      responses:
+        '200':
+          description: The claim is held.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/ClaimStatus' }
+              examples:
+                held: { value: { id: worker-7, name: builders, kind: semaphore, state: held, position: 0, token: 19, lease: 3f9a5b0c1d2e4f60, owner: worker-7, permits: 1, ttl_ms: 30000, fence: 'sem:builders=19', waited_ms: 0 } }
+        '202':
+          description: The claim is still waiting. Call again within its TTL, or DELETE it.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/ClaimStatus' }
+              examples:
+                waiting: { value: { id: worker-7, name: builders, kind: semaphore, state: waiting, position: 1, lease: 3f9a5b0c1d2e4f60, owner: worker-7, permits: 1, ttl_ms: 30000, waited_ms: 60000 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/SemaphoreClaimConflict' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
     delete:
       operationId: semaphoreRelease
       tags: [semaphores]
       summary: Give permits back
       description: |
-        Deletes the claim, be it held or waiting. A lease that was made for the claim ends with it, one that the caller granted lives on.
+        Deletes the claim, whether it is held or waiting. A lease that was made for the claim ends with it, unless a claim
+        that was created by PUT still uses it. A lease that the caller granted lives on.
       x-curl: |
         curl -X DELETE localhost:2379/v1/semaphores/nightly/claims/c1   # → 200 {"released":true,…
         curl -X DELETE localhost:2379/v1/semaphores/nightly/claims/c1   # → 404 {…"code":"claim-not-found"…}
@@ -2147,7 +2409,7 @@ paths:
       summary: Stand for an election
       description: |
         As with a lock: the candidate that was first leads, until it resigns or its lease ends. `value` is what
-        others find under the leader's name, such as its address.
+        others find under the leader's name, such as its address. `Idempotency-Key` works as for `lockAcquire`.
       x-curl: |
         curl -X POST 'localhost:2379/v1/elections/scheduler?value=node-1:9000&ttl=15s'   # → 200 {…"state":"held"…"value":"node-1:9000"…}
         curl -X POST 'localhost:2379/v1/elections/scheduler?value=node-2:9000'   # → 409 {…"code":"leader-exists"…}
@@ -2248,10 +2510,21 @@ paths:
       tags: [elections]
       summary: Lead while connected
       description: |
-        A stream of lines, each the claim as it stands: first while it waits, then while it holds, whenever that
-        changes and at least every 5 s. Closing the connection gives it up. The server keeps the lease alive as long
-        as the stream is read. A last line with `type` `problem` says that the claim was lost, or, with `wait`, that it was not
-        had in time.
+        A stream of lines, each with the claim's current state: first while it waits, then while it is held. A line comes
+        with every change, and at least every 5 s. Closing the connection releases the claim. A last line with the `type`
+        `problem` says that the claim was lost, that `wait` ran out, or that the member is shutting down.
+
+        Unless you pass `lease`, the member renews the claim's lease, and sends a `held` line only right after a renewal.
+        If the stream is silent for the TTL, treat the claim as lost. On HTTP/2 the member pings the client before each
+        renewal, and renews only if it answers. On HTTP/1.1 a frozen client cannot be told from a quiet one, so it keeps
+        its claim. The same is true behind a proxy, which answers the pings itself.
+        `electionProclaim` with `ttl` has no such limit.
+
+        A member that shuts down ends the stream with the problem `shutting-down`. It withdraws a waiting claim, and
+        leaves a held one in place. Continue on another member with `PUT …/claims/<lease>?ttl=…&token=…`.
+
+        With an `Idempotency-Key`, the claim outlives a broken connection until its lease ends. Repeat the request to
+        find and renew the same claim, and release it with DELETE. A repetition after the claim has ended gets 404.
       x-curl: |
         curl -N -X POST 'localhost:2379/v1/elections/scheduler/hold?value=node-3:9000&wait=0s'   # → 409
       parameters:
@@ -2276,6 +2549,7 @@ paths:
           in: query
           description: What the candidate is known for as a leader, at most 4096 bytes.
           schema: { type: string, maxLength: 4096 }
+        - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
       requestBody:
         description: The fields, if they are not given as query parameters.
@@ -2295,6 +2569,7 @@ paths:
             Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             X-Accel-Buffering: { $ref: '#/components/headers/X-Accel-Buffering' }
+            Idempotency-Replayed: { $ref: '#/components/headers/Idempotency-Replayed' }
             Cache-Control: { $ref: '#/components/headers/Cache-Control' }
           content:
             application/x-ndjson:
@@ -2309,6 +2584,7 @@ paths:
         '412': { $ref: '#/components/responses/Fenced' }
         '413': { $ref: '#/components/responses/TooLarge' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -2436,16 +2712,43 @@ paths:
     put:
       operationId: electionProclaim
       tags: [elections]
-      summary: Publish another value
+      summary: Publish a value, or campaign and renew
       description: |
-        Only the leader can; the token stays the same. The body is the value, or with the content type `application/json` an object with `value` or `value_base64`.
+        `ttl` in the query decides what this call does. In both cases the body is the value, or with the content type
+        `application/json` an object with `value` or `value_base64`.
+
+        **Without `ttl`,** the leader publishes a new value, and its token stays the same. A claim that does not lead
+        gets 409 `not-leader`, and one that does not exist gets 404. `wait`, `token`, `owner`, `metadata`, and `value` in
+        the query are not accepted.
+
+        **With `ttl`,** this is the one call that a program repeats to become the leader and remain it. It works like
+        `lockClaimPut`: 200 if the claim leads, 202 if it is still waiting, and 409 `claim-lost` if it has ended. A value
+        replaces the candidate's value, also in a renewal with `token`. Without a value, an existing candidate keeps the
+        one it has. The call then takes no `Tenure-Fence` (400), and an `Idempotency-Key` has no effect.
       x-curl: |
         curl -X PUT localhost:2379/v1/elections/nightly/claims/c1 -d b   # → 200 {…"value":"b"…}
+        curl -X PUT 'localhost:2379/v1/elections/indexer/claims/node-1?ttl=60s&wait=60s' -d node-1:9000   # → 200 {"id":"node-1",…"state":"held",…"value":"node-1:9000",…"fence":"election:indexer=…}
+        curl -X PUT 'localhost:2379/v1/elections/indexer/claims/node-2?ttl=60s&value=node-2:9000'   # → 202 {"id":"node-2",…"state":"waiting"…}
+        curl -X PUT 'localhost:2379/v1/elections/indexer/claims/node-2?ttl=60s&token=1'   # → 409 {…"code":"claim-lost"…}
       parameters:
+        - name: ttl
+          in: query
+          description: |
+            Campaign or renew, instead of only publishing a value. This is the TTL of a new lease, 1s to 365 days. An
+            existing lease keeps its TTL, and asking for a longer one gets 400.
+          schema: { $ref: '#/components/schemas/Duration' }
+          example: 15s
+        - $ref: '#/components/parameters/ClaimPutWait'
+        - $ref: '#/components/parameters/ClaimPutToken'
+        - $ref: '#/components/parameters/ClaimPutOwner'
+        - name: value
+          in: query
+          description: With `ttl`, the candidate's value, if it is not in the body. At most 4096 bytes.
+          schema: { type: string, maxLength: 4096 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
       requestBody:
-        description: The value, at most 4096 bytes.
+        description: The value, at most 4096 bytes, or a JSON object with the fields.
         required: false
         content:
           text/plain:
@@ -2454,9 +2757,13 @@ paths:
               b: { value: b }
           application/octet-stream:
             schema: { type: string, format: binary, maxLength: 4096 }
+          application/json:
+            schema: { $ref: '#/components/schemas/ElectionClaimPut' }
+            examples:
+              node: { value: { value: 'node-1:9000' } }
       responses:
         '200':
-          description: The claim with its new value.
+          description: The claim leads. With `ttl`, the answer is also a `ClaimStatus`, so it has `id`, `fence` and `waited_ms`.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2470,6 +2777,21 @@ paths:
               schema: { $ref: '#/components/schemas/Claim' }
               examples:
                 held: { value: { name: scheduler, kind: election, state: held, position: 0, token: 19, lease: 3f9a5b0c1d2e4f60, value: n1, ttl_ms: 30000, remaining_ms: 30000 } }
+                renewed: { value: { id: worker-7, name: scheduler, kind: election, state: held, position: 0, token: 19, lease: 3f9a5b0c1d2e4f60, owner: worker-7, value: n1, ttl_ms: 30000, fence: 'election:scheduler=19', waited_ms: 0 } }
+        '202':
+          description: With `ttl`, the claim is still waiting. Call again within its TTL, or DELETE it.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/ClaimStatus' }
+              examples:
+                waiting: { value: { id: worker-7, name: scheduler, kind: election, state: waiting, position: 1, lease: 3f9a5b0c1d2e4f60, owner: worker-7, value: n1, ttl_ms: 30000, waited_ms: 60000 } }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -2492,7 +2814,8 @@ paths:
       tags: [elections]
       summary: Resign
       description: |
-        Deletes the claim, be it held or waiting. A lease that was made for the claim ends with it, one that the caller granted lives on.
+        Deletes the claim, whether it is held or waiting. A lease that was made for the claim ends with it, unless a claim
+        that was created by PUT still uses it. A lease that the caller granted lives on.
       x-curl: |
         curl -X DELETE localhost:2379/v1/elections/nightly/claims/c1   # → 200 {"released":true,…
         curl -X DELETE localhost:2379/v1/elections/nightly/claims/c1   # → 404 {…"code":"claim-not-found"…}
@@ -2598,6 +2921,7 @@ paths:
         '413': { $ref: '#/components/responses/TooLarge' }
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -2957,6 +3281,7 @@ paths:
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -3060,14 +3385,14 @@ paths:
           description: |
             Long-poll: answer with the first changes, or after this long. More than ten minutes counts as
             ten minutes; the wait that was used is in `Tenure-Wait-Ms`. With `initial` the
-            answer is the present state at once, if one answer holds it. Not together with `on_compacted`, `bookmarks` and
-            `format`.
+            answer is the present state at once, if one answer holds it. Not together with `on_compacted`, `format`,
+            or a `bookmarks` other than its default.
           schema: { $ref: '#/components/schemas/Duration' }
         - name: limit
           in: query
           description: |
             With `wait`: events in an answer; more than 10000 counts as 10000. Revisions are never split,
-            so the last one may pass it.
+            so the last one may pass it. Without `wait`, only the default is accepted.
           schema: { type: integer, minimum: 1, default: 1000 }
         - name: on_compacted
           in: query
@@ -3288,6 +3613,7 @@ paths:
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -3567,6 +3893,7 @@ paths:
         '414': { $ref: '#/components/responses/KeyTooLong' }
         '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '422': { $ref: '#/components/responses/IdempotencyKeyReused' }
+        '428': { $ref: '#/components/responses/FenceRequired' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -6470,9 +6797,27 @@ components:
       name: lease
       in: path
       required: true
-      description: 'The id of the claim: the id of its lease in hexadecimal, or the text that it was created with by PUT.'
+      description: |
+        The claim's id, 1 to 256 bytes of UTF-8 without control characters. A lease id (1 to 16 hexadecimal digits that
+        form a positive 64-bit integer) names the claim of that lease. Any other text is hashed with the name to a lease
+        id. Two names that are claimed with the same hexadecimal id share a lease, but releasing one does not end the other.
       schema: { type: string, minLength: 1, maxLength: 256 }
       example: 3f9a5b0c1d2e4f60
+    ClaimPutWait:
+      name: wait
+      in: query
+      description: How long to wait until the claim is held, at most 10m. The default is 0. A call with `token` never waits.
+      schema: { $ref: '#/components/schemas/Duration' }
+    ClaimPutToken:
+      name: token
+      in: query
+      description: The token of the claim that you hold. The call then only renews that claim, and never creates one.
+      schema: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
+    ClaimPutOwner:
+      name: owner
+      in: query
+      description: The label that others see, which is the name of the claim's new lease. The default is the claim's id.
+      schema: { type: string, minLength: 1, maxLength: 256 }
     LeaderTag:
       name: If-None-Match
       in: header
@@ -6485,7 +6830,7 @@ components:
         `name=token`: write only if the claim with this fencing token holds the lock `name` at the moment
         of the write, and its lease lives. `sem:name=token` and `election:name=token` name the other
         kinds. May be given more than once, or separated by commas; all must hold. Percent-encode `,`,
-        `%` and what is not ASCII in a name.
+        `%` and what is not ASCII in a name. The `fence` of a held claim already has this form.
       schema: { type: string, minLength: 3, pattern: '^[!-~ ]+=[1-9][0-9]{0,15}$' }
       example: deploy=1234
     RequestId:
@@ -7611,8 +7956,8 @@ components:
                 waited_ms: 0
     NotLeader:
       description: |
-        The claim waits, or stopped leading meanwhile.
-        `code` is `not-leader`.
+        Without `ttl`, `code` is `not-leader`: the claim waits, or stopped leading meanwhile.
+        With `ttl`, `code` is `claim-lost`: the claim with this `token` does not lead, or the claim ended while it waited.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7626,7 +7971,7 @@ components:
           x-tenure-refinements:
             - properties:
                 status: { const: 409 }
-                code: { enum: [not-leader] }
+                code: { enum: [not-leader, claim-lost] }
           examples:
             not-leader:
               value:
@@ -7701,6 +8046,72 @@ components:
                 retryable: false
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+    ClaimNotHeld:
+      description: |
+        The claim with this `token` is not held, or the claim ended while it waited.
+        `code` is `claim-lost`. The problem always has `lock`.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [claim-lost] }
+              required: [lock]
+          examples:
+            claim-lost:
+              value:
+                type: urn:tenure:problem:claim-lost
+                code: claim-lost
+                title: 'Claim lost'
+                status: 409
+                detail: 'the claim with token 19 no longer holds lock "deploy"'
+                hint: 'another client may have held it meanwhile: stop the work, then ask again without `token`'
+                applied: 'no'
+                retryable: false
+                revision: 21
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+                lock: deploy
+    SemaphoreClaimConflict:
+      description: |
+        The claim with this `token` is not held, the claim ended while it waited, or the semaphore has another limit.
+        `code` is `claim-lost` or `limit-mismatch`. The problem always has `semaphore`.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [claim-lost, limit-mismatch] }
+              required: [semaphore]
+          examples:
+            claim-lost:
+              value:
+                type: urn:tenure:problem:claim-lost
+                code: claim-lost
+                title: 'Claim lost'
+                status: 409
+                detail: 'the claim with token 19 no longer holds semaphore "builders"'
+                hint: 'another client may have held it meanwhile: stop the work, then ask again without `token`'
+                applied: 'no'
+                retryable: false
+                revision: 21
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+                semaphore: builders
     Compacted:
       description: |
         The revision asked for has been compacted.
@@ -7837,6 +8248,37 @@ components:
                 lock: deploy
                 token: 12
                 holder: { token: 19, lease: 3f9a5b0c1d2e4f60 }
+    FenceRequired:
+      description: |
+        A guard covers a key of this write, and the write does not carry the fence of the guard's claim.
+        `code` is `fence-required`.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 428 }
+                code: { enum: [fence-required] }
+          examples:
+            fence-required:
+              value:
+                type: urn:tenure:problem:fence-required
+                code: fence-required
+                title: 'Fence required'
+                status: 428
+                detail: 'Tenure-Fence: keys below "schema/" accept only writes that carry the fence of lock "migrate"'
+                hint: 'hold the claim, and send its `fence` as Tenure-Fence; `tenure guard` lists the guarded prefixes'
+                applied: 'no'
+                retryable: false
+                revision: 21
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     KeyTooLong:
       description: |
         The key is longer than 4096 bytes.
@@ -8917,6 +9359,7 @@ components:
       type: object
       properties:
         revoke_on_disconnect: { type: boolean, default: true }
+        renew: { type: boolean, default: true }
         every: { $ref: '#/components/schemas/DurationOrSeconds' }
       additionalProperties: false
     Lease:
@@ -10182,11 +10625,90 @@ components:
         value: { type: string, maxLength: 4096 }
         value_base64: { $ref: '#/components/schemas/Base64' }
       additionalProperties: false
+    LockClaimPut:
+      description: The fields of `lockClaimPut`. Only a new lease gets `ttl`, `owner` and `metadata`.
+      type: object
+      properties:
+        ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
+        wait: { $ref: '#/components/schemas/DurationOrSeconds' }
+        token: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
+        owner: { type: string, minLength: 1, maxLength: 256 }
+        metadata: { type: object }
+      additionalProperties: false
+    SemaphoreClaimPut:
+      description: The fields of `semaphoreClaimPut`. Only a new lease gets `ttl`, `owner` and `metadata`.
+      type: object
+      properties:
+        ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
+        wait: { $ref: '#/components/schemas/DurationOrSeconds' }
+        token: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
+        owner: { type: string, minLength: 1, maxLength: 256 }
+        metadata: { type: object }
+        limit: { type: integer, format: int64, minimum: 1 }
+        permits: { type: integer, format: int64, minimum: 1 }
+      additionalProperties: false
+    ElectionClaimPut:
+      description: The fields of `electionProclaim`. All but `value` and `value_base64` need `ttl` in the query.
+      type: object
+      properties:
+        wait: { $ref: '#/components/schemas/DurationOrSeconds' }
+        token: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
+        owner: { type: string, minLength: 1, maxLength: 256 }
+        metadata: { type: object }
+        value: { type: string, maxLength: 4096 }
+        value_base64: { $ref: '#/components/schemas/Base64' }
+      additionalProperties: false
+    ClaimStatus:
+      description: |
+        The answer to `PUT …/claims/{lease}`. Only a held claim has `token` and `fence`. It is safe until `waited_ms` +
+        `ttl_ms` after the time that the request was sent.
+      type: object
+      required: [id, name, kind, state, position, lease, ttl_ms, waited_ms]
+      properties:
+        id:
+          description: The claim's id, as it was given in the path.
+          type: string
+          minLength: 1
+        name: { type: string, minLength: 1 }
+        kind: { type: string, enum: [lock, semaphore, election] }
+        state: { type: string, enum: [held, waiting] }
+        position:
+          description: The place in the queue. The first is 0.
+          type: integer
+          format: int64
+          minimum: 0
+        token:
+          description: The fencing token. Pass it as `token` with every renewal.
+          $ref: '#/components/schemas/Revision'
+        fence:
+          description: Send this, as it is, in the `Tenure-Fence` header of your writes.
+          type: string
+          minLength: 3
+        lease: { $ref: '#/components/schemas/LeaseId' }
+        owner:
+          description: The name of the lease. It is absent only if the id names a lease that was granted without a name.
+          type: string
+          minLength: 1
+        permits: { type: integer, format: int64, minimum: 1 }
+        value: { type: string }
+        value_base64: { $ref: '#/components/schemas/Base64' }
+        metadata: { type: object }
+        ttl_ms: { type: integer, format: int64, minimum: 0 }
+        waited_ms:
+          description: How long the call waited. For a held claim, `ttl_ms` counts from the end of that wait.
+          type: integer
+          format: int64
+          minimum: 0
+      additionalProperties: false
+      if: { properties: { state: { const: held } } }
+      then: { required: [token, fence] }
+      else: { properties: { token: { not: {} }, fence: { not: {} } } }
     Claim:
       description: |
         A claim on a lock, semaphore or election. `token` is its fencing token; `position` 0 is first in the
         queue. `owner` and `metadata` are the name and the metadata of its lease. `remaining_ms` is absent
-        where this member does not know it.
+        where this member does not know it. Only `electionProclaim` with `ttl` sends `id`, `fence` and `waited_ms`:
+        see `ClaimStatus`.
       type: object
       required: [name, kind, state, position, token, lease, ttl_ms]
       properties:
@@ -10203,6 +10725,9 @@ components:
         metadata: { type: object }
         ttl_ms: { type: integer, format: int64, minimum: 0 }
         remaining_ms: { type: integer, format: int64, minimum: 0 }
+        id: { type: string, minLength: 1 }
+        fence: { type: string, minLength: 3 }
+        waited_ms: { type: integer, format: int64, minimum: 0 }
       additionalProperties: false
     LockState:
       type: object
@@ -10251,7 +10776,7 @@ components:
         revision: { $ref: '#/components/schemas/Revision' }
       additionalProperties: false
     ClaimLine:
-      description: One line of a `hold`; the claim as it stands, and at the end a problem if it was lost.
+      description: One line of a `hold`, with the claim's current state. If the member ends the stream, the last line is a problem.
       oneOf:
         - { $ref: '#/components/schemas/Claim' }
         - { $ref: '#/components/schemas/ClaimProblem' }
@@ -10392,7 +10917,7 @@ components:
             unsupported-media-type, idempotency-key-reused, throttled, internal, no-leader, too-stale, not-ready, shutting-down,
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,
             member-not-found, member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter, bad-snapshot, user-not-found, role-not-found, token-not-found, user-exists, role-exists,
-            namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off]
+            namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off, claim-lost, fence-required]
         title: { type: string, minLength: 1 }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, minLength: 1 }

@@ -66,6 +66,13 @@ impl HttpResponse {
     }
 }
 
+/// Returns the schema of a media type together with its `x-tenure-refinements`, which client generators do not read.
+pub(crate) fn build_refined_schema(media_type: &Value) -> Value {
+    let refinements = media_type["x-tenure-refinements"].as_array().into_iter().flatten();
+    let parts: Vec<&Value> = media_type.get("schema").into_iter().chain(refinements).collect();
+    if parts.is_empty() { json!({}) } else { json!({ "allOf": parts }) }
+}
+
 impl Contract {
     pub(crate) fn parse(text: &str) -> Self {
         let document: Value = serde_saphyr::from_str(text).expect("openapi.yaml is YAML");
@@ -221,7 +228,7 @@ impl Contract {
         if head {
             return if answer.body.is_empty() { Vec::new() } else { vec!["a body in the answer to HEAD".into()] };
         }
-        let validator = self.compile_validator(&described["schema"]);
+        let validator = self.compile_validator(&build_refined_schema(described));
         let complain = |text: &[u8]| match serde_json::from_slice::<Value>(text) {
             Err(error) => vec![format!("not JSON: {error}: {}", String::from_utf8_lossy(text))],
             Ok(value) => {

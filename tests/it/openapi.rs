@@ -1,13 +1,16 @@
 //! Checks openapi.yaml against the server. The routes are the documented ones, and the examples match their schemas.
 //! Every operation is driven to each documented status that a client can trigger, and must respond as described.
 
-use crate::contract::{CONTRACT, Contract, HttpResponse, Operation};
+use crate::contract::{CONTRACT, Contract, HttpResponse, Operation, build_refined_schema};
 use crate::support::{Node, TempDataDir};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 mod accounts;
+mod claims;
 mod coordination;
+mod guards;
+mod lenient;
 mod namespaces;
 
 /// Statuses that need users, or a broken, overloaded or stopping server. Other tests and the fault scripts cover them.
@@ -53,7 +56,7 @@ fn every_example_matches_its_schema() {
                 continue;
             }
             for example in content["examples"].as_object().into_iter().flat_map(|examples| examples.values()) {
-                check(format!("{} {place}", operation.id), &content["schema"], &example["value"]);
+                check(format!("{} {place}", operation.id), &build_refined_schema(&content), &example["value"]);
             }
         }
     }
@@ -89,7 +92,7 @@ fn problem_code_enum_matches_the_codes_used_in_responses() {
         .shared_responses()
         .values()
         .filter_map(|response| {
-            response.pointer("/content/application~1problem+json/schema/allOf/1/properties/code/enum")
+            response.pointer("/content/application~1problem+json/x-tenure-refinements/0/properties/code/enum")
         })
         .flat_map(to_string_set)
         .collect();
@@ -343,6 +346,9 @@ async fn every_documented_response_occurs_and_matches_the_spec() {
     coordination::check_semaphore_operations(&mut run).await;
     coordination::check_election_operations(&mut run).await;
     coordination::check_fenced_writes(&mut run).await;
+    claims::check_all_operations(&mut run).await;
+    guards::check_guarded_writes(&mut run).await;
+    lenient::check_lenient_requests(&mut run).await;
     check_cluster_operations(&mut run).await;
     check_maintenance_operations(&mut run).await;
     check_health_and_metadata_endpoints(&mut run).await;
@@ -483,7 +489,7 @@ async fn check_history_and_counter_operations(run: &mut ContractChecker) {
     assert_eq!(over.error_code().as_deref(), Some("overflow"));
     run.call_and_check("counterAdd", "/v1/counters/page", NO_HEADERS, "", 409).await;
     run.call_and_check("counterGet", "/v1/counters/page", NO_HEADERS, "", 409).await;
-    run.call_and_check("counterAdd", "/v1/counters/c?add=1", JSON, r#"{"add":2}"#, 400).await;
+    run.call_and_check("counterAdd", "/v1/counters/c?add=3", JSON, r#"{"add":2}"#, 400).await;
 }
 
 async fn check_log_diff_and_revert_operations(run: &mut ContractChecker) {
@@ -897,6 +903,11 @@ paths:
               schema: { $ref: '#/components/schemas/A' }
             application/x-ndjson:
               schema: { $ref: '#/components/schemas/A' }
+            application/problem+json:
+              schema: { $ref: '#/components/schemas/A' }
+              x-tenure-refinements:
+                - properties: { size: { minimum: 1 } }
+                - properties: { size: { maximum: 2 } }
         '304': { $ref: '#/components/responses/Same' }
 components:
   responses:
@@ -916,9 +927,11 @@ components:
     #[test]
     fn validator_accepts_documented_responses() {
         let tag: Headers<'_> = &[("etag", "\"1\""), ("count", "3")];
-        for (content_type, body) in
-            [("application/json", "{\"size\":1}\n"), ("application/x-ndjson", "{\"size\":1}\n{\"size\":2}\n")]
-        {
+        for (content_type, body) in [
+            ("application/json", "{\"size\":1}\n"),
+            ("application/x-ndjson", "{\"size\":1}\n{\"size\":2}\n"),
+            ("application/problem+json", "{\"size\":1}\n"),
+        ] {
             assert_eq!(validate_sample_response(200, content_type, tag, body), Vec::<String>::new());
         }
         assert_eq!(validate_sample_response(304, "text/plain", NO_HEADERS, ""), Vec::<String>::new());
@@ -940,6 +953,9 @@ components:
             (200, "application/json", tag, "{\"size\":1}"),
             (200, "application/json", tag, "{\"size\":1\n"),
             (200, "application/x-ndjson", tag, "{\"size\":1}\n{\"size\":null}\n"),
+            (200, "application/problem+json", tag, "{}\n"),
+            (200, "application/problem+json", tag, "{\"size\":0}\n"),
+            (200, "application/problem+json", tag, "{\"size\":3}\n"),
             (304, "text/plain", NO_HEADERS, "body"),
         ];
         for (status, content_type, headers, body) in cases {

@@ -19,6 +19,7 @@ func main() {
 	checkValues(ctx, client)
 	checkWatch(ctx, client)
 	checkLock(ctx, client)
+	checkLockLoop(ctx, client)
 }
 
 func checkValues(ctx context.Context, client *tenure.ClientWithResponses) {
@@ -84,6 +85,40 @@ func checkLock(ctx context.Context, client *tenure.ClientWithResponses) {
 
 	second := acquire("second")
 	expect(second.JSON200 != nil && second.JSON200.Token > first.JSON200.Token, second.Body)
+}
+
+func checkLockLoop(ctx context.Context, client *tenure.ClientWithResponses) {
+	const name, key = "go-loop", "go/guarded/value"
+	guard := must(client.KvPutWithTextBodyWithResponse(ctx, "_tenure/guards/go/guarded/", nil, name))
+	expect(guard.JSON201 != nil, guard.Body)
+
+	ttl := "60s"
+	claim := func(id string, token *int64) *tenure.LockClaimPutResponse {
+		params := tenure.LockClaimPutParams{Ttl: &ttl, Token: token}
+		return must(client.LockClaimPutWithResponse(ctx, name, id, &params, tenure.LockClaimPut{}))
+	}
+
+	first := claim("first", nil)
+	held := first.JSON200
+	expect(held != nil && held.Token != nil && held.Fence != nil, first.Body)
+
+	waiting := claim("second", nil)
+	expect(waiting.JSON202 != nil && waiting.JSON202.Fence == nil, waiting.Body)
+
+	unfenced := must(client.KvPutWithTextBodyWithResponse(ctx, key, nil, "1"))
+	problem := unfenced.ApplicationproblemJSON428
+	expect(problem != nil && problem.Code == "fence-required", unfenced.Body)
+	fenced := must(client.KvPutWithTextBodyWithResponse(ctx, key, &tenure.KvPutParams{TenureFence: held.Fence}, "1"))
+	expect(fenced.JSON201 != nil, fenced.Body)
+
+	renewed := claim("first", held.Token)
+	expect(renewed.JSON200 != nil && *renewed.JSON200.Fence == *held.Fence, renewed.Body)
+
+	released := must(client.LockReleaseWithResponse(ctx, name, "first", nil))
+	expect(released.JSON200 != nil, released.Body)
+	lost := claim("first", held.Token)
+	problem = lost.ApplicationproblemJSON409
+	expect(problem != nil && problem.Code == "claim-lost", lost.Body)
 }
 
 // must panics on an error, so that the stack trace shows which call failed.

@@ -6,9 +6,9 @@ from io import BytesIO
 
 from tenure_client import Client
 from tenure_client.api.keys import kv_get, kv_head, kv_put
-from tenure_client.api.locks import lock_acquire, lock_release
+from tenure_client.api.locks import lock_acquire, lock_claim_put, lock_release
 from tenure_client.api.watch import watch
-from tenure_client.models import Claim, LockAcquire, Problem, PutResult, Released, WatchPoll
+from tenure_client.models import Claim, ClaimStatus, LockAcquire, LockClaimPut, Problem, PutResult, Released, WatchPoll
 from tenure_client.types import File
 
 
@@ -63,11 +63,36 @@ def check_lock(client: Client) -> None:
     assert isinstance(second, Claim) and second.state == "held" and second.token > first.token, second
 
 
+def check_lock_loop(client: Client) -> None:
+    name, key = "python-loop", "python/guarded/value"
+    put(client, "_tenure/guards/python/guarded/", name.encode())
+
+    held = lock_claim_put.sync(name, "first", client=client, ttl="60s", wait="10s")
+    assert isinstance(held, ClaimStatus) and held.state == "held", held
+    assert isinstance(held.token, int) and isinstance(held.fence, str), held
+
+    waiting = lock_claim_put.sync(name, "second", client=client, body=LockClaimPut(ttl="60s"))
+    assert isinstance(waiting, ClaimStatus) and waiting.state == "waiting" and not waiting.fence, waiting
+
+    unfenced = kv_put.sync(key, client=client, body=File(BytesIO(b"1")))
+    assert isinstance(unfenced, Problem) and unfenced.code == "fence-required", unfenced
+    fenced = kv_put.sync(key, client=client, body=File(BytesIO(b"1")), tenure_fence=held.fence)
+    assert isinstance(fenced, PutResult), fenced
+
+    renewed = lock_claim_put.sync(name, "first", client=client, ttl="60s", token=held.token)
+    assert isinstance(renewed, ClaimStatus) and renewed.fence == held.fence, renewed
+
+    assert isinstance(lock_release.sync(name, "first", client=client), Released)
+    lost = lock_claim_put.sync(name, "first", client=client, ttl="60s", token=held.token)
+    assert isinstance(lost, Problem) and lost.code == "claim-lost", lost
+
+
 def main() -> None:
     with Client(os.environ["TENURE_URL"], raise_on_unexpected_status=True) as client:
         check_values(client)
         check_watch(client)
         check_lock(client)
+        check_lock_loop(client)
 
 
 if __name__ == "__main__":

@@ -65,6 +65,34 @@ async function checkLock() {
   assert(second.token > first.token);
 }
 
+async function checkLockLoop() {
+  const name = "typescript-loop";
+  await put("_tenure/guards/typescript/guarded/", name);
+
+  const claim = (id: string, query: { token?: number } = {}) =>
+    client.PUT("/v1/locks/{name}/claims/{lease}", {
+      params: { path: { name, lease: id }, query: { ttl: "60s", ...query } },
+    });
+  const write = (header: { "Tenure-Fence"?: string }) =>
+    client.PUT("/v1/kv/{key}", { params: { path: { key: "typescript/guarded/value" }, header }, body: 1 });
+
+  const held = (await claim("first")).data;
+  assert(held?.token && held.fence);
+
+  const waiting = (await claim("second")).data;
+  assert.deepEqual([waiting?.state, waiting?.fence], ["waiting", undefined]);
+
+  assert.equal((await write({})).error?.code, "fence-required");
+  assert.equal((await write({ "Tenure-Fence": held.fence })).response.status, 201);
+
+  assert.equal((await claim("first", { token: held.token })).data?.fence, held.fence);
+
+  const params = { path: { name, lease: "first" } };
+  assert.equal((await client.DELETE("/v1/locks/{name}/claims/{lease}", { params })).data?.released, true);
+  assert.equal((await claim("first", { token: held.token })).error?.code, "claim-lost");
+}
+
 await checkValues();
 await checkWatch();
 await checkLock();
+await checkLockLoop();

@@ -173,6 +173,7 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "lockBreak" => ("/v1/locks/m", ""),
         "lockHold" => ("/v1/locks/m/hold?ttl=1s", ""),
         "lockClaimGet" => ("/v1/locks/m/claims/0000000000000001", ""),
+        "lockClaimPut" => ("/v1/locks/m/claims/sample?ttl=1s", ""),
         "lockRelease" => ("/v1/locks/m/claims/0000000000000001", ""),
         "semaphoreList" => ("/v1/semaphores", ""),
         "semaphoreGet" => ("/v1/semaphores/m", ""),
@@ -180,6 +181,7 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "semaphoreBreak" => ("/v1/semaphores/m", ""),
         "semaphoreHold" => ("/v1/semaphores/m/hold?limit=2&ttl=1s", ""),
         "semaphoreClaimGet" => ("/v1/semaphores/m/claims/0000000000000001", ""),
+        "semaphoreClaimPut" => ("/v1/semaphores/m/claims/sample?limit=2&ttl=1s", ""),
         "semaphoreRelease" => ("/v1/semaphores/m/claims/0000000000000001", ""),
         "electionList" => ("/v1/elections", ""),
         "electionGet" => ("/v1/elections/m", ""),
@@ -276,16 +278,37 @@ async fn every_rest_route_enforces_the_rights_table() {
                 })
                 .await;
             }
-            let found = match status {
-                401 => "401",
-                403 => "-",
-                500.. => "a server error",
-                _ => "yes",
-            };
-            wrong.extend(principal.find_mismatch(route.operation_id, found));
+            if route.operation_id.ends_with("ClaimPut") {
+                release_claim(&door, principal, target).await;
+            }
+            wrong.extend(principal.find_mismatch(route.operation_id, status_to_access(status)));
         }
     }
+    // With `ttl`, `electionProclaim` campaigns, so it needs the rights of a campaign.
+    let target = "/v1/elections/m/claims/sample?ttl=1s";
+    for principal in &principals {
+        let status = door.send_for_status(&principal.credentials, "PUT", target, "v").await;
+        release_claim(&door, principal, target).await;
+        let mismatch = principal.find_mismatch("electionCampaign", status_to_access(status));
+        wrong.extend(mismatch.map(|mismatch| format!("PUT {target} as {mismatch}")));
+    }
     assert!(wrong.is_empty(), "{} cells:\n{}", wrong.len(), wrong.join("\n"));
+}
+
+fn status_to_access(status: u16) -> &'static str {
+    match status {
+        401 => "401",
+        403 => "-",
+        500.. => "a server error",
+        _ => "yes",
+    }
+}
+
+/// Releases the claim that a PUT of `target` may have created. Otherwise the next principal would find another user's
+/// claim under the same id.
+async fn release_claim(door: &MemberClient, principal: &Principal, target: &str) {
+    let path = target.split('?').next().unwrap_or(target);
+    door.send_for_status(&principal.credentials, "DELETE", path, "").await;
 }
 
 const AUTH_DISABLE_METHOD: &str = "Auth.AuthDisable";
@@ -479,6 +502,9 @@ async fn read_only_user_cannot_release_another_users_claim() {
         let path = format!("/v1/{kind}/mine/claims/{lease}");
         assert_eq!(door.send_for_status(&reader, "GET", &path, "").await, 200);
         assert_eq!(door.send_for_status(&reader, "DELETE", &path, "").await, 403);
+        for renewal in [format!("{path}?ttl=60s"), format!("{path}?ttl=60s&token={}", claim["token"])] {
+            assert_eq!(door.send_for_status(&reader, "PUT", &renewal, "").await, 403, "{renewal}");
+        }
         for lease_path in [format!("/v1/leases/{lease}"), format!("/v1/leases/{lease}/keepalive")] {
             let method = if lease_path.ends_with("keepalive") { "POST" } else { "DELETE" };
             assert_eq!(door.send_for_status(&reader, method, &lease_path, "").await, 403, "{lease_path}");

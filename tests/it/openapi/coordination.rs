@@ -51,10 +51,11 @@ pub(super) async fn check_fenced_writes(run: &mut ContractChecker) {
     }
     let before = run.send("GET", "/v1/hash", NO_HEADERS, "").await.json();
     // These operations take no fence. A renewal changes nothing that a fence could guard, members and users are not
-    // part of the store, and a restore ends every claim that a fence could refer to.
+    // part of the store, and a restore ends every claim that a fence could refer to. A PUT of a claim names the
+    // claim's `token` instead.
     let is_elsewhere = |operation: &Operation| {
         let id = operation.id.as_str();
-        matches!(id, "leaseKeepalive" | "leaseHold" | "leaderMove" | "restore")
+        matches!(id, "leaseKeepalive" | "leaseHold" | "leaderMove" | "restore" | "lockClaimPut" | "semaphoreClaimPut")
             || ["member", "auth", "user", "role", "token", "namespace"].iter().any(|of| id.starts_with(of))
     };
     for operation in CONTRACT.operations.iter().filter(|operation| super::is_mutating(operation)) {
@@ -70,7 +71,7 @@ pub(super) async fn check_fenced_writes(run: &mut ContractChecker) {
             "kvPatch" => r#"{"a":1}"#,
             "kvImport" => "{\"key\":\"fenced\",\"value\":\"\"}\n",
             "txn" => r#"{"if":[{"key":"never","exists":true}],"then":[],"else":[{"put":{"key":"fenced","value":""}}]}"#,
-            "electionProclaim" => "v",
+            "electionProclaim" => r#"{"value":"v"}"#,
             _ => "",
         };
         // Some plain targets would not be refused. For example, a compaction that keeps more revisions than exist does
@@ -125,6 +126,17 @@ async fn read_stream_until(
     headers: Headers<'_>,
     word: &str,
 ) -> String {
+    String::from_utf8(read_response_until(run, id, target, headers, word).await.body).unwrap()
+}
+
+/// Like `read_stream_until`, but returns the headers too.
+pub(super) async fn read_response_until(
+    run: &mut ContractChecker,
+    id: &str,
+    target: &str,
+    headers: Headers<'_>,
+    word: &str,
+) -> HttpResponse {
     let operation = CONTRACT.operation_by_id(id);
     let method = reqwest::Method::from_bytes(operation.method.as_bytes()).unwrap();
     let mut request = run.client.request(method, format!("{}{target}", run.node.url()));
@@ -144,7 +156,7 @@ async fn read_stream_until(
     if answer.media_type() != Some("text/event-stream") {
         run.check_response(operation, target, &answer, 200);
     }
-    String::from_utf8(answer.body).unwrap()
+    answer
 }
 
 /// Drives the refusals that locks, semaphores and elections share, and leaves a claim named `driven` on lease `c9`.
@@ -162,7 +174,8 @@ async fn check_common_claim_errors(run: &mut ContractChecker, kind: &str, ask: &
     run.call_and_check(&format!("{kind}ClaimGet"), &format!("{root}/x/claims/7f"), NO_HEADERS, "", 404).await;
     let release = if kind == "election" { "electionResign".to_owned() } else { format!("{kind}Release") };
     run.call_and_check(&release, &format!("{root}/x/claims/7f"), NO_HEADERS, "", 404).await;
-    run.call_and_check(&format!("{kind}ClaimGet"), &format!("{root}/x/claims/xyz"), NO_HEADERS, "", 400).await;
+    run.call_and_check(&format!("{kind}ClaimGet"), &format!("{root}/x/claims/xyz"), NO_HEADERS, "", 404).await;
+    run.call_and_check(&format!("{kind}ClaimGet"), &format!("{root}/x/claims/%00"), NO_HEADERS, "", 400).await;
     run.call_and_check(&format!("{kind}Get"), &format!("{root}/x"), NO_HEADERS, "", 200).await;
     run.call_and_check(&format!("{kind}List"), &root, NO_HEADERS, "", 200).await;
     run.call_and_check(&format!("{kind}List"), &format!("{root}?cursor=x"), NO_HEADERS, "", 400).await;

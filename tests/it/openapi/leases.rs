@@ -7,6 +7,8 @@ pub(super) async fn check_all_operations(run: &mut ContractChecker) {
     check_ttl_operations(run).await;
     check_lease_lifecycle(run).await;
     check_lease_hold(run).await;
+    check_lease_hold_without_renewals(run).await;
+    check_key_renewal(run).await;
 }
 
 async fn check_lease_and_ttl_write_options(run: &mut ContractChecker) {
@@ -107,4 +109,28 @@ async fn check_lease_hold(run: &mut ContractChecker) {
     let text = String::from_utf8_lossy(&answer.body).into_owned();
     assert!(text.starts_with(r#"{"type":"renewed","id":"00000000000000b1","ttl_ms":2000}"#), "{text}");
     assert!(text.ends_with("{\"type\":\"ended\",\"code\":\"lease-not-found\"}\n"), "{text}");
+}
+
+/// With `renew=false`, the lease expires although the stream is open.
+async fn check_lease_hold_without_renewals(run: &mut ContractChecker) {
+    run.call_and_check("leaseHold", "/v1/leases/b2/hold?renew=maybe", NO_HEADERS, "", 400).await;
+    run.call_and_check("leaseGrant", "/v1/leases?ttl=2s&id=b2", NO_HEADERS, "", 201).await;
+    let answer = run.call_and_check("leaseHold", "/v1/leases/b2/hold", JSON, r#"{"renew":false}"#, 200).await;
+    let text = String::from_utf8_lossy(&answer.body).into_owned();
+    assert_eq!(text.matches("renewed").count(), 1, "{text}");
+    assert!(text.ends_with("{\"type\":\"ended\",\"code\":\"lease-not-found\"}\n"), "{text}");
+}
+
+async fn check_key_renewal(run: &mut ContractChecker) {
+    let target = "/v1/kv/alive?ttl=1h&renew";
+    let created = run.call_and_check("kvPut", target, NO_HEADERS, "v", 201).await.json();
+    let renewed = run.call_and_check("kvPut", target, NO_HEADERS, "v", 200).await.json();
+    assert_eq!((&renewed["revision"], &renewed["version"]), (&created["revision"], &json!(1)));
+    let changed = run.call_and_check("kvPut", target, NO_HEADERS, "w", 200).await.json();
+    assert_eq!(changed["version"], json!(2));
+    run.call_and_check("kvPut", &format!("{target}&dry_run"), NO_HEADERS, "w", 200).await;
+    for wrong in ["renew", "renew&ttl=1h&cas=0", "renew&ttl=1h&prev"] {
+        run.call_and_check("kvPut", &format!("/v1/kv/alive?{wrong}"), NO_HEADERS, "w", 400).await;
+    }
+    run.call_and_check("kvPut", target, &[("if-match", "*")], "w", 400).await;
 }
