@@ -8,6 +8,8 @@
 //!   importing from etcd (`etcd_import`), and etcd's watch bugs (`etcd_bugs`).
 //! - Several processes: surviving failures (`cluster`), and the guarantees of watches (`proof`) and of leases and
 //!   claims (`sessions`). Bad input to watches, leases and claims: `unkind`.
+//! - Claims that a client can find again: `claim_ids`. Holding by a connection, and renewing keys: `holds`.
+//! - Guarded prefixes: `guards`. Requests as generated clients send them: `generated_requests`.
 //! - Connection and open file limits: `connections`. File permissions: `private_files`.
 //! - History and undoing changes: `past`, `backups`. Namespaces: `namespaces`.
 //! - Status reports to systemd and Kubernetes: `systemd`.
@@ -22,6 +24,7 @@ mod auth;
 mod backups;
 mod backups_s3;
 mod buckets;
+mod claim_ids;
 mod cli;
 mod cluster;
 mod cluster_cli;
@@ -38,6 +41,9 @@ mod etcd_import;
 mod etcd_kubernetes;
 mod etcd_watches;
 mod follow;
+mod generated_requests;
+mod guards;
+mod holds;
 mod hostile;
 mod joining;
 mod leases;

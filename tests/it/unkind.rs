@@ -187,12 +187,12 @@ async fn lock_release_requires_the_lease_of_its_claim() {
     let (_, held) = api.send("POST", "/v1/locks/a?ttl=30s&owner=one").await;
     let (_, other) = api.send("POST", "/v1/locks/b?ttl=30s&owner=two").await;
     let lease = |claim: &Value| claim["lease"].as_str().unwrap().to_owned();
-    // Neither the other lock's lease nor an unknown lease has a claim on this lock.
-    for stranger in [lease(&other), "00000000000000ff".to_owned()] {
+    // Neither the other lock's lease, an unknown lease nor the owner's name has a claim on this lock.
+    for stranger in [lease(&other), "00000000000000ff".to_owned(), "one".to_owned()] {
         let refused = api.send_for_error_code("DELETE", &format!("/v1/locks/a/claims/{stranger}")).await;
         assert_eq!(refused, status_and_code(404, "claim-not-found"));
     }
-    assert_eq!(api.send_for_error_code("DELETE", "/v1/locks/a/claims/nonsense").await.0, 400);
+    assert_eq!(api.send_for_error_code("DELETE", "/v1/locks/a/claims/a%0Ab").await.0, 400);
     assert_eq!(api.send("GET", "/v1/locks/a").await.1["holder"]["token"], held["token"], "it still holds");
     assert_eq!(api.send("GET", "/v1/locks/b").await.1["holder"]["token"], other["token"]);
     assert_eq!(api.send("DELETE", &format!("/v1/locks/a/claims/{}", lease(&held))).await.0, 200);

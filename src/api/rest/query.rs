@@ -402,7 +402,7 @@ mod tests {
 
     #[test]
     fn invalid_number_errors_name_the_parameter() {
-        for number in ["99999999999999999999", "-1", "1.5", "", "+1", "0x1", "1e3"] {
+        for number in ["99999999999999999999", "-1", "1.5", "", "+1", "0x1", "1e-3"] {
             let problem = problem_to_json(
                 parse(&format!("limit={number}").replace('+', "%2B")).unwrap().get_positive_int("limit").unwrap_err(),
             );
