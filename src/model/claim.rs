@@ -88,8 +88,8 @@ impl ClaimName {
         if is_plain { self.name.clone() } else { format!("{}{}", self.kind.tag(), self.name) }
     }
 
-    /// Derives a lease id from bytes that identify one claim on this name. Clients rely on finding the same lease again,
-    /// so this must never change.
+    /// Derives a lease id from bytes that identify one claim on this name. Clients rely on finding the same lease
+    /// again, so this must never change.
     pub(crate) fn derive_lease_id(&self, claim_id: &[u8]) -> LeaseId {
         // The prefix ends at the first `/` after the name, so different names and ids never hash the same bytes.
         let digest = Sha256::new().chain_update(self.claims_prefix()).chain_update(claim_id).finalize();

@@ -1,5 +1,6 @@
 //! Guards: prefixes that accept only writes that carry the fence of one lock, semaphore or election. A guard is the key
-//! `_tenure/guards/<prefix>`, and its value is the claim's name as a fence spells it. They count from feature level 4 on.
+//! `_tenure/guards/<prefix>`, and its value is the claim's name with its tag, not percent-encoded. They count from
+//! feature level 4 on.
 //!
 //! Invariant: keys below `_tenure/` are never guarded, so no guard can block claims or its own removal.
 

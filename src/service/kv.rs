@@ -30,6 +30,14 @@ impl Kv<'_> {
         self.core.propose(context, command, idempotency).await
     }
 
+    /// Checks that the newest state would allow `op` with the caller's rights and fences, without running it.
+    pub(crate) async fn check_op(self, context: &Context, op: Op) -> Result<(), Failure> {
+        let txn = Command::Txn(Txn { success: vec![op], ..Txn::default() });
+        let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(txn) };
+        self.core.read_barrier(context).await?;
+        self.core.view().check_write(&context.caller, &command)
+    }
+
     /// Runs one operation as a transaction without conditions.
     pub async fn run_op(
         self,
@@ -134,6 +142,10 @@ impl Kv<'_> {
                 Op::Txn(inner) => self.validate_new_guards(inner)?,
                 Op::Put(put) if !put.ignore_value && put.key.starts_with(GUARD_PREFIX.as_bytes()) => {
                     self.validate_guard(put)?
+                }
+                Op::Add { key, .. } | Op::MergePatch { key, .. } if key.starts_with(GUARD_PREFIX.as_bytes()) => {
+                    let problem = "this key is a guard: set it with a put".to_owned();
+                    return Err(Rejection::Invalid { field: "key".to_owned(), problem });
                 }
                 _ => {}
             }

@@ -66,7 +66,7 @@ pub(super) struct Shared {
 
 #[derive(Debug)]
 pub(super) struct LiveWatchers {
-    /// The slot to notify for each watcher: its own, or that of the group that reads for it.
+    /// The mailbox to notify for each watcher: its own, or that of the group that reads for it.
     pub(super) index: Index<Arc<Mailbox>>,
     pub(super) slots: BTreeMap<u64, Arc<Mailbox>>,
     pub(super) groups: BTreeMap<u64, Arc<Mailbox>>,
@@ -179,8 +179,8 @@ impl Shared {
         Ok((Registration { shared: Arc::clone(self), slot, id, parts, wake_revision: None }, current))
     }
 
-    /// Matches a bounded number of revisions, and adds the slots to wake to `told`. Returns true if more revisions
-    /// remain.
+    /// Matches a bounded number of revisions, and adds the mailboxes to wake to `told`. Returns true if more
+    /// revisions remain.
     pub(super) fn match_next_batch(&self, told: &mut Vec<Arc<Mailbox>>) -> bool {
         let mut tell = |slot: &Arc<Mailbox>, revision| {
             if slot.try_set_hint(revision) {

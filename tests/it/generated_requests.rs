@@ -1,7 +1,7 @@
 //! Requests as clients that were generated from `openapi.yaml` send them: with `null` for what is not set, with
 //! defaults spelled out, and with booleans and numbers as their language prints them.
 
-use crate::claim_ids::{INVALID_PARAMETER, pick, start_node};
+use crate::api::{INVALID_PARAMETER, pick, start_node};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,8 +1,8 @@
 //! Guarded prefixes accept only writes that carry the fence of their claim: over REST, over etcd's API, and from the
 //! command line.
 
+use crate::api::{Api, INVALID_PARAMETER, pick, start_node};
 use crate::auth::b64;
-use crate::claim_ids::{Api, INVALID_PARAMETER, pick, start_node};
 use crate::support::grpc::{EtcdClient, error_code_and_message, etcd, put_op, to_bytes};
 use crate::support::run::{CommandOutput, run_tenure};
 use crate::support::{Node, binary_path};

@@ -1,7 +1,7 @@
 //! What keeps a claim, a lease or a key alive, and what ends it: streams that hold, clients that stand still, members
 //! that shut down, and `PUT /v1/kv/KEY?renew`.
 
-use crate::claim_ids::{Api, INVALID_PARAMETER, KINDS, TIMEOUT, pick, start_node};
+use crate::api::{Api, INVALID_PARAMETER, KINDS, TIMEOUT, pick, start_node};
 use crate::guards::{enable_auth, log_in};
 use crate::support::members::Cluster;
 use crate::support::{Node, binary_path, eventually};

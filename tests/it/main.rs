@@ -20,6 +20,7 @@
     reason = "a test harness: it fails by panics, starts threads and reports to the terminal"
 )]
 
+mod api;
 mod auth;
 mod backups;
 mod backups_s3;

@@ -14,8 +14,8 @@ use crate::api::problem::{Problem, ProblemContext};
 use crate::api::status::Code;
 use crate::model::limits::{DRY_RUN_KEYS_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
 use crate::model::{
-    Caller, Command, Delimiter, Failure, KeyRange, KeyValue, ListOp, ListPage, Op, OpReply, RangeSort, Reply, Revision,
-    SortOrder, Txn, TxnReply, Why,
+    Caller, Delimiter, Failure, KeyRange, KeyValue, ListOp, ListPage, Op, OpReply, RangeSort, Reply, Revision,
+    SortOrder, TxnReply, Why,
 };
 use crate::service::{Admission, Context, DryRunEffects, DryRunKey, KeyChange, Point, ReadOptions, Service};
 use bytes::Bytes;
@@ -406,10 +406,7 @@ fn parse_delete_range(query: &Query) -> Result<KeyRange, Problem> {
 
 /// Counts the keys for a dry run, which costs far less than simulating the delete.
 async fn dry_run_delete(call: &mut Call, context: &Context, range: KeyRange, prev_kv: bool) -> Outcome {
-    let delete = Txn { success: vec![Op::Delete { range: range.clone(), prev_kv }], ..Txn::default() };
-    let command = Command::Fenced { fences: context.fences.clone(), command: Box::new(Command::Txn(delete)) };
-    call.service.read_barrier(context).await?;
-    call.service.auth().authorize(&context.caller, &command)?;
+    call.service.kv().check_op(context, Op::Delete { range: range.clone(), prev_kv }).await?;
     let context = &Context { caller: Caller::System, ..context.clone() };
     let op = ListOp { keys_only: true, count: true, ..ListOp::at_latest_revision(range, DRY_RUN_KEYS_MAX as u64) };
     let answer = call.service.kv().list(context, ReadOptions::default(), op).await?;

@@ -240,8 +240,8 @@ fn edit_distance(a: &str, b: &str) -> usize {
     rows[a.len()][b.len()]
 }
 
-/// Parses a whole number, also as languages print one that they hold as a float: `5.0`, `1e+06` or `1.5E7`. The result is
-/// exact, and a number with a fraction is `None`.
+/// Parses a whole number, also as languages print one that they hold as a float: `5.0`, `1e+06` or `1.5E7`. The result
+/// is exact, and a number with a fraction is `None`.
 pub(crate) fn parse_integer<T: FromStr>(text: &str) -> Option<T> {
     if text.starts_with('+') {
         return None;

@@ -73,7 +73,9 @@ pub(in crate::cli) async fn edit(session: &mut Session, args: &Edit) -> Result<(
                 return file.remove();
             }
             Err(CliError::Client(error))
-                if error.kind() == Kind::ConditionFailed && !has_error_code(&error, "fenced") =>
+                if error.kind() == Kind::ConditionFailed
+                    && !has_error_code(&error, "fenced")
+                    && !has_error_code(&error, "fence-required") =>
             {
                 let theirs = fetch_current_value(session, key).await?;
                 session

@@ -5,10 +5,12 @@
 //! attached the key to the lease was.
 
 use super::compare::BranchPlan;
-use crate::machine::read::ReadSource;
 use crate::machine::read::authority::Authorized;
+use crate::machine::read::{ReadSource, View};
 use crate::machine::stop::MachineError;
-use crate::model::{ClaimName, Command, Compare, CompareOp, CompareTarget, Fence, KeyRange, Op, PutOp, Txn};
+use crate::model::{
+    Caller, ClaimName, Command, Compare, CompareOp, CompareTarget, Failure, Fence, KeyRange, Op, PutOp, Txn,
+};
 
 /// What a command writes, and the compares that are evaluated on the way.
 #[derive(Default)]
@@ -37,9 +39,27 @@ impl<'a> PlannedWrites<'a> {
     }
 }
 
+impl View {
+    /// Checks a command's rights, fences and guards without running it.
+    pub(crate) fn check_write(&self, caller: &Caller, command: &Command) -> Result<(), Failure> {
+        self.read_source().check_fencing(self.authorize(caller, command)?)?;
+        Ok(())
+    }
+}
+
 impl ReadSource<'_> {
-    /// Checks a command against the guards. `fences` are those around the command, which are known to hold.
-    pub(super) fn check_guards(&self, command: Authorized<&Command>, fences: &[Fence]) -> Result<(), MachineError> {
+    /// Checks that the fences around a command hold, and that they satisfy the guards. Returns the command inside them.
+    pub(super) fn check_fencing<'c>(
+        &self,
+        command: Authorized<&'c Command>,
+    ) -> Result<Authorized<&'c Command>, MachineError> {
+        let (fences, command) = command.as_fenced().unwrap_or((&[], command));
+        self.check_fences(fences)?;
+        self.check_guards(command, fences)?;
+        Ok(command)
+    }
+
+    fn check_guards(&self, command: Authorized<&Command>, fences: &[Fence]) -> Result<(), MachineError> {
         let mut writes = PlannedWrites::default();
         match (command.get(), command.as_txn()) {
             (_, Some(txn)) if self.has_guards() => writes.add_txn(txn.get(), &self.plan_branches(txn)?),
@@ -66,8 +86,8 @@ impl ReadSource<'_> {
         Ok(())
     }
 
-    /// Whether one of the compares names the token of a holder of `claim`. etcd's clients do that by comparing the create
-    /// revision of their claim's key.
+    /// Whether one of the compares names the token of a holder of `claim`. etcd's clients do that by comparing the
+    /// create revision of their claim's key.
     fn is_any_fence_held(&self, compares: &[&Compare], claim: &ClaimName) -> Result<bool, MachineError> {
         let is_claim_key = |range: &KeyRange| range.single_key().is_some_and(|key| claim.claims_range().contains(key));
         for Compare { range, op, target } in compares {

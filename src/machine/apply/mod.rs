@@ -146,11 +146,9 @@ impl Machine {
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
         validate(command.get())?;
-        let (fences, command) = command.as_fenced().unwrap_or((&[], command));
         let source =
             ReadSource { root: &self.root, pending: &self.pending_records, newest: self.root.numbers.revision };
-        source.check_fences(fences)?;
-        source.check_guards(command, fences)?;
+        let command = source.check_fencing(command)?;
         self.execute_command(command, events)
     }
 

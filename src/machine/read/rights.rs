@@ -3,14 +3,18 @@
 //! Invariants: narrow rights apply from feature level 4 on. The right to take claims never ends, changes or displaces
 //! another user's claim. This module must not know how the user was authenticated.
 
+use super::iter_live_keys;
 use crate::machine::state::auth::User;
+use crate::machine::state::index::Direction;
 use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
 use crate::machine::state::root::Root;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::REVISION_KEY;
 use crate::model::{
-    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, KeyRange, LeaseChoice, LeaseId, Need, Op, PutOp,
+    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, HIDDEN_PREFIX, KeyRange, LeaseChoice, LeaseId, Need, Op,
+    PutOp,
 };
+use bytes::Bytes;
 use std::borrow::Cow;
 
 /// A right that is enough for some of the requests that a wider one allows.
@@ -65,11 +69,7 @@ impl UserRights<'_> {
                 writes(range) && root.auth.can_write_all_keys(user)
             }
             // A guard decides who may write below its prefix, so only those who may write there can change it.
-            Need::Write(range) if self.has_feature_level_4() && range.start.starts_with(GUARD_PREFIX.as_bytes()) => {
-                let prefix = range.single_key().map(|key| key.slice(GUARD_PREFIX.len()..));
-                writes(range) && prefix.is_none_or(|prefix| writes(&KeyRange::prefix(prefix)))
-            }
-            Need::Write(range) => writes(range),
+            Need::Write(range) => writes(range) && self.list_guarded_prefixes(range).iter().all(writes),
             Need::Lease(id) => on_lease(*id, &writes),
             Need::Session(id) => on_lease(*id, &writes) || on_lease(*id, &reads),
             Need::LeaseKeys(id) => root.attached.keys(*id).all(|key| reads(&KeyRange::key(key.clone()))),
@@ -78,6 +78,20 @@ impl UserRights<'_> {
             Need::User(asked) => asked == name,
             Need::Role(asked) => user.roles.iter().any(|role| **role == **asked),
         }
+    }
+
+    /// Returns the prefixes whose guards a write to `range` can create, change or remove.
+    fn list_guarded_prefixes(&self, range: &KeyRange) -> Vec<KeyRange> {
+        if !range.start.starts_with(HIDDEN_PREFIX) || !self.has_feature_level_4() {
+            return Vec::new();
+        }
+        let to_prefix = |key: &Bytes| Some(KeyRange::prefix(key.strip_prefix(GUARD_PREFIX.as_bytes())?.to_vec()));
+        if let Some(key) = range.single_key() {
+            return to_prefix(key).into_iter().collect();
+        }
+        let guards = KeyRange::prefix(GUARD_PREFIX);
+        let guards = iter_live_keys(self.root, &guards, Direction::Forward, self.root.numbers.revision, 0);
+        guards.filter(|guard| range.contains(&guard.key.key)).filter_map(|guard| to_prefix(&guard.key.key)).collect()
     }
 
     fn has_narrow_right(&self, need: &Need, right: NarrowRight<'_>) -> bool {

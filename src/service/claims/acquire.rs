@@ -46,6 +46,13 @@ impl Submitted {
     pub(super) fn is_new(&self) -> bool {
         self.place.withdraw_on_drop && !self.replayed
     }
+
+    /// Renews a claim that this request has found, and reads it again.
+    pub(super) async fn renew(&mut self, timeout: Duration) -> Result<(), Failure> {
+        let (header, claim) = self.place.renew_and_read(timeout).await.map_err(mark_outcome_unknown)?;
+        (self.header, self.claim) = (header, Some(claim));
+        Ok(())
+    }
 }
 
 /// A guard that counts a waiter in the metrics.
@@ -89,7 +96,7 @@ impl Claims<'_> {
             let refused = Acquired::Refused { holder, waiting, waited_ms: 0 };
             return Ok(Answer { header: done.header, body: refused, replayed: done.replayed });
         }
-        self.wait_or_leave(context, done, wait).await.map_err(mark_outcome_unknown)
+        Box::pin(self.wait_or_leave(context, done, wait)).await.map_err(mark_outcome_unknown)
     }
 
     async fn wait_or_leave(
@@ -100,7 +107,11 @@ impl Claims<'_> {
     ) -> Result<Answer<Acquired>, Failure> {
         let Submitted { mut place, replayed, .. } = done;
         let began = self.core.parts().clock.monotonic();
-        let mut turn = self.wait_for_turn(&place, wait).await?;
+        let turn = self.wait_for_turn(&place, wait).await;
+        if turn.is_err() {
+            place.withdraw_if_stopping().await;
+        }
+        let mut turn = turn?;
         let waited_ms = to_millis(self.core.parts().clock.monotonic().saturating_sub(began));
         if turn.is_none() && !place.leave_queue().await? {
             turn = Some(self.wait_for_turn(&place, context.timeout).await?.ok_or(Failure::not_proposed(Why::Timeout))?);
@@ -200,12 +211,8 @@ impl Claims<'_> {
         let proposal = ClaimProposal { txn, lease, only_if_free, is_repeatable: idempotency.is_some(), idempotency };
         let mut done = self.propose_claim(context, request, proposal).await?;
         // The client counts the TTL from this request, not from the one that created the claim.
-        if !done.is_new()
-            && done.place.own_ttl_ms.is_some()
-            && let Some(claim) = &mut done.claim
-        {
-            let renewed = self.service.lease().keep_alive(context, claim.lease).await.map_err(mark_outcome_unknown)?;
-            claim.remaining_ms = Some(renewed.body);
+        if !done.is_new() && done.place.own_ttl_ms.is_some() && done.claim.is_some() {
+            done.renew(context.timeout).await?;
         }
         Ok(done)
     }

@@ -59,7 +59,9 @@ impl Claims<'_> {
             None if idempotency.is_some() => 0,
             None => return Err(refused()),
         };
-        let txn = txns::proclaim(of, lease, token, value.clone());
+        let stored = self.core.view().get(&context.caller, &of.claim_key(lease), 0)?;
+        let content_type = stored.and_then(|kv| kv.content_type);
+        let txn = txns::proclaim(of, lease, token, value.clone(), content_type.as_deref());
         let answer = self.run_txn(context, txn, idempotency).await?;
         let claim = claim.filter(|_| answer.body).ok_or_else(refused)?;
         Ok(Answer { header: answer.header, body: Claim { value, ..claim.clone() }, replayed: answer.replayed })

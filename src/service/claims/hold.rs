@@ -74,6 +74,9 @@ impl Hold {
             return HoldStep::Stands(claim);
         }
         let step = if self.held { self.next_step_as_holder().await } else { self.next_step_as_waiter().await };
+        if step.is_err() && !self.held {
+            self.queued.withdraw_if_stopping().await;
+        }
         step.unwrap_or_else(HoldStep::Lost)
     }
 

@@ -17,6 +17,7 @@ use std::time::Duration;
 /// How many times to try withdrawing the claim of a disconnected client. After that, it expires with its lease.
 const WITHDRAWAL_ATTEMPTS: u32 = 5;
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(5);
+const SHUTDOWN_WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause before retrying a confirmation that found no leader.
 const CONFIRM_RETRY_DELAY: Duration = Duration::from_millis(50);
 
@@ -198,6 +199,15 @@ impl QueuedClaim {
         Ok(claim.held.then_some(Confirmed { header, claim, began_at }))
     }
 
+    /// Renews the lease, and then reads the claim. The order matters: the id of a lease can be granted again, so only a
+    /// claim that still exists after the renewal is known to be the one that was renewed.
+    pub(super) async fn renew_and_read(&self, timeout: Duration) -> Result<(Header, Claim), Failure> {
+        let renewed = self.service.lease().keep_alive(&self.context_with_timeout(timeout), self.lease).await?;
+        // A renewal also acts as a barrier once this member has caught up with it.
+        self.service.core.wait_for_revision(renewed.header.revision, timeout).await?;
+        self.read_current()
+    }
+
     /// Reads the claim from this member's current state.
     pub(super) fn read_current(&self) -> Result<(Header, Claim), Failure> {
         self.require_in_view(&self.service.core.view())
@@ -231,6 +241,16 @@ impl QueuedClaim {
         };
         let answer = self.service.claim().run_txn(&self.context_with_timeout(WITHDRAWAL_TIMEOUT), txn, None).await?;
         Ok(!(self.is_repeatable && answer.body))
+    }
+
+    /// Withdraws a waiter's claim now if the member is shutting down. Raft stops once the last response is sent, which
+    /// is too early for the task that `drop` starts.
+    pub(super) async fn withdraw_if_stopping(&mut self) {
+        if self.withdraw_on_drop && !self.is_repeatable && self.service.stopping().is_cancelled() {
+            let context = self.context_with_timeout(SHUTDOWN_WITHDRAWAL_TIMEOUT);
+            self.service.claim().withdraw(context, &self.key, self.token, self.is_waiting).await;
+            self.keep_after_drop();
+        }
     }
 
     /// Returns the holder and the number of other waiters.
@@ -300,6 +320,7 @@ impl Claims<'_> {
             match self.service.kv().txn(&context, txns::delete_claims(&[(key.clone(), token)]), None).await {
                 Err(failure) if is_waiting && failure.is_access_denied() => context.caller = Caller::System,
                 Ok(_) | Err(Failure::Rejected(_)) => return,
+                Err(_) if self.service.stopping().is_cancelled() => return,
                 Err(failure) => tracing::debug!(%failure, "failed to withdraw a claim"),
             }
             tokio::time::sleep(pause).await;

@@ -6,7 +6,7 @@
 //! claim in the queue until its lease expires.
 
 use super::acquire::{ClaimProposal, Submitted, missing_claim_error};
-use super::place::Confirmed;
+use super::place::{Confirmed, QueuedClaim};
 use super::{Claim, ClaimRequest, Session, txns};
 use crate::model::{Failure, LeaseId, Rejection, Revision};
 use crate::service::{Answer, Claims, Context, mark_outcome_unknown, to_millis};
@@ -40,7 +40,8 @@ impl Claims<'_> {
     /// Creates, finds or renews a claim, and waits at most `put.wait` until it is held.
     ///
     /// # Errors
-    /// `LeaseNotFound` or `ClaimNotFound` if the claim with `put.token` has ended, or if the claim ended during the wait.
+    /// `LeaseNotFound` or `ClaimNotFound` if the claim with `put.token` has ended, or if the claim ended during the
+    /// wait.
     pub(crate) async fn put(self, context: &Context, put: ClaimPut) -> Result<Answer<ClaimPutResult>, Failure> {
         if let Some(token) = put.token {
             return self.renew_held(context, &put, token).await;
@@ -53,7 +54,10 @@ impl Claims<'_> {
         } else {
             match self.wait_for_turn(&place, put.wait).await.map_err(mark_outcome_unknown)? {
                 Some(Confirmed { header, claim, began_at }) => (header, claim, began_at.saturating_sub(began)),
-                None => place.read_as_waiting().map(|(header, claim)| (header, claim, put.wait))?,
+                None => {
+                    let (header, claim) = place.renew_and_read(context.timeout).await.map_err(mark_outcome_unknown)?;
+                    (header, claim, put.wait)
+                }
             }
         };
         place.keep_after_drop();
@@ -65,7 +69,7 @@ impl Claims<'_> {
         let mut has_lease = self.core.view().lease(put.lease).is_some();
         for _ in 0..ENQUEUE_ATTEMPTS {
             match self.try_enqueue_or_renew(context, put, has_lease).await {
-                Err(Failure::Rejected(Rejection::LeaseExists(_))) => has_lease = true,
+                Err(Failure::Rejected(Rejection::LeaseExists(_) | Rejection::ClaimNotFound { .. })) => has_lease = true,
                 Err(Failure::Rejected(Rejection::LeaseNotFound(_))) => has_lease = false,
                 settled => return settled,
             }
@@ -87,15 +91,12 @@ impl Claims<'_> {
         let txn = txns::enqueue_with_id(&request, lease, put.has_value);
         let proposal = ClaimProposal { txn, lease, only_if_free: false, is_repeatable: true, idempotency: None };
         let mut done = self.propose_claim(context, &request, proposal).await?;
-        let was_granted = done.is_new() && !has_lease;
-        let claim = done.claim.as_mut().ok_or_else(missing_claim_error)?;
-        put.check_ttl(claim.ttl_ms)?;
-        put.check_permits(claim.permits)?;
-        if !was_granted {
-            let renewed = self.service.lease().keep_alive(context, lease).await.map_err(mark_outcome_unknown)?;
-            claim.ttl_ms = renewed.body;
-        }
+        let claim = done.claim.as_ref().ok_or_else(missing_claim_error)?;
+        put.check_existing(claim)?;
         done.place.own_ttl_ms = Some(claim.ttl_ms);
+        if has_lease || !done.is_new() {
+            done.renew(context.timeout).await?;
+        }
         Ok(done)
     }
 
@@ -106,23 +107,28 @@ impl Claims<'_> {
         token: Revision,
     ) -> Result<Answer<ClaimPutResult>, Failure> {
         let (name, lease) = (&put.request.of, put.lease);
-        let key = name.claim_key(lease);
         let lost = || Failure::from(Rejection::ClaimNotFound { of: name.clone(), lease });
-        self.check_key_permission(context, &key)?;
-        // A renewal also acts as a barrier once this member has caught up with it.
-        let renewed = self.service.lease().keep_alive(context, lease).await?;
-        self.core.wait_for_revision(renewed.header.revision, context.timeout).await?;
-        let (mut header, claim) = {
-            let view = self.core.view();
-            (
-                self.core.header_at(view.revision()),
-                self.read_claim(&view, &context.caller, name, &key, view.revision())?,
-            )
+        let place = QueuedClaim {
+            service: self.service.clone(),
+            context: context.clone(),
+            name: name.clone(),
+            key: name.claim_key(lease),
+            token,
+            lease,
+            own_ttl_ms: None,
+            withdraw_on_drop: false,
+            is_waiting: false,
+            is_repeatable: true,
         };
-        let mut claim = claim.filter(|claim| claim.held && claim.token == token).ok_or_else(lost)?;
-        put.check_ttl(claim.ttl_ms)?;
+        self.check_key_permission(context, &place.key)?;
+        let (mut header, mut claim) = place.renew_and_read(context.timeout).await?;
+        if !claim.held {
+            return Err(lost());
+        }
+        put.check_existing(&claim)?;
         if put.has_value && claim.value != put.request.value {
-            let updated = self.run_txn(context, txns::proclaim_with_id(&put.request, lease, token), None).await?;
+            let txn = txns::proclaim(name, lease, token, put.request.value.clone(), Some(txns::CLAIM_WITH_ID));
+            let updated = self.run_txn(context, txn, None).await?;
             if !updated.body {
                 return Err(lost());
             }
@@ -142,7 +148,10 @@ impl ClaimPut {
         Err(Rejection::Invalid { field: "ttl".to_owned(), problem })
     }
 
-    fn check_permits(&self, actual: u64) -> Result<(), Rejection> {
+    /// Rejects an existing claim that gives the client less than it asked for.
+    fn check_existing(&self, claim: &Claim) -> Result<(), Rejection> {
+        self.check_ttl(claim.ttl_ms)?;
+        let actual = claim.permits;
         if self.request.permits <= actual {
             return Ok(());
         }

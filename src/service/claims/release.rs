@@ -97,7 +97,8 @@ impl Claims<'_> {
         };
         // The lease ended with its last key, unless other keys were attached to it.
         if ends && self.core.view().lease(lease).is_some() && !self.has_claim_with_id(lease)? {
-            match self.service.lease().revoke(context, lease, None).await {
+            // The fence of the released claim, if the request had it, no longer holds.
+            match self.service.lease().revoke(&context.for_follow_up(context.timeout), lease, None).await {
                 Ok(_) | Err(Failure::Rejected(_)) => {}
                 Err(failure) => return Err(failure),
             }

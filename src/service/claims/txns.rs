@@ -16,7 +16,12 @@ fn build_compare(key: &Bytes, op: CompareOp, target: CompareTarget) -> Compare {
 }
 
 pub(in crate::service) fn build_put(key: &Bytes, value: Bytes, lease: LeaseChoice) -> Op {
-    Op::Put(PutOp { key: key.clone(), value, content_type: None, lease, prev_kv: false, ignore_value: false })
+    build_typed_put(key.clone(), value, lease, None)
+}
+
+fn build_typed_put(key: Bytes, value: Bytes, lease: LeaseChoice, content_type: Option<&str>) -> Op {
+    let content_type = content_type.map(str::to_owned);
+    Op::Put(PutOp { key, value, content_type, lease, prev_kv: false, ignore_value: false })
 }
 
 /// Returns the value of a claim's key: empty for a lock, as with etcd's mutex; the permits for a semaphore; the
@@ -30,14 +35,7 @@ fn encode_claim_value(request: &ClaimRequest) -> Bytes {
 }
 
 fn build_claim_put(request: &ClaimRequest, lease: LeaseId, content_type: Option<&str>) -> Op {
-    Op::Put(PutOp {
-        key: request.of.claim_key(lease),
-        value: encode_claim_value(request),
-        content_type: content_type.map(str::to_owned),
-        lease: LeaseChoice::Attach(lease),
-        prev_kv: false,
-        ignore_value: false,
-    })
+    build_typed_put(request.of.claim_key(lease), encode_claim_value(request), LeaseChoice::Attach(lease), content_type)
 }
 
 /// Returns `put`, after the grant of its lease if the request asks for a new one.
@@ -115,12 +113,6 @@ pub(super) fn delete_unless_held(key: &Bytes, fence: Fence) -> Txn {
     Txn { compares: vec![Compare::from_fence(fence)], success: Vec::new(), failure: vec![delete] }
 }
 
-/// Like `proclaim`, for a claim that has an id.
-pub(super) fn proclaim_with_id(request: &ClaimRequest, lease: LeaseId, token: Revision) -> Txn {
-    let compares = vec![Compare::from_fence(Fence { of: request.of.clone(), token })];
-    Txn { compares, success: vec![build_claim_put(request, lease, Some(CLAIM_WITH_ID))], failure: Vec::new() }
-}
-
 /// Deletes a semaphore's limit if it has no claims.
 pub(super) fn delete_unused_limit(of: &ClaimName) -> Txn {
     let nobody = Compare { range: of.claims_range(), op: CompareOp::Equal, target: CompareTarget::CreateRevision(0) };
@@ -129,9 +121,15 @@ pub(super) fn delete_unused_limit(of: &ClaimName) -> Txn {
 }
 
 /// Updates the leader's value, if it still leads.
-pub(super) fn proclaim(of: &ClaimName, lease: LeaseId, token: Revision, value: Bytes) -> Txn {
+pub(super) fn proclaim(
+    of: &ClaimName,
+    lease: LeaseId,
+    token: Revision,
+    value: Bytes,
+    content_type: Option<&str>,
+) -> Txn {
     let fence = Fence { of: of.clone(), token };
-    let put = build_put(&of.claim_key(lease), value, LeaseChoice::Keep);
+    let put = build_typed_put(of.claim_key(lease), value, LeaseChoice::Keep, content_type);
     Txn { compares: vec![Compare::from_fence(fence)], success: vec![put], failure: Vec::new() }
 }
 

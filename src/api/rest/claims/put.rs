@@ -36,7 +36,7 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
     if !is_raw_value {
         call.require_content_type(&["application/json"])?;
     }
-    let mut context = call.build_context(&query)?;
+    let context = call.build_context(&query)?;
     if !context.fences.is_empty() {
         return Err(Problem::invalid_parameter(TENURE_FENCE, "this call takes no fence: name the claim's `token`"));
     }
@@ -56,10 +56,6 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
     let (ttl_ms, has_value, wait) = (params.ttl_ms, params.value.is_some(), params.wait.unwrap_or_default());
     let (request, lease) = (params.into_request(name.clone(), None)?, claim_id_to_lease(&name, &id));
     let put = ClaimPut { request, lease, ttl_ms, has_value, token, wait };
-    // A call that may wait has that long to find a leader, too. A renewal never waits.
-    if token.is_none() {
-        context.timeout += wait;
-    }
     let answer = call.service.claim().put(&context, put).await.map_err(|failure| match failure {
         Failure::Rejected(Rejection::LeaseNotFound(_) | Rejection::ClaimNotFound { .. }) => {
             claim_lost_error(&name, token)

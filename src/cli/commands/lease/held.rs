@@ -1,7 +1,7 @@
 //! Lease requests, and holding a lease. This process renews the lease by calls of its own, so the lease expires if the
 //! process stands still. It also keeps a stream open, so a member revokes the lease as soon as the process is gone.
 //!
-//! Invariant: the holder learns that renewals have stopped early enough to switch to another member.
+//! Invariant: renewals move to another member early enough to keep the lease.
 
 use crate::cli::exit::CliError;
 use crate::cli::output::escape_bytes;
@@ -154,8 +154,8 @@ impl HeldLease<'_> {
     }
 }
 
-/// Renews a lease after `interval`, and returns the line that reports it. The end of the lease is left for the stream to
-/// report: closing the stream before that would revoke a lease that is granted again with the same id.
+/// Renews a lease after `interval`, and returns the line that reports it. The end of the lease is left for the stream
+/// to report: closing the stream before that would revoke a lease that is granted again with the same id.
 async fn renew_after(client: &Client, id: &str, interval: Duration) -> Bytes {
     let request = Request::new(Method::Post, format!("{LEASES}/{id}/keepalive"));
     tokio::time::sleep(interval).await;
@@ -166,6 +166,7 @@ async fn renew_after(client: &Client, id: &str, interval: Duration) -> Bytes {
                 return format!(r#"{{"type":"renewed","id":{},"ttl_ms":{ttl_ms}}}"#, json!(id)).into();
             }
             Ok(Err(error)) if error.kind() == Kind::Denied => return r#"{"type":"ended","code":"forbidden"}"#.into(),
+            Ok(Err(error)) if error.kind() == Kind::NotFound => tokio::time::sleep(interval).await,
             Ok(Err(_)) => tokio::time::sleep(RENEW_RETRY_DELAY).await,
             Err(_) => client.switch_to_next_endpoint(),
         }
@@ -185,6 +186,8 @@ pub(in crate::cli::commands) async fn hold_until_lost(client: &Client, plan: Hol
             return HoldEnd::RenewalStopped;
         }
     };
+    // Our own renewals switch members by themselves, and closing the stream would revoke a lease that is still alive.
+    let patience = if held.renews { ttl } else { patience };
     let mut renewed = host_time();
     loop {
         let left = (renewed + patience).saturating_sub(host_time());
