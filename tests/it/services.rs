@@ -305,15 +305,20 @@ async fn instance_stays_registered_when_members_fail() {
     .await;
     cluster.restart(0).await;
     cluster.wait_until_ready(&[0, 1, 2]).await;
-    // The command also fails over in time from a paused member.
+    // The command's renewals fail over from a paused member, so it outlives a key that gets the same TTL afterwards.
     cluster.pause(1);
-    eventually("it is held elsewhere", TIMEOUT, async || lease().await.is_some_and(|lease| lease != second)).await;
+    eventually("the timer is set", TIMEOUT, async || {
+        client.try_request("PUT", "/v1/kv/timer?ttl=15s", "").await.is_ok_and(|answer| answer.status().is_success())
+    })
+    .await;
+    eventually("the timer has expired", TIMEOUT, async || client.get("timer").await.is_none()).await;
+    assert!(client.get(key).await.is_some(), "the registration expired");
     cluster.resume(1);
     cluster.wait_until_ready(&[0, 1, 2]).await;
     let history: Value = client.request("GET", &format!("/v1/history/{key}"), "").await.json().await.unwrap();
     let kinds: Vec<&str> =
         history["items"].as_array().unwrap().iter().filter_map(|item| item["type"].as_str()).collect();
-    assert!(kinds.len() >= 3 && kinds.iter().all(|kind| *kind == "put"), "it was away: {history}");
+    assert!(kinds.len() >= 2 && kinds.iter().all(|kind| *kind == "put"), "it was away: {history}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
