@@ -65,6 +65,11 @@ pub(crate) const READ: &[&str] = &["consistency", "max_staleness", "min_revision
 /// The parameters of a namespaced operation that has no parameters of its own.
 pub(crate) const NAMESPACED_PARAMS: AllowedParams = AllowedParams { allowed: &[NAMESPACE, ALWAYS] };
 
+/// Returns a `Content-Type` without parameters such as `; charset=utf-8`.
+pub(crate) fn strip_media_type_parameters(content_type: &str) -> &str {
+    content_type.split(';').next().unwrap_or_default().trim()
+}
+
 impl Call {
     /// Parses the query against the operation's parameter names. Also sets `pretty` and `dry_run`.
     pub(crate) fn parse_query(&mut self, names: &AllowedParams) -> Result<Query, Problem> {
@@ -195,7 +200,7 @@ impl Call {
     /// Refuses a body whose `Content-Type` is not one of `types`. The default of `curl -d` counts as no type.
     pub(crate) fn require_content_type(&self, types: &[&str]) -> Result<(), Problem> {
         let given = self.header_text(CONTENT_TYPE.as_str())?.unwrap_or_default();
-        let essence = given.split(';').next().unwrap_or_default().trim();
+        let essence = strip_media_type_parameters(given);
         let silent = essence.is_empty() || essence.eq_ignore_ascii_case("application/x-www-form-urlencoded");
         if silent || types.iter().any(|known| essence.eq_ignore_ascii_case(known)) {
             return Ok(());

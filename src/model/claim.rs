@@ -4,6 +4,7 @@
 //!
 //! Invariant: one name's claims never fall under another name's prefix, because `/` is escaped in names.
 
+use super::limits::NAME_BYTES_MAX;
 use super::{HIDDEN_PREFIX, KeyRange, KeyValue, LeaseId, Revision};
 #[doc(hidden)]
 pub use crate::compat::renamed::model_claim::*;
@@ -40,7 +41,7 @@ impl ClaimKind {
         }
     }
 
-    /// Returns what stands before a name of this kind in a fence or a guard.
+    /// Returns the tag that marks a name of this kind in a fence or a guard.
     fn tag(self) -> &'static str {
         match self {
             Self::Lock => "lock:",
@@ -138,6 +139,11 @@ impl ClaimName {
         };
         Some((Self { kind, name: unescape(name)? }, claim))
     }
+}
+
+/// Whether a lock, semaphore or election may have this name.
+pub(crate) fn is_valid_name(name: &str) -> bool {
+    (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.chars().any(char::is_control)
 }
 
 /// Escapes `%` and `/`. There is only one encoding, so different names get different keys.

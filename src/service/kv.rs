@@ -2,8 +2,8 @@
 
 use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
 use crate::machine::{self, FEATURE_LEVEL_0_3};
+use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
-use crate::model::limits::NAME_BYTES_MAX;
 use crate::model::{
     Command, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyRange, ListOp, ListPage, Op, PutOp,
     RangeOp, RangeReply, Rejection, Reply, Revision, Txn, Why,
@@ -155,9 +155,7 @@ impl Kv<'_> {
 
     fn validate_guard(self, put: &PutOp) -> Result<(), Rejection> {
         let Some(Guard { prefix, claim }) = Guard::from_entry(&put.key, &put.value) else { return Ok(()) };
-        let is_name = str::from_utf8(&put.value).is_ok()
-            && (1..=NAME_BYTES_MAX).contains(&claim.name.len())
-            && !claim.name.chars().any(char::is_control);
+        let is_name = str::from_utf8(&put.value).is_ok() && is_valid_name(&claim.name);
         let (field, problem) = if self.core.cluster_view().feature_level() < FEATURE_LEVEL_0_3 {
             ("feature_level", "guards work once all members run release 0.3.0 or later")
         } else if prefix.starts_with(HIDDEN_PREFIX) {

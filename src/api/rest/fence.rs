@@ -3,6 +3,7 @@
 
 use super::query::percent_decode;
 use crate::api::problem::Problem;
+use crate::model::claim::is_valid_name;
 use crate::model::limits::{FENCES_MAX, NAME_BYTES_MAX, REVISION_MAX};
 use crate::model::{ClaimKind, ClaimName, Fence, Revision};
 use hyper::header::HeaderMap;
@@ -47,7 +48,7 @@ pub(super) fn is_valid_fencing_token(token: Revision) -> bool {
 
 /// Validates the name of a lock, semaphore or election.
 pub(crate) fn validate_claim_name(parameter: &str, name: String) -> Result<String, Problem> {
-    if name.is_empty() || name.len() > NAME_BYTES_MAX || name.chars().any(char::is_control) {
+    if !is_valid_name(&name) {
         let rule = format!("a name has 1 to {NAME_BYTES_MAX} bytes of UTF-8 and no control characters");
         return Err(Problem::invalid_parameter(parameter, rule));
     }

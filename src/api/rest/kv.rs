@@ -8,7 +8,9 @@ use super::query::{AllowedParams, Query};
 use super::ttl::{LEASE_PARAMS, format_lease_expiry, lease_choice_from_query};
 use super::{dto, idempotency};
 use crate::api::body::Body;
-use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, WRITE, parse_read_options};
+use crate::api::call::{
+    ALWAYS, Call, NAMESPACE, Outcome, READ, Reply as Answered, WRITE, parse_read_options, strip_media_type_parameters,
+};
 use crate::api::json::{Writer, parse};
 use crate::api::problem::Problem;
 use crate::api::receive;
@@ -216,7 +218,7 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let query = call.parse_query(&PATCH)?;
     let key = call.decode_key(&query)?;
     let given = call.header_text(CONTENT_TYPE.as_str())?.unwrap_or_default();
-    let essence = given.split(';').next().unwrap_or_default().trim();
+    let essence = strip_media_type_parameters(given);
     if !essence.eq_ignore_ascii_case(MERGE_PATCH) {
         return Err(Problem::new(Code::UnsupportedMediaType, format!("a patch of type `{given}` is not known"))
             .with_hint("send an RFC 7396 patch as Content-Type: application/merge-patch+json")

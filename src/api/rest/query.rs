@@ -146,9 +146,7 @@ impl Query {
 
     /// Reads an integer that must be at least 1.
     pub(crate) fn get_positive_int(&self, name: &str) -> Result<Option<u64>, Problem> {
-        let Some(value) = self.get_int(name)? else { return Ok(None) };
-        let count = u64::try_from(value).ok().filter(|count| *count > 0);
-        count.map(Some).ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is at least 1")))
+        self.get_int(name)?.map(|value| require_positive(name, value)).transpose()
     }
 
     pub(crate) fn get_duration(&self, name: &str) -> Result<Option<Duration>, Problem> {
@@ -173,6 +171,11 @@ impl Query {
         pairs.sort_unstable();
         pairs
     }
+}
+
+pub(crate) fn require_positive(name: &str, value: i64) -> Result<u64, Problem> {
+    let value = u64::try_from(value).ok().filter(|value| *value > 0);
+    value.ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is at least 1")))
 }
 
 pub(crate) fn invalid_duration_error(name: &str) -> Problem {

@@ -1,11 +1,11 @@
 //! Reads the path, query and body of requests for locks, semaphores and elections.
 
-use crate::api::call::{ALWAYS, Call, NAMESPACE};
+use crate::api::call::{ALWAYS, Call, NAMESPACE, strip_media_type_parameters};
 use crate::api::problem::Problem;
 use crate::api::rest::fence::validate_claim_name;
 use crate::api::rest::fields::{Fields, QueryOrBodyParams};
 use crate::api::rest::leases::parse_metadata;
-use crate::api::rest::query::{AllowedParams, Query, percent_decode};
+use crate::api::rest::query::{AllowedParams, Query, percent_decode, require_positive};
 use crate::api::rest::ttl::{parse_lease_id, validate_and_round_ttl};
 use crate::api::status::Code;
 use crate::model::limits::{CLAIM_WAIT_MAX_MS, ELECTION_VALUE_BYTES_MAX, LEASE_NAME_BYTES_MAX};
@@ -50,7 +50,7 @@ pub(super) fn name_and_lease_from_path(call: &Call, kind: ClaimKind) -> Result<(
 
 pub(super) fn has_json_body(call: &Call) -> Result<bool, Problem> {
     let given = call.header_text("content-type")?.unwrap_or_default();
-    Ok(given.split(';').next().is_some_and(|essence| essence.trim().eq_ignore_ascii_case("application/json")))
+    Ok(strip_media_type_parameters(given).eq_ignore_ascii_case("application/json"))
 }
 
 /// A request for a claim, and how to wait for it.
@@ -132,11 +132,6 @@ impl ClaimParams {
         };
         Ok(ClaimRequest { of, session, value: value.unwrap_or_default(), permits, limit })
     }
-}
-
-fn require_positive(name: &str, value: i64) -> Result<u64, Problem> {
-    let value = u64::try_from(value).ok().filter(|value| *value > 0);
-    value.ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is at least 1")))
 }
 
 pub(super) fn allowed_params_for_kind(kind: ClaimKind) -> &'static AllowedParams {
