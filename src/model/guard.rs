@@ -2,7 +2,8 @@
 //! `_tenure/guards/<prefix>`, and its value is the claim's name with its tag, not percent-encoded. They count from
 //! feature level 4 on.
 //!
-//! Invariant: keys below `_tenure/` are never guarded, so no guard can block claims or its own removal.
+//! Invariant: keys below `_tenure/` are never guarded, so no guard can block claims or its own removal. This module
+//! must not know how guards are looked up or enforced.
 
 use super::{ClaimKind, ClaimName, Rejection};
 use bytes::Bytes;

@@ -2,7 +2,8 @@
 //! only the process itself answers a PING frame.
 //!
 //! hyper can only ping all connections at one fixed interval, so the socket writes this frame itself. Invariant: it is
-//! written between two of hyper's frames. That holds right after hyper has flushed, and until its next write.
+//! written between two of hyper's frames. That holds right after hyper has flushed, and until its next write. This
+//! module must not know leases or claims.
 
 use futures_util::task::AtomicWaker;
 use std::io;

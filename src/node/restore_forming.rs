@@ -24,7 +24,7 @@ use std::time::Duration;
 
 /// How long a founder waits for members that it could do without.
 const GRACE_PERIOD: Duration = Duration::from_secs(3);
-/// With `GRACE_PERIOD`, this keeps a start alone below ten seconds even if the other hosts drop all packets.
+/// This and `GRACE_PERIOD` are short, so that a member starts within ten seconds even if its peers drop all packets.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(1_500);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const SPLIT_POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,7 +1,7 @@
 //! Renews a key's TTL in place of a put that would not change its value.
 //!
 //! Invariant: a renewal is reported only if the key still had that value after its TTL was restarted. In every other
-//! case the caller goes on with the put.
+//! case the caller goes on with the put. This module must not know HTTP.
 
 use super::{Answer, Context, Kv, ReadOptions, mark_outcome_unknown};
 use crate::machine::View;

@@ -1,4 +1,4 @@
-// This program uses the client that oapi-codegen generates against the node at TENURE_URL.
+// This program tests the Go client that oapi-codegen generates. It calls the node at TENURE_URL.
 package main
 
 import (

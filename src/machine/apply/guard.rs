@@ -1,8 +1,8 @@
 //! Rejects a write below a guarded prefix unless it carries the fence of the guard's claim.
 //!
 //! Invariants: guards and fences are both judged by the state before the command, so one transaction can write and
-//! release its lock. A key must satisfy every guard that covers it. The end of a lease is not checked: the write that
-//! attached the key to the lease was.
+//! release its lock. A key must satisfy every guard that covers it. Keys are still deleted when their lease ends,
+//! because attaching them to it took the fence. This module must not know which API a command came from.
 
 use super::compare::BranchPlan;
 use crate::machine::read::authority::Authorized;

@@ -520,8 +520,8 @@ impl View {
     /// Returns a role's permissions, or `None` for `root`, which has all.
     ///
     /// # Errors
-    /// As `check_access`; `RoleNotFound`. That includes `root` unless a role of that name was added, although users can
-    /// be granted `root` without it.
+    /// Those of `check_access`, and `RoleNotFound` if no role of this name was added. That is also the error for
+    /// `root`, which users can be granted without adding it.
     pub fn role_permissions(&self, caller: &Caller, name: &str) -> Result<Option<Vec<Permission>>, Rejection> {
         self.check_access(caller, &Need::Role(name.to_owned()))?;
         match (self.root.auth.role(name), self.builtin_role(name)) {

@@ -42,7 +42,7 @@ pub(super) struct Submitted {
 }
 
 impl Submitted {
-    /// Whether the claim, and with it the TTL of its own lease, began with this request.
+    /// Whether this request created the claim, as opposed to finding one that an earlier request created.
     pub(super) fn is_new(&self) -> bool {
         self.place.withdraw_on_drop && !self.replayed
     }

@@ -2,6 +2,7 @@
 //!
 //! Invariants: a claim with its own lease is reported as held only right after a renewal, so a stream that is silent
 //! for the TTL has lost it. A member that shuts down leaves a held claim to its holder, as a member that crashes does.
+//! This module must not know the format of the stream.
 
 use super::Claim;
 use super::place::QueuedClaim;

@@ -1,9 +1,9 @@
-//! The one call that a program repeats in a loop: it creates a claim, finds it again, or renews it. The client names
-//! the claim, and that name decides its lease.
+//! The one call that a program repeats in a loop: it creates a claim, finds it again, or renews it. The client chooses
+//! an id for its claim, and the lease's id is derived from it.
 //!
 //! Invariants: a call that names a token never creates a claim, so a holder always learns that it has lost one. Every
 //! answer follows a grant or a renewal of the lease that began after the call did. A disconnect or a timeout leaves the
-//! claim in the queue until its lease expires.
+//! claim in the queue until its lease expires. This module must not know how ids are written in requests.
 
 use super::acquire::{ClaimProposal, Submitted, missing_claim_error};
 use super::place::{Confirmed, QueuedClaim};
