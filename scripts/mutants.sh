@@ -51,7 +51,7 @@ caught_by_unit() {
 simulated() {
     if run "$1" --test sim seeds_keep_every_invariant; then fail "$1 survived the simulation"; fi
     grep -Eq "VIOLATION (${2:-})" "$log" || fail "$1 failed the simulation for another reason than ${2:-a violation}"
-    echo "caught: $1 by the simulation${2:+ ($2)}"
+    echo "caught: $1 by the simulation${2:+ ($2)}, $(grep -o 'in seeds .*' "$log")"
 }
 
 cargo test --quiet --no-run
@@ -65,7 +65,8 @@ caught_by_unit FormerLeaderExpires former_leader_cannot_expire_or_shorten_leases
 caught_by_unit TermBeginsUnasked first_entry_of_a_term_waits_for_a_quorum_of_clocks
 caught_by_unit ClaimNotConfirmed waiter_on_a_stale_member_is_not_reported_as_holder
 caught_by_unit AppliesToNeighbour each_namespace_behaves_like_a_standalone_store
-export TENURE_SIM_SEEDS=1..120
+# A run stops at the first violation, so a wide range costs time only if a bug is hard to find.
+export TENURE_SIM_SEEDS=1..400
 # A stale read can show in `default`, in a claim that it confirms, or in the counter of another namespace.
 stale='freshness|locks|namespaces: the counter'
 simulated LocalReads "$stale"
@@ -84,7 +85,7 @@ simulated KeepAliveWithoutQuorum leases
 simulated SnapshotForgetsRequests
 simulated SnapshotForgetsLeases
 # One in some forty of such runs finds it.
-export TENURE_SIM_SEEDS=1..400 TENURE_SIM_FAULTS=Late
+export TENURE_SIM_FAULTS=Late
 simulated LateAnswersConfirm "$stale"
 # One in some twenty.
 export TENURE_SIM_FAULTS=WallStep

@@ -137,6 +137,14 @@ impl Net {
         slow.map(|(id, _)| *id).next()
     }
 
+    /// Returns a member that still believes it leads, although another leads in a later term.
+    pub(crate) fn find_deposed_leader(&self) -> Option<MemberId> {
+        let wires = self.0.lock();
+        let term_of = |home: &MemberHandles| *home.consensus.leader().watch_term().borrow();
+        let leaders: Vec<_> = wires.members.iter().filter_map(|(id, home)| Some((term_of(home)?, *id))).collect();
+        leaders.iter().min().filter(|_| leaders.len() > 1).map(|(_, id)| *id)
+    }
+
     /// Ends all network faults: from now on nothing is lost, duplicated, cut or slowed.
     pub(crate) fn heal(&self) {
         let mut wires = self.0.lock();

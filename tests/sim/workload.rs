@@ -299,7 +299,10 @@ impl Client {
         };
         for _ in 0..self.rng.below(16) {
             self.sleep_randomly(ttl_ms / 8, ttl_ms / 3).await;
-            let Some(to) = self.pick_running_member().filter(|_| !self.should_stop()) else { break };
+            let deposed = self.net.find_deposed_leader();
+            let Some(to) = deposed.or_else(|| self.pick_running_member()).filter(|_| !self.should_stop()) else {
+                break;
+            };
             sent_us = self.net.now_us();
             let context = self.random_timeout_context();
             let kept = self.send_request(to, move |home| {
@@ -308,7 +311,11 @@ impl Client {
             match kept.await {
                 RequestOutcome::Answer(..) => self.ledger.lock_records().leases[at].sent_us = sent_us,
                 RequestOutcome::Rejected => return None,
-                RequestOutcome::NotApplied | RequestOutcome::Unknown => {}
+                RequestOutcome::NotApplied | RequestOutcome::Unknown => continue,
+            }
+            // A later renewal would hide it if the deposed leader had answered without a quorum.
+            if deposed.is_some() {
+                break;
             }
         }
         Some(())
