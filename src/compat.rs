@@ -3,8 +3,6 @@
 //! Each item only forwards to its replacement. New code must not use them.
 #![expect(deprecated, reason = "this file defines and connects the deprecated items")]
 
-#[macro_use]
-mod renamed_methods;
 pub(crate) mod renamed;
 
 use crate::machine::{Applied, AppliedEntry, Changes, DetachedEntry, LeasePolicy, Machine, Machines, Readers};

@@ -12,6 +12,9 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("model", &[]),
     ("env", &[]),
     ("histograms", &[]),
+    ("dial", &[]),
+    // The client library is a crate of its own, and these are its own modules.
+    ("clients", &["client", "watch"]),
     ("telemetry", &["env"]),
     ("net", &["model", "env", "telemetry"]),
     ("storage", &["model"]),
@@ -69,12 +72,21 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("http_body_util", &["src/net/", "src/api/"]),
     ("socket2", &["src/net/"]),
     ("ppp", &["src/net/proxies.rs"]),
-    ("rustls", &["src/net/tls/"]),
-    ("tokio_rustls", &["src/net/tls/", "src/net/wire.rs"]),
-    ("rustls_native_certs", &["src/net/tls/"]),
+    ("rustls", &["src/net/tls/", "src/dial/"]),
+    ("tokio_rustls", &["src/net/tls/", "src/dial/wire.rs"]),
+    ("rustls_native_certs", &["src/net/tls/", "src/dial/"]),
     ("rcgen", &["src/net/tls/"]),
-    ("x509_parser", &["src/net/tls/"]),
-    ("reqwest", &["src/client/", "src/cli/bench", "src/node/signed.rs", "src/backup/place/http.rs"]),
+    ("x509_parser", &["src/net/tls/", "src/dial/about.rs"]),
+    (
+        "reqwest",
+        &[
+            "src/client/",
+            "src/clients/rust/src/internal/http/",
+            "src/cli/bench",
+            "src/node/signed.rs",
+            "src/backup/place/http.rs",
+        ],
+    ),
     ("jsonwebtoken", &["src/service/auth/jwt/"]),
     ("clap", &["src/cli/", "src/node/config"]),
     ("clap_complete", &["src/cli/"]),
@@ -467,9 +479,9 @@ fn check_library_locations(sources: &[Source]) -> Vec<String> {
 
 fn check_clocks_and_spawns_are_in_env(sources: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
-    for source in
-        sources.iter().filter(|source| source.path.starts_with("src/") && source.top_level_module() != Some("env"))
-    {
+    // The client library cannot use `env`, which is part of the server.
+    let is_exempt = |source: &Source| matches!(source.top_level_module(), Some("env" | "clients"));
+    for source in sources.iter().filter(|source| source.path.starts_with("src/") && !is_exempt(source)) {
         for call in ENV_ONLY {
             for at in find_whole_words(&source.non_test_code, call) {
                 let line = line_number_at(&source.non_test_code, at);

@@ -10,6 +10,7 @@ use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tc
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use tenure_client::internal::http::trim_file_password;
 
 /// Input limit for a password. It is more than the server accepts.
 const PASSWORD_BYTES_MAX: u64 = 4 << 10;
@@ -67,13 +68,6 @@ pub(super) struct Login {
     pub(super) password: String,
     /// The password as 0.2.0 read it from a file and stored it, if that differs.
     pub(super) untrimmed: Option<String>,
-}
-
-/// Strips a byte-order mark and trailing blank lines. Spaces at the end of the password's own line are kept.
-fn trim_file_password(text: &str) -> &str {
-    let text = text.trim_start_matches('\u{feff}');
-    let content = text.trim_end().len();
-    text[content..].find(['\r', '\n']).map_or(text, |line_end| &text[..content + line_end])
 }
 
 /// Prompts on the terminal for a user's current password.

@@ -15,7 +15,6 @@ mod exit;
 mod fence;
 mod forms;
 mod guard;
-mod instance;
 mod logins;
 mod output;
 mod progress;

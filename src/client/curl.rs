@@ -30,7 +30,7 @@ pub fn curl_line(base: &str, files: &ClientFiles, request: &Request, credentials
             append_shell_words(&mut line, &["", option, &quote(path.as_os_str().as_encoded_bytes())]);
         }
     }
-    line.push_str(&credentials.to_curl_args());
+    line.push_str(&credentials_to_curl_args(credentials));
     for (name, value) in &request.headers {
         append_shell_words(&mut line, &["", "-H", &quote(format!("{name}: {value}").as_bytes())]);
     }
@@ -51,6 +51,15 @@ pub fn curl_line(base: &str, files: &ClientFiles, request: &Request, credentials
     line.push(' ');
     line.push_str(&quote(format!("{base}{}", request.path_and_query()).as_bytes()));
     line
+}
+
+fn credentials_to_curl_args(credentials: &Credentials) -> String {
+    match credentials.user() {
+        // curl asks for the password.
+        Some(user) => format!(" -u {}", quote(user.as_bytes())),
+        None if credentials.is_anonymous() => String::new(),
+        None => " -H \"Authorization: Bearer $TENURE_TOKEN\"".to_owned(),
+    }
 }
 
 fn append_shell_words(line: &mut String, words: &[&str]) {
@@ -118,6 +127,13 @@ mod tests {
         let mut snapshot = Request::new(Method::Get, "/v1/snapshot");
         snapshot.save_as = Some("my backup".into());
         assert_eq!(curl_line(BASE, &snapshot), "curl -o 'my backup' http://127.0.0.1:2379/v1/snapshot");
+    }
+
+    #[test]
+    fn credentials_are_printed_without_their_secrets() {
+        assert_eq!(credentials_to_curl_args(&Credentials::from_user_name("a b")), " -u 'a b'");
+        let token = Credentials::from_token("abc.1").unwrap();
+        assert_eq!(credentials_to_curl_args(&token), r#" -H "Authorization: Bearer $TENURE_TOKEN""#);
     }
 
     #[test]

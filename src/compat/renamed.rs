@@ -11,6 +11,7 @@ pub(crate) mod api {
 pub(crate) mod backup {
     use crate::backup::*;
     use std::path::Path;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::backup::{
@@ -55,6 +56,7 @@ pub(crate) mod env_courtesy {
 
 pub(crate) mod env_signal {
     use crate::env::signal::*;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { Signal:
         fn give(self: &Self) = notify;
@@ -64,6 +66,7 @@ pub(crate) mod env_signal {
 
 pub(crate) mod env_tasks {
     use crate::env::tasks::*;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { TaskSet:
         async fn blocking[T: Send + 'static, F: FnOnce() -> T + Send + 'static](self: &Self, work: F) -> Option<T> = run_blocking;
@@ -81,6 +84,7 @@ pub(crate) mod machine {
     use crate::storage::snapshot::SnapshotBytes;
     use bytes::Bytes;
     use std::sync::Arc;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::machine::{
@@ -142,6 +146,7 @@ pub(crate) mod model {
 
 pub(crate) mod model_auth {
     use crate::model::auth::*;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::model::{BuiltinRole as ReadyRole, NamedTokenId as KeyId};
@@ -164,6 +169,7 @@ pub(crate) mod model_claim {
     use crate::model::claim::*;
     use crate::model::{KeyRange, LeaseId};
     use bytes::Bytes;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::model::claim::{count_holders as holders, parse_permits as permits};
@@ -183,6 +189,7 @@ pub(crate) mod model_claim {
 pub(crate) mod model_command {
     use crate::model::command::*;
     use crate::model::{Fence, KeyRange, NamespaceId};
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { Command:
         #[must_use] fn within(self: Self, namespace: NamespaceId) -> Self = in_namespace;
@@ -200,6 +207,7 @@ pub(crate) mod model_command {
 
 pub(crate) mod model_key {
     use crate::model::key::*;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { KeyRange:
         #[must_use] fn shows(self: &Self, key: &[u8]) -> bool = contains_visible;
@@ -224,6 +232,7 @@ pub(crate) mod model_limits {
 pub(crate) mod model_read {
     use crate::model::KeyRange;
     use crate::model::read::*;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { ListOp:
         #[must_use] fn newest(range: KeyRange, limit: u64) -> Self = at_latest_revision;
@@ -234,6 +243,7 @@ pub(crate) mod net {
     use crate::net::*;
     use std::io;
     use std::net::SocketAddr;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::net::{
@@ -249,16 +259,12 @@ pub(crate) mod net {
     renamed_methods! { LogThrottle:
         fn may_say(self: &Self, what: &str) -> bool = should_log;
     }
-
-    renamed_methods! { Wire:
-        #[must_use] fn shown_key(self: &Self) -> Option<u128> = peer_key_hash;
-    }
 }
 
 pub(crate) mod net_tls {
     use crate::net::tls::*;
-    use std::path::Path;
     use std::sync::Arc;
+    use tenure_dial::renamed_methods;
     use tokio::sync::watch;
 
     #[doc(hidden)]
@@ -267,11 +273,6 @@ pub(crate) mod net_tls {
         format_unix_seconds as moment, install_crypto_provider as provide, is_plaintext_peer as speaks_no_tls,
         parse_certificate as about, verify_endorsement as known_by,
     };
-
-    renamed_methods! { ClientTls:
-        fn trusting_nobody() -> Result<Self, TlsError> = with_no_roots;
-        #[must_use] fn http1(self: &Self) -> Self = to_http1;
-    }
 
     renamed_methods! { MemberKey:
         fn make() -> Result<String, TlsError> = generate_pem;
@@ -288,10 +289,6 @@ pub(crate) mod net_tls {
     renamed_methods! { Authority:
         fn found(name: &str, validity: Validity) -> Result<Issued, TlsError> = generate;
     }
-
-    renamed_methods! { TlsError:
-        #[must_use] fn of(path: &Path, why: impl std::fmt::Display) -> Self = for_file;
-    }
 }
 
 pub(crate) mod node_backups {
@@ -304,6 +301,7 @@ pub(crate) mod node_backups {
 pub(crate) mod node_config {
     use crate::node::config::*;
     use std::net::SocketAddr;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { Config:
         fn layer(layers: Layers) -> Result<Self, ConfigError> = from_layers;
@@ -317,6 +315,7 @@ pub(crate) mod node_config {
 pub(crate) mod node_identity {
     use crate::env::entropy::Entropy;
     use crate::node::identity::*;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { Identity:
         #[must_use] fn founding(self: Self, entropy: &dyn Entropy) -> Self = into_founder;
@@ -331,6 +330,7 @@ pub(crate) mod peer {
     use crate::net::tls::{MemberKey, TlsError};
     use crate::peer::*;
     use std::sync::Arc;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::peer::{
@@ -360,6 +360,7 @@ pub(crate) mod peer {
 
 pub(crate) mod raft {
     use crate::raft::*;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::raft::{DivergenceStatus as Standing, seed_cluster as plant};
@@ -394,6 +395,7 @@ pub(crate) mod service {
     use std::collections::BTreeSet;
     use std::net::IpAddr;
     use std::sync::Arc;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::service::{
@@ -433,6 +435,7 @@ pub(crate) mod service_audit {
     use crate::service::audit::*;
     use bytes::Bytes;
     use std::sync::Arc;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::service::audit::{
@@ -471,6 +474,7 @@ pub(crate) mod service_auth {
 
 pub(crate) mod service_auth_jwt {
     use crate::service::auth::jwt::*;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::service::auth::jwt::{TokenNamespace as OfNamespace, read_namespace_claim as namespace_of};
@@ -485,6 +489,7 @@ pub(crate) mod service_lessor {
     use crate::machine::LeaseChange;
     use crate::model::NamespaceId;
     use crate::service::lessor::*;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { Lessor:
         fn note(self: &Self, namespace: NamespaceId, changes: &[LeaseChange]) = apply_changes;
@@ -494,6 +499,7 @@ pub(crate) mod service_lessor {
 pub(crate) mod service_types {
     use crate::service::types::*;
     use std::time::Duration;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { Context:
         #[must_use] fn later(self: &Self, timeout: Duration) -> Self = for_follow_up;
@@ -506,6 +512,7 @@ pub(crate) mod storage_blocks {
     use crate::storage::engine::Engine;
     use crate::storage::record::{Place, Record};
     use std::sync::Arc;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::storage::blocks::{
@@ -538,6 +545,7 @@ pub(crate) mod storage_disk {
 
 pub(crate) mod storage_record {
     use crate::storage::record::*;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { Record:
         #[must_use] fn weight(self: &Self) -> usize = approximate_size;
@@ -552,6 +560,7 @@ pub(crate) mod storage_record {
 pub(crate) mod storage_simdisk {
     use crate::storage::simdisk::*;
     use std::path::Path;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { SimDisk:
         #[must_use] fn operations(self: &Self) -> u64 = operation_count;
@@ -565,6 +574,7 @@ pub(crate) mod storage_sled {
     use crate::model::Fault;
     use crate::storage::sled::*;
     use std::path::Path;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { SledEngine:
         fn fresh(dir: &Path) -> Result<Self, Fault> = wipe_and_open;
@@ -581,6 +591,7 @@ pub(crate) mod storage_snapshot {
     use crate::storage::snapshot::*;
     use std::path::PathBuf;
     use std::sync::Arc;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::storage::snapshot::YieldHooks as Courtesy;
@@ -616,6 +627,7 @@ pub(crate) mod storage_snapshot {
 
 pub(crate) mod storage_wal {
     use crate::storage::wal::*;
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::storage::wal::{CompletionCallback as Done, NoopObserver as Unobserved};
@@ -635,6 +647,7 @@ pub(crate) mod storage_watched {
 
 pub(crate) mod telemetry_http {
     use crate::telemetry::http::*;
+    use tenure_dial::renamed_methods;
 
     renamed_methods! { HttpMetrics:
         fn panicked(self: &Self) = count_panic;
@@ -652,6 +665,7 @@ pub(crate) mod watch {
     use crate::watch::*;
     use bytes::Bytes;
     use std::collections::{BTreeMap, BTreeSet};
+    use tenure_dial::renamed_methods;
 
     #[doc(hidden)]
     pub use crate::watch::{Delivery as Handed, SlowWatch as Slow};

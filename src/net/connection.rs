@@ -7,7 +7,6 @@
 use super::authority::AuthorityRewriter;
 use super::ping::{ClientProbe, PingWriter, Pings};
 use super::share::Counters;
-use super::wire::{SetAckTimeout, TLS_HANDSHAKE_BYTE};
 use hyper::body::{Body, Frame, SizeHint};
 use std::io;
 use std::net::IpAddr;
@@ -16,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
+use tenure_dial::{SetAckTimeout, TLS_HANDSHAKE_BYTE};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The first line of the HTTP/2 client preface (RFC 9113 §3.4), which is enough to detect HTTP/2.

@@ -6,13 +6,13 @@
 use super::limits::Limits;
 use super::quiet::LogThrottle;
 use super::tls::{Certificate, ServerTls, explain, parse_certificate};
-use super::wire::{TLS_HANDSHAKE_BYTE, Wire};
 use futures_util::future::BoxFuture;
 use std::future::pending;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tenure_dial::{TLS_HANDSHAKE_BYTE, Wire};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;

@@ -1,12 +1,11 @@
 //! Listens for, accepts and drains HTTP connections (rank 0): HTTP/1.1 and HTTP/2 on one port, with and without TLS.
-//! Also dials outgoing connections.
+//! Outgoing connections are in the crate `tenure-dial`, and re-exported here.
 //!
 //! Invariants: the number of connections is bounded, and no client takes them all; a connection is closed if it stalls
 //! in the middle of a request head, stays idle, or does not read its response; shutdown first lets requests finish,
 //! then cuts connections. It must not know routes, or anything else about the product.
 
 mod authority;
-mod cause;
 mod connection;
 mod greeting;
 mod limits;
@@ -17,11 +16,9 @@ mod proxies;
 mod quiet;
 mod share;
 pub mod tls;
-mod wire;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::net::*;
-pub use cause::root_cause;
 pub use connection::{AckTimeout, Client, OverCapacity};
 pub use greeting::{Encrypted, ServerName, Unprotected};
 pub use limits::Limits;
@@ -29,7 +26,7 @@ pub use listen::{Listener, Port};
 pub(crate) use ping::ClientProbe;
 pub use proxies::Proxies;
 pub use quiet::LogThrottle;
-pub use wire::{DialTimeouts, Security, Wire};
+pub use tenure_dial::{DialTimeouts, Security, Wire, root_cause};
 
 /// A connection wrapped for hyper.
 pub type HyperWire = hyper_util::rt::TokioIo<Wire>;

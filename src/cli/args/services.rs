@@ -2,13 +2,13 @@
 
 use super::shared::parse_signal_name;
 use crate::cli::fence::Fence;
-use crate::cli::instance::{Address, InstanceName};
 use crate::node::config::parse;
 use clap::Args;
 use rustix::process::Signal;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_client::internal::instance::{Address, InstanceName};
 
 const REGISTER_HELP: &str = "\
 The instance is the key services/NAME/INSTANCE, with its address as JSON. It is there while COMMAND runs and the check passes, \

@@ -3,35 +3,34 @@
 
 mod keep;
 mod mask;
-mod roster;
 mod template;
 
 use crate::cli::args::Discover;
 use crate::cli::exit::CliError;
-use crate::cli::instance::Instance;
 use crate::cli::output::{Mode, Printer, escape_bytes};
-use crate::cli::session::Session;
+use crate::cli::session::{Session, print_note};
 use crate::cli::signals::{Signals, signal_exit_code};
 use keep::RenderedFile;
 use owo_colors::Style;
-use roster::{InstanceList, ServiceQuery};
 use serde::Serialize;
+use tenure_client::internal::discover::{self, InstanceList, Notice, ServiceQuery};
+use tenure_client::internal::instance::Instance;
 use tokio::sync::watch;
 
 pub(in crate::cli) async fn discover(session: &mut Session, args: &Discover) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(if args.watch { Mode::BASIC } else { Mode::WITH_VALUE })?;
-    let requests = roster::build_list_requests(&args.services);
+    let requests = discover::build_list_requests(&args.services);
     if requests.iter().try_fold(false, |_, request| session.print_if_curl(request))? {
         return Ok(());
     }
-    let services = ServiceQuery { client: &session.client, names: &args.services };
+    let services = ServiceQuery { client: &session.client, names: &args.services, on_notice: print_notice };
     let kept =
         args.template.as_deref().zip(args.to.as_deref()).map(|(template, file)| RenderedFile { args, template, file });
     if args.watch || (kept.is_some() && !args.once) {
         let mut signals = Signals::listen_for_stop()?;
         let (published, rosters) = watch::channel(None);
         return tokio::select! {
-            refused = services.watch_and_publish(&published) => match refused? {},
+            refused = services.watch(|roster| drop(published.send_replace(Some(roster.clone())))) => match refused? {},
             error = async {
                 match &kept {
                     Some(kept) => kept.keep_updated(rosters).await,
@@ -49,6 +48,14 @@ pub(in crate::cli) async fn discover(session: &mut Session, args: &Discover) -> 
         }
         (None, None) => print_instances(&mut session.out, mode, &roster),
     }
+}
+
+fn print_notice(notice: Notice<'_>) {
+    print_note(&match notice {
+        Notice::Invalid { key, why } => format!("discover: {} is left out: {why}", escape_bytes(key)),
+        Notice::Unreachable(error) => format!("discover: no member answers, what is known stays: {error}"),
+        Notice::Reachable => "discover: the members answer again".to_owned(),
+    });
 }
 
 fn print_instances(out: &mut Printer, mode: Mode, roster: &InstanceList) -> Result<(), CliError> {

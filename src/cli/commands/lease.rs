@@ -1,6 +1,5 @@
-//! `ttl` and `lease`. Other commands keep leases alive through `held`. `run` runs a command with a lease.
+//! `ttl` and `lease`. `run` runs a command with a lease.
 
-mod held;
 mod run;
 
 use super::write::{Summary, print_dry_run, print_response};
@@ -9,11 +8,10 @@ use crate::cli::exit::{self, CliError};
 use crate::cli::output::{Mode, escape_bytes};
 use crate::cli::session::{Session, with_idempotency_key};
 use crate::client::{Method, Request, format_api_duration};
-pub(super) use held::{HoldEnd, HoldPlan, grant_request, hold_until_lost, revoke_best_effort};
-use held::{LEASES, Lease, lease_path};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
+use tenure_client::internal::lease::{HoldPlan, LEASES, Lease, Line, grant_request};
 
 #[derive(Debug, Deserialize)]
 struct KeyTtl {
@@ -148,6 +146,17 @@ async fn keep_alive(session: &mut Session, args: &LeaseId) -> Result<(), CliErro
     })
 }
 
+/// Refuses an id that is not hexadecimal, because it could name another path.
+fn lease_path(id: &str, action: &str) -> Result<String, CliError> {
+    if id.is_empty() || id.len() > 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Err(CliError::Usage(format!(
+            "{} is no lease: an id has 1 to 16 hexadecimal digits",
+            escape_bytes(id.as_bytes())
+        )));
+    }
+    Ok(format!("{LEASES}/{id}{action}"))
+}
+
 async fn revoke(session: &mut Session, args: &LeaseRevoke) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let request = args.fence.add_to_request(Request::new(Method::Delete, lease_path(&args.lease.id, "")?));
@@ -170,8 +179,7 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
     let mut lease = plan.start(&session.client).await?;
     let ended = |why: &str, code| Err(CliError::new(code, format!("lease {id} is no longer held: {why}")));
     while let Some(line) = lease.next_line().await? {
-        let held: held::Line =
-            serde_json::from_slice(&line).map_err(|error| CliError::other(format!("hold: {error}")))?;
+        let held: Line = serde_json::from_slice(&line).map_err(|error| CliError::other(format!("hold: {error}")))?;
         match (mode, held.ttl_ms) {
             (Mode::Ndjson, _) => session.out.print_raw_json_line(&line)?,
             (_, Some(ttl_ms)) => {

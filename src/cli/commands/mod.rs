@@ -42,13 +42,6 @@ pub(super) mod write;
 
 use super::args::RawBytes;
 use super::exit::CliError;
-use crate::client::{Error, Kind};
-
-/// Checks whether an error is transient, so that a retry may succeed.
-fn is_transient(error: &Error) -> bool {
-    matches!(error.kind(), Kind::Unavailable | Kind::OutcomeUnknown)
-        || error.problem().is_some_and(|problem| problem.status >= 500)
-}
 
 /// The key or prefix selected by `KEY`, `--prefix P` or `P --prefix`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,5 @@
 //! Trusts a certificate bundle as OpenSSL's clients do: it may hold CAs, or a server's self-signed certificate.
 
-use super::files::read_certificates;
 use super::{ClientTls, TlsError, crypto_provider};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
@@ -9,22 +8,19 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use std::path::Path;
 use std::sync::Arc;
+use tenure_dial::read_certificates;
 use x509_parser::time::ASN1Time;
 
-impl ClientTls {
-    /// Trusts the certificates in this file, and the system's CAs.
-    pub(crate) fn load_bundle(path: &Path) -> Result<Self, TlsError> {
-        let certificates = read_certificates(path)?;
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(
-            certificates.iter().cloned().chain(rustls_native_certs::load_native_certs().certs),
-        );
-        let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), crypto_provider()).build();
-        let authorities = authorities.map_err(|error| TlsError::for_file(path, error))?;
-        let mut config = Self::with_no_roots()?.config();
-        config.dangerous().set_certificate_verifier(Arc::new(BundleVerifier { certificates, authorities }));
-        Ok(Self::from_config(config))
-    }
+/// Trusts the certificates in this file, and the system's CAs.
+pub(crate) fn load_bundle(path: &Path) -> Result<ClientTls, TlsError> {
+    let certificates = read_certificates(path)?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates.iter().cloned().chain(rustls_native_certs::load_native_certs().certs));
+    let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), crypto_provider()).build();
+    let authorities = authorities.map_err(|error| TlsError::for_file(path, error))?;
+    let mut config = ClientTls::with_no_roots()?.config();
+    config.dangerous().set_certificate_verifier(Arc::new(BundleVerifier { certificates, authorities }));
+    Ok(ClientTls::from_config(config))
 }
 
 #[derive(Debug)]

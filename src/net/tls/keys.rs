@@ -4,7 +4,6 @@
 //! expires.
 
 use super::TlsError;
-use super::about::hash_public_key;
 use super::mint::{Validity, build_certificate_params, to_tls_error};
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -14,6 +13,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, alg_id};
 use rustls::sign::CertifiedKey;
 use std::fmt;
 use std::time::Duration;
+use tenure_dial::hash_public_key;
 
 const NAME: &str = "tenure member";
 /// A validity that never ends in practice. The dates are not checked.
@@ -80,7 +80,7 @@ impl MemberKey {
     /// # Errors
     /// The text is not a member key.
     pub fn from_pem(text: &str) -> Result<Self, TlsError> {
-        let no_key = || TlsError("this is no member's key".to_owned());
+        let no_key = || TlsError::new("this is no member's key".to_owned());
         let pair = KeyPair::from_pem(text).map_err(|_| no_key())?;
         let public = pair.public_key_raw().try_into().map_err(|_| no_key())?;
         let certificate =
@@ -116,12 +116,12 @@ impl MemberKey {
     /// None are known.
     pub fn sign(&self, statement: &[u8]) -> Result<Signature, TlsError> {
         let signature = self.pair.sign(statement).map_err(to_tls_error)?;
-        signature.try_into().map_err(|_| TlsError("a signature has another length".to_owned()))
+        signature.try_into().map_err(|_| TlsError::new("a signature has another length".to_owned()))
     }
 
     pub(super) fn to_certified_key(&self, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
         let key = PrivateKeyDer::Pkcs8(self.pair.serialize_der().into());
         let certified = CertifiedKey::from_der(vec![self.certificate.clone()], key, provider);
-        certified.map_err(|error| TlsError(format!("this member's key cannot be used: {error}")))
+        certified.map_err(|error| TlsError::new(format!("this member's key cannot be used: {error}")))
     }
 }

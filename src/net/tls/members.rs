@@ -3,8 +3,6 @@
 //! Invariants: member keys need no CA and never expire; a caller always presents a key, and other modules decide
 //! whether to accept it.
 
-use super::about::{CertificateInfo, key_hash};
-use super::files::read_certificates;
 use super::keys::MemberKey;
 use super::server::{LoadedTls, OutgoingConfig, ServerFiles, ServerTls};
 use super::{ClientTls, TlsError, crypto_provider};
@@ -20,6 +18,8 @@ use rustls::{ALL_VERSIONS, CertificateError, ClientConfig, DigitallySignedStruct
 use rustls::{PeerIncompatible, RootCertStore, ServerConfig, SignatureScheme};
 use std::path::Path;
 use std::sync::Arc;
+use tenure_dial::read_certificates;
+use tenure_dial::{CertificateInfo, key_hash};
 use tokio::sync::watch;
 
 /// A member's TLS configuration for its peers. It uses either the member's own key, or certificates from a CA that all
@@ -151,7 +151,7 @@ impl MemberTls {
 }
 
 fn tls_setup_error(error: impl std::fmt::Display) -> TlsError {
-    TlsError(format!("members cannot speak TLS: {error}"))
+    TlsError::new(format!("members cannot speak TLS: {error}"))
 }
 
 fn verify_handshake_signature(

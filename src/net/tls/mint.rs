@@ -1,6 +1,5 @@
 //! A built-in CA for users who have none. It creates the CA, and issues and revokes certificates.
 
-use super::files::{read_certificates, read_key};
 use super::{CertificateInfo, TlsError, parse_certificate};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -9,6 +8,7 @@ use rcgen::{
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
+use tenure_dial::{read_certificates, read_key};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
 /// Certificates are backdated by this much, so that they are valid at once despite clock skew.
@@ -143,7 +143,7 @@ fn build_revocation_entry(serial: &[u8], at_s: u64) -> RevokedCertParams {
 
 fn read_revocation_entries(path: &Path) -> Result<Vec<RevokedCertParams>, TlsError> {
     let mut found = Vec::new();
-    for list in super::files::read_revocations(path)? {
+    for list in tenure_dial::read_revocations(path)? {
         let (_, list) = CertificateRevocationList::from_der(&list).map_err(|error| TlsError::for_file(path, error))?;
         found.extend(list.iter_revoked_certificates().map(|entry| {
             let at = u64::try_from(entry.revocation_date.timestamp()).unwrap_or_default();
@@ -191,7 +191,7 @@ pub(super) fn build_certificate_params(
 
 /// Parses a subject alternative name: an IP address, a URI, or else a host name.
 fn parse_subject_alt_name(host: &str) -> Result<SanType, TlsError> {
-    let wrong = |error: rcgen::Error| TlsError(format!("{host:?} cannot stand in a certificate: {error}"));
+    let wrong = |error: rcgen::Error| TlsError::new(format!("{host:?} cannot stand in a certificate: {error}"));
     if let Ok(address) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
         return Ok(SanType::IpAddress(address));
     }
@@ -200,5 +200,5 @@ fn parse_subject_alt_name(host: &str) -> Result<SanType, TlsError> {
 }
 
 pub(super) fn to_tls_error(error: rcgen::Error) -> TlsError {
-    TlsError(format!("no certificate could be made: {error}"))
+    TlsError::new(format!("no certificate could be made: {error}"))
 }

@@ -3,7 +3,6 @@
 //! Invariants: the configuration is replaced as a whole or not at all; a client's certificate is verified at each
 //! handshake, and again whenever the configuration is replaced.
 
-use super::files::{read_certificates, read_key, read_revocations};
 use super::suites::{Versions, restrict_cipher_suites};
 use super::{CertificateInfo, TlsError, crypto_provider, parse_certificate};
 use rustls::client::danger::HandshakeSignatureValid;
@@ -18,6 +17,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use tenure_dial::{read_certificates, read_key, read_revocations};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
@@ -92,7 +92,7 @@ impl LoadedTls {
     /// # Errors
     /// A file cannot be read or has the wrong content, or two files do not match.
     pub fn load(files: &ServerFiles) -> Result<Self, TlsError> {
-        let provider = restrict_cipher_suites(crypto_provider(), &files.suites).map_err(TlsError)?;
+        let provider = restrict_cipher_suites(crypto_provider(), &files.suites).map_err(TlsError::new)?;
         let chain = read_certificates(&files.certificate)?;
         let own = parse_certificate(&chain[0]).map_err(|why| TlsError::for_file(&files.certificate, why))?;
         let key = CertifiedKey::from_der(chain, read_key(&files.key)?, &provider).map_err(|error| match error {
@@ -110,7 +110,7 @@ impl LoadedTls {
         };
         let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&files.versions.to_rustls_versions())
-            .map_err(|error| TlsError(format!("TLS cannot be offered: {error}")))?;
+            .map_err(|error| TlsError::new(format!("TLS cannot be offered: {error}")))?;
         let mut config = match &verifier {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
@@ -148,7 +148,8 @@ fn build_client_verifier(files: &ServerFiles) -> Result<(Arc<dyn ClientCertVerif
         builder.build().map_err(|error| TlsError::for_file(named, error))
     };
     let verifiers = authorities.iter().map(verifier).collect::<Result<Vec<_>, _>>()?;
-    let host = |host: &String| ServerName::try_from(host.clone()).map_err(|_| TlsError(format!("{host:?} is no host")));
+    let host =
+        |host: &String| ServerName::try_from(host.clone()).map_err(|_| TlsError::new(format!("{host:?} is no host")));
     let hosts = files.client_hosts.iter().map(host).collect::<Result<_, _>>()?;
     let hints = verifiers.iter().flat_map(|verifier| verifier.root_hint_subjects()).cloned().collect();
     let about = |own: &CertificateDer<'_>| parse_certificate(own).map_err(|why| TlsError::for_file(path, why));

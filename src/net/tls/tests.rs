@@ -8,7 +8,8 @@ use futures_util::FutureExt;
 use http_body_util::Full;
 use hyper::{Request, Response};
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -377,7 +378,7 @@ fn new_revocation_list_keeps_earlier_entries() {
         let text = office.authority.revoke(&[files.certificate.unwrap()], former, validity_from_now(DAY)).unwrap();
         std::fs::write(&list, text).unwrap();
     }
-    let der = files::read_revocations(&list).unwrap();
+    let der = tenure_dial::read_revocations(&list).unwrap();
     let (_, parsed) = x509_parser::parse_x509_crl(&der[0]).unwrap();
     assert_eq!(parsed.iter_revoked_certificates().count(), 2);
     let theirs = TestCa::new("theirs");

@@ -8,26 +8,19 @@ use crate::cli::exit::{CliError, NOT_FOUND};
 use crate::cli::output::Mode;
 use crate::cli::session::Session;
 use crate::client::{Body, Lines, Method, Request};
-use holder::{ClaimKind, ClaimOptions, request_for_name};
-pub(super) use holder::{host_name, sleep_until};
+use holder::ClaimOptions;
 use serde::Deserialize;
 use serde_json::Value;
+use tenure_client::internal::claim::ClaimKind;
 
 fn request_for_claim(method: Method, kind: ClaimKind, claim: &ClaimLeased) -> Request {
-    request_for_name(method, kind, &claim.name, &format!("/claims/{}", claim.lease))
+    kind.request(method, &claim.name, &format!("/claims/{}", claim.lease))
 }
 
 pub(in crate::cli) async fn run_lock(session: &mut Session, args: Lock) -> Result<(), CliError> {
     match args.command {
         Some(command) => run_claim_subcommand(session, ClaimKind::Lock, &command).await,
-        None => {
-            holder::hold_claim(
-                session,
-                ClaimOptions { kind: ClaimKind::Lock, query: Vec::new(), should_reacquire: false },
-                args.hold,
-            )
-            .await
-        }
+        None => holder::hold_claim(session, ClaimOptions::new(ClaimKind::Lock), args.hold).await,
     }
 }
 
@@ -35,10 +28,9 @@ pub(in crate::cli) async fn run_semaphore(session: &mut Session, args: Sem) -> R
     if let Some(command) = args.command {
         return run_claim_subcommand(session, ClaimKind::Semaphore, &command).await;
     }
-    let mut query = vec![("permits", args.permits.to_string())];
-    query.extend(args.limit.map(|limit| ("limit", limit.to_string())));
-    holder::hold_claim(session, ClaimOptions { kind: ClaimKind::Semaphore, query, should_reacquire: false }, args.hold)
-        .await
+    let options =
+        ClaimOptions { permits: Some(args.permits), limit: args.limit, ..ClaimOptions::new(ClaimKind::Semaphore) };
+    holder::hold_claim(session, options, args.hold).await
 }
 
 pub(in crate::cli) async fn run_election(session: &mut Session, args: Elect) -> Result<(), CliError> {
@@ -61,8 +53,8 @@ pub(in crate::cli) async fn run_election(session: &mut Session, args: Elect) -> 
     if args.leader {
         return print_election_leader(session, &name).await;
     }
-    let query = vec![("value", args.value)];
-    holder::hold_claim(session, ClaimOptions { kind, query, should_reacquire: !args.once }, args.hold).await
+    let options = ClaimOptions { value: Some(args.value), should_reacquire: !args.once, ..ClaimOptions::new(kind) };
+    holder::hold_claim(session, options, args.hold).await
 }
 
 async fn run_claim_subcommand(session: &mut Session, kind: ClaimKind, command: &ClaimCommand) -> Result<(), CliError> {
@@ -71,7 +63,7 @@ async fn run_claim_subcommand(session: &mut Session, kind: ClaimKind, command: &
         ClaimCommand::Status(named) => show_queue(session, kind, &named.name).await,
         ClaimCommand::Release(claim) => release(session, kind, claim).await,
         ClaimCommand::Break(named) => {
-            send_and_print_status(session, request_for_name(Method::Delete, kind, &named.name, ""), "taken away").await
+            send_and_print_status(session, kind.request(Method::Delete, &named.name, ""), "taken away").await
         }
     }
 }
@@ -169,7 +161,7 @@ async fn list_claims(session: &mut Session, kind: ClaimKind, args: &ClaimLs) -> 
 
 async fn show_queue(session: &mut Session, kind: ClaimKind, name: &str) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let request = request_for_name(Method::Get, kind, name, "");
+    let request = kind.request(Method::Get, name, "");
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     if mode == Mode::Human {
         let queue: Queue = answer.json()?;
@@ -185,7 +177,7 @@ async fn show_queue(session: &mut Session, kind: ClaimKind, name: &str) -> Resul
 
 async fn print_election_leader(session: &mut Session, name: &str) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let request = request_for_name(Method::Get, ClaimKind::Election, name, "");
+    let request = ClaimKind::Election.request(Method::Get, name, "");
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     let queue: Queue = answer.json()?;
     let Some(leader) = queue.leader else {
@@ -202,7 +194,7 @@ async fn print_election_leader(session: &mut Session, name: &str) -> Result<(), 
 /// updates.
 async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
-    let request = request_for_name(Method::Get, ClaimKind::Election, name, "/observe").streaming();
+    let request = ClaimKind::Election.request(Method::Get, name, "/observe").streaming();
     if session.print_if_curl(&request)? {
         return Ok(());
     }

@@ -4,7 +4,6 @@
 //! reported.
 
 use super::super::transfer::AtomicFile;
-use super::roster::InstanceList;
 use super::template;
 use crate::cli::args::Discover;
 use crate::cli::exit::CliError;
@@ -15,6 +14,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
+use tenure_client::internal::discover::InstanceList;
 use tokio::process::Command;
 use tokio::sync::watch;
 

@@ -2,9 +2,9 @@
 //!
 //! Invariant: masked metadata holds only plain words and private-use characters. It must not know templates.
 
-use crate::cli::instance::is_plain_word;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
+use tenure_client::internal::instance::is_plain_word;
 
 /// The start of Unicode's two private-use planes.
 const FIRST_STAND_IN: u32 = 0xf_0000;

@@ -8,9 +8,7 @@
 //! string that the masked one printed too, because then the template wrote it or asked for it.
 
 use super::mask::Mask;
-use super::roster::InstanceList;
 use crate::cli::exit::CliError;
-use crate::cli::instance::Instance;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Kwargs, Serde, Value};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, escape_formatter, filters};
@@ -18,6 +16,8 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
+use tenure_client::internal::discover::InstanceList;
+use tenure_client::internal::instance::Instance;
 
 /// Renders the template at `path`. The file is read on every call, so it can be edited at any time.
 pub(super) fn render_file(path: &Path, names: &[String], roster: &InstanceList) -> Result<String, CliError> {

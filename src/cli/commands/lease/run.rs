@@ -1,6 +1,6 @@
 //! `lease hold … -- COMMAND`: keeps a lease and its keys alive while a command runs.
 
-use super::held::{HoldEnd, HoldPlan, Lease, grant_request, hold_until_lost, lease_path, revoke_best_effort};
+use super::lease_path;
 use crate::cli::args::{KeyValueArg, LeaseHold};
 use crate::cli::exit::CliError;
 use crate::cli::guard::{GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
@@ -9,6 +9,7 @@ use crate::cli::signals::Signals;
 use crate::client::{Client, Error, Method, Request, bytes_to_json_field};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
+use tenure_client::internal::lease::{HoldEnd, HoldPlan, Lease, grant_request, hold_until_lost, revoke_best_effort};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
 /// Pause between attempts to hold the lease. By then, a member that considers us disconnected has revoked it.
@@ -73,7 +74,7 @@ impl LeaseKeeper<'_> {
             let failure = if has_ended {
                 self.regrant_lease(ttl).await.err()
             } else {
-                match hold_until_lost(self.client, plan, ttl).await {
+                match hold_until_lost(self.client, plan, ttl, drop).await {
                     HoldEnd::LeaseEnded => {
                         has_ended = true;
                         continue;
@@ -106,7 +107,7 @@ impl LeaseKeeper<'_> {
         let request = grant_request(ttl, name.as_deref(), Some(id), metadata.clone());
         match self.client.send(&self.args.fence.add_to_request(request)).await {
             // An earlier grant succeeded, but its response was lost.
-            Err(error) if error.problem().is_some_and(|problem| problem.code == "lease-exists") => {}
+            Err(error) if error.has_code("lease-exists") => {}
             granted => drop(granted?),
         }
         self.put_keys().await

@@ -4,26 +4,17 @@
 
 use crate::cli::args::Register;
 use crate::cli::exit::CliError;
-use crate::cli::instance::Address;
 use crate::client::{Client, Credentials, Endpoint, Method, Options, Request};
 use crate::net::tls::ClientFiles;
 use std::time::Duration;
+use tenure_client::internal::instance::Address;
+use tenure_client::internal::register::Health;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 /// Maximum interval between checks until the first one passes.
 const STARTUP_INTERVAL_MAX: Duration = Duration::from_millis(500);
 const EVERY_MIN: Duration = Duration::from_millis(100);
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Health {
-    /// No check has passed yet.
-    Starting,
-    Passing,
-    Failing(String),
-    /// The service was asked to stop. This state is final.
-    Leaving,
-}
 
 #[derive(Debug)]
 pub(super) struct HealthCheck {

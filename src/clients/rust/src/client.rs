@@ -1,0 +1,265 @@
+//! The client object and its settings. The other modules add its calls, and send them through `read` and `write`.
+
+use crate::internal::http::{self, Answer, Credentials, Endpoint, Options, Patience, Request};
+use crate::scope::Deadline;
+use crate::{Error, Result};
+use std::path::PathBuf;
+use std::time::Duration;
+use tenure_dial::ClientFiles;
+
+const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The cluster remembers an `Idempotency-Key` for ten minutes, so a write must not be repeated for that long.
+const TIMEOUT_MAX: Duration = Duration::from_secs(300);
+
+/// A client of one cluster. Clones are cheap and share their connections.
+#[derive(Debug, Clone)]
+pub struct Tenure {
+    pub(crate) http: http::Client,
+    pub(crate) timeout: Duration,
+    /// The claims that writes depend on.
+    fences: Vec<Fence>,
+}
+
+#[derive(Debug, Clone)]
+struct Fence {
+    header: String,
+    deadline: Deadline,
+}
+
+impl Tenure {
+    /// Creates a client for these members, separated by commas. Each is `HOST`, `HOST:PORT`, or a URL. The default port
+    /// is 2379. Connections are opened when they are needed.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if an endpoint is not valid.
+    pub fn connect(endpoints: &str) -> Result<Self> {
+        Self::builder(endpoints).build()
+    }
+
+    /// Creates a client with the settings of [`Builder::from_env`].
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if a setting is not valid.
+    pub fn from_env() -> Result<Self> {
+        Builder::from_env()?.build()
+    }
+
+    /// Like [`Tenure::connect`], for a client with more settings.
+    pub fn builder(endpoints: &str) -> Builder {
+        Builder {
+            endpoints: endpoints.to_owned(),
+            credentials: Ok(Credentials::default()),
+            namespace: None,
+            files: ClientFiles::default(),
+            timeout: DEFAULT_TIMEOUT,
+        }
+    }
+
+    /// Returns a client whose writes also depend on this claim.
+    pub(crate) fn with_fence(mut self, header: String, deadline: Deadline) -> Self {
+        self.fences.push(Fence { header, deadline });
+        self
+    }
+
+    /// Returns the value of `Tenure-Fence`, or an error if one of the claims is known to be lost.
+    pub(crate) fn fence_header(&self) -> Result<Option<String>> {
+        if self.fences.iter().any(|fence| fence.deadline.has_passed()) {
+            return Err(Error::Fenced);
+        }
+        let headers: Vec<&str> = self.fences.iter().map(|fence| fence.header.as_str()).collect();
+        Ok(Some(headers.join(",")).filter(|header| !header.is_empty()))
+    }
+
+    /// Sends a request that is safe to repeat as it is.
+    pub(crate) async fn read(&self, request: &Request) -> Result<Answer, http::Error> {
+        Ok(self.http.send_repeatedly(request, Patience::for_timeout(self.timeout)).await?.answer)
+    }
+
+    /// Sends a write with this client's fences, so that it is applied at most once.
+    pub(crate) async fn write(&self, request: Request) -> Result<Answer> {
+        let request = request.with_fence(self.fence_header()?.as_deref()).with_new_idempotency_key()?;
+        let written = self.read(&request).await.map_err(Error::from);
+        // With several fences, the next renewal finds out which one is lost.
+        if let (Err(Error::Fenced), [only]) = (&written, self.fences.as_slice()) {
+            only.deadline.end();
+        }
+        written
+    }
+}
+
+/// The settings of a client.
+///
+/// ```
+/// # use std::time::Duration;
+/// # use tenure_client::Tenure;
+/// let t = Tenure::builder("10.0.0.1,10.0.0.2,10.0.0.3")
+///     .user("ann", "s3cret")
+///     .namespace("team-a")
+///     .timeout(Duration::from_secs(3))
+///     .build()?;
+/// # assert!(!format!("{t:?}").contains("s3cret"));
+/// # Ok::<(), tenure_client::Error>(())
+/// ```
+#[must_use]
+pub struct Builder {
+    endpoints: String,
+    credentials: Result<Credentials, http::Error>,
+    namespace: Option<String>,
+    files: ClientFiles,
+    timeout: Duration,
+}
+
+/// It leaves out the endpoints, because they are not checked yet and may contain a password.
+impl std::fmt::Debug for Builder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Builder").field("namespace", &self.namespace).finish_non_exhaustive()
+    }
+}
+
+impl Builder {
+    /// Reads the variables that the `tenure` command reads: `TENURE_ENDPOINTS` (default `127.0.0.1:2379`),
+    /// `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER` (`NAME:PASSWORD`, or `NAME` with `TENURE_PASSWORD_FILE`),
+    /// `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. An empty variable counts as unset.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if the variables contradict each other, or the password file cannot be read.
+    pub fn from_env() -> Result<Self> {
+        Self::from_variables(|name| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()))
+    }
+
+    fn from_variables(lookup: impl Fn(&str) -> Option<String>) -> Result<Self> {
+        let variable = |name: &str| lookup(name).filter(|value| !value.is_empty());
+        let path = |name: &str| variable(name).map(PathBuf::from);
+        let builder = Self {
+            namespace: variable("TENURE_NAMESPACE"),
+            files: ClientFiles {
+                authorities: path("TENURE_CA"),
+                certificate: path("TENURE_CERT"),
+                key: path("TENURE_KEY_FILE"),
+            },
+            ..Tenure::builder(variable("TENURE_ENDPOINTS").as_deref().unwrap_or(DEFAULT_ENDPOINT))
+        };
+        let user = variable("TENURE_USER");
+        let inline = user.as_deref().and_then(|user| user.split_once(':'));
+        match (variable("TENURE_TOKEN"), &user, inline, path("TENURE_PASSWORD_FILE")) {
+            (None, None, _, None) => Ok(builder),
+            (Some(token), None, _, None) => Ok(builder.token(&token)),
+            (None, _, Some((name, password)), None) => Ok(builder.user(name, password)),
+            (None, Some(name), None, Some(file)) => match std::fs::read_to_string(&file) {
+                Ok(text) => Ok(builder.user(name, http::trim_file_password(&text))),
+                Err(error) => Err(Error::invalid(format!("TENURE_PASSWORD_FILE: {}: {error}", file.display()))),
+            },
+            _ => Err(Error::invalid(
+                "set only one of: TENURE_TOKEN; TENURE_USER=NAME:PASSWORD; TENURE_USER=NAME with TENURE_PASSWORD_FILE",
+            )),
+        }
+    }
+
+    /// Logs in with a user name and password.
+    pub fn user(self, name: &str, password: &str) -> Self {
+        Self { credentials: Credentials::from_password(name, password), ..self }
+    }
+
+    /// Logs in with a token, such as one from `tenure token add`.
+    pub fn token(self, token: &str) -> Self {
+        Self { credentials: Credentials::from_token(token), ..self }
+    }
+
+    /// Works in this namespace.
+    pub fn namespace(self, name: impl Into<String>) -> Self {
+        Self { namespace: Some(name.into()), ..self }
+    }
+
+    /// Trusts the CA certificates in this file instead of the system's. Endpoints without a scheme then use TLS.
+    pub fn ca(mut self, file: impl Into<PathBuf>) -> Self {
+        self.files.authorities = Some(file.into());
+        self
+    }
+
+    /// Presents this client certificate. Endpoints without a scheme then use TLS.
+    pub fn certificate(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        (self.files.certificate, self.files.key) = (Some(certificate.into()), Some(key.into()));
+        self
+    }
+
+    /// Sets how long a call keeps trying, on all members together. The default is 10 seconds, the limit 5 minutes.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Creates the client.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if a setting is not valid, or a file cannot be used.
+    pub fn build(self) -> Result<Tenure> {
+        if self.timeout.is_zero() || self.timeout > TIMEOUT_MAX {
+            return Err(Error::invalid("`timeout` must be more than zero, and at most 5 minutes"));
+        }
+        if self.endpoints.contains('@') {
+            return Err(Error::invalid("an endpoint cannot name a user: use `Builder::user` or TENURE_USER"));
+        }
+        let texts = self.endpoints.split(',').map(str::trim).filter(|text| !text.is_empty());
+        let http = http::Client::new(Options {
+            endpoints: Endpoint::parse_all(texts, &self.files)?,
+            timeout: self.timeout,
+            send_timeout: false,
+            credentials: self.credentials?,
+            namespace: self.namespace,
+        })?;
+        Ok(Tenure { http, timeout: self.timeout, fences: Vec::new() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn from_variables(variables: &[(&str, &str)]) -> Result<Tenure> {
+        let lookup =
+            |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
+        Builder::from_variables(lookup)?.build()
+    }
+
+    #[test]
+    fn settings_come_from_the_variables_of_the_command_line() {
+        let t = from_variables(&[("TENURE_TOKEN", "")]).unwrap();
+        assert_eq!(
+            (t.http.endpoints()[0].base_url(), t.http.credentials().is_anonymous()),
+            ("http://127.0.0.1:2379", true)
+        );
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "\u{feff}p:w\r\n").unwrap();
+        let from_file = [("TENURE_USER", "ann"), ("TENURE_PASSWORD_FILE", file.path().to_str().unwrap())];
+        for variables in [&from_file[..], &[("TENURE_USER", "ann:p:w")]] {
+            assert_eq!(
+                from_variables(variables).unwrap().http.credentials().authorization(),
+                Some("Basic YW5uOnA6dw==")
+            );
+        }
+        let t = from_variables(&[("TENURE_ENDPOINTS", "a, b:1,"), ("TENURE_NAMESPACE", "team")]).unwrap();
+        assert_eq!((t.http.endpoints().len(), t.http.namespace()), (2, Some("team")));
+    }
+
+    #[test]
+    fn invalid_settings_are_refused_without_showing_secrets() {
+        for variables in [
+            &[("TENURE_USER", "ann")][..],
+            &[("TENURE_USER", "ann:canary"), ("TENURE_TOKEN", "canary")],
+            &[("TENURE_TOKEN", "canary canary")],
+            &[("TENURE_ENDPOINTS", "http://ann:canary@host")],
+            &[("TENURE_ENDPOINTS", "http://ann:canary,canary@host")],
+            &[("TENURE_ENDPOINTS", ",")],
+            &[("TENURE_CA", "no-such-file")],
+        ] {
+            let error = from_variables(variables).unwrap_err();
+            assert!(
+                matches!(error, Error::Invalid(_)) && !format!("{error} {error:?}").contains("canary"),
+                "{error:?}"
+            );
+        }
+        let builder = Tenure::builder("ann:canary@host").token("canary");
+        assert!(!format!("{builder:?}").contains("canary"));
+        assert!(Tenure::builder("host").timeout(Duration::MAX).build().is_err());
+    }
+}

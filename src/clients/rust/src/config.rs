@@ -1,0 +1,178 @@
+//! Typed configuration that follows a prefix, with a last known good copy in a file.
+//!
+//! Invariants: every published value is the state at one revision, and has passed the type's `Deserialize`. The file
+//! only ever holds such a state, and is replaced as a whole.
+
+mod tree;
+
+use crate::internal::http::random;
+use crate::scope::spawn;
+use crate::{Error, Result, Revision, Tenure, Watch};
+use futures_util::future::BoxFuture;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::marker::PhantomData;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::sync::watch;
+
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The values below the prefix, by the rest of their keys.
+type Values = BTreeMap<String, String>;
+
+impl Tenure {
+    /// Reads the keys below a prefix into your type, and keeps the result up to date until you drop it.
+    ///
+    /// The key `app/db/host` below `app/` is the field `db.host`. A string field takes the value as it is, and other
+    /// fields read it as JSON. A change that does not fit the type is logged, and the last good value stays.
+    ///
+    /// ```
+    /// # tenure_test_node::run(async |t| {
+    /// #[derive(serde::Deserialize)]
+    /// struct Settings {
+    ///     color: String,
+    ///     workers: Option<u32>,
+    /// }
+    /// t.put("app/color", "blue").await?;
+    /// let mut settings = t.config::<Settings>("app/").file("app.json").await?;
+    /// assert_eq!(settings.borrow().color, "blue");
+    ///
+    /// # t.put("app/workers", "many").await?;
+    /// t.put("app/workers", "8").await?;
+    /// settings.changed().await?;
+    /// assert_eq!(settings.borrow().workers, Some(8));
+    /// # drop(settings);
+    /// # t.delete("app/color").await?;
+    /// # assert!(matches!(t.config::<Settings>("app/").await, Err(tenure_client::Error::Invalid(_))));
+    /// # assert_eq!(t.config::<Settings>("app/").file("app.json").await?.borrow().workers, Some(8));
+    /// # Ok(()) });
+    /// ```
+    pub fn config<T>(&self, prefix: impl Into<String>) -> ConfigBuilder<T> {
+        ConfigBuilder {
+            source: Source { tenure: self.clone(), prefix: prefix.into(), file: None },
+            target: PhantomData,
+        }
+    }
+}
+
+/// The options of a configuration. Await it to get a receiver with the current value.
+#[derive(Debug)]
+#[must_use = "nothing is read until you await it"]
+pub struct ConfigBuilder<T> {
+    source: Source,
+    target: PhantomData<fn() -> T>,
+}
+
+impl<T> ConfigBuilder<T> {
+    /// Keeps the last good values in this file, which only its owner can read. Your program then starts from the file if
+    /// no member answers within the timeout, or if the stored values do not fit the type.
+    pub fn file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.source.file = Some(path.into());
+        self
+    }
+}
+
+impl<T: DeserializeOwned + Send + Sync + 'static> IntoFuture for ConfigBuilder<T> {
+    type Output = Result<watch::Receiver<T>>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.source.start())
+    }
+}
+
+#[derive(Debug)]
+struct Source {
+    tenure: Tenure,
+    prefix: String,
+    file: Option<PathBuf>,
+}
+
+/// An open watch, and the values up to what it has delivered.
+struct Mirror {
+    watch: Watch,
+    values: Values,
+}
+
+impl Source {
+    async fn start<T: DeserializeOwned + Send + Sync + 'static>(self) -> Result<watch::Receiver<T>> {
+        let mut mirror = None;
+        let first = match self.next_value(&mut mirror).await {
+            Err(error @ (Error::Unavailable(_) | Error::Invalid(_))) => {
+                let Some(saved) = self.file.as_deref().and_then(load) else { return Err(error) };
+                tracing::warn!(prefix = self.prefix, %error, "starting from the last known good configuration");
+                saved
+            }
+            first => first?,
+        };
+        let (sender, receiver) = watch::channel(first);
+        spawn(async move {
+            tokio::select! {
+                () = sender.closed() => {}
+                error = Box::pin(self.follow(mirror, &sender)) => {
+                    tracing::error!(prefix = self.prefix, %error, "the configuration is no longer updated");
+                }
+            }
+        });
+        Ok(receiver)
+    }
+
+    async fn follow<T: DeserializeOwned>(&self, mut mirror: Option<Mirror>, sender: &watch::Sender<T>) -> Error {
+        loop {
+            match self.next_value(&mut mirror).await {
+                Ok(value) => drop(sender.send_replace(value)),
+                Err(error @ Error::Denied(_)) => return error,
+                Err(error) => tracing::warn!(prefix = self.prefix, %error, "keeping the last good configuration"),
+            }
+            if mirror.is_none() {
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    /// Waits for the next revision, and returns the configuration after it. Opens a watch if `mirror` has none.
+    async fn next_value<T: DeserializeOwned>(&self, mirror: &mut Option<Mirror>) -> Result<T> {
+        let open = || Mirror { watch: self.tenure.watch(&self.prefix).initial().stream(), values: Values::new() };
+        let mut current = mirror.take().unwrap_or_else(open);
+        let revision = current.watch.next().await.unwrap_or_else(|| Err(Error::unavailable("the watch has ended")))?;
+        self.apply(&mut current.values, &revision);
+        let values = &mirror.insert(current).values;
+        let value = tree::deserialize(values).map_err(|why| Error::invalid(format!("{}{why}", self.prefix)))?;
+        if let Some(file) = &self.file
+            && let Err(error) = save(file, values)
+        {
+            tracing::warn!(file = %file.display(), %error, "cannot save the configuration");
+        }
+        Ok(value)
+    }
+
+    fn apply(&self, values: &mut Values, revision: &Revision) {
+        if revision.is_snapshot {
+            values.clear();
+        }
+        for change in &revision.changes {
+            let name = String::from_utf8_lossy(change.key.get(self.prefix.len()..).unwrap_or_default()).into_owned();
+            match change.text() {
+                Some(text) => values.insert(name, text.into_owned()),
+                None => values.remove(&name),
+            };
+        }
+    }
+}
+
+fn load<T: DeserializeOwned>(file: &Path) -> Option<T> {
+    tree::deserialize(&serde_json::from_slice(&std::fs::read(file).ok()?).ok()?).ok()
+}
+
+fn save(file: &Path, values: &Values) -> std::io::Result<()> {
+    let mut options = std::fs::OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    // Several processes may share the file.
+    let temporary = file.with_added_extension(format!("{:x}", random().map_err(std::io::Error::other)?));
+    let mut output = options.write(true).create_new(true).open(&temporary)?;
+    let written = output.write_all(&serde_json::to_vec_pretty(values)?).and_then(|()| output.sync_all());
+    written.and_then(|()| std::fs::rename(&temporary, file)).inspect_err(|_| drop(std::fs::remove_file(&temporary)))
+}

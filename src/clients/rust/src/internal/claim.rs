@@ -1,0 +1,322 @@
+//! Acquires, renews and releases one claim on a lock, semaphore or election.
+//!
+//! Invariants: only this host's clock counts. A claim is safe for one TTL after the last acknowledged renewal was *sent*.
+//! A renewal names the claim's token, so a lost claim is never replaced unnoticed. A waiting claim keeps its place in
+//! the queue, whichever member is asked.
+//!
+//! Members of release 0.2.0 do not have the `PUT` that does all of this. They get the calls that it replaces.
+
+use super::host_name;
+use super::http::{Client, Error, Kind, Method, Patience, Request, encode_component, format_api_duration, random};
+use serde::Deserialize;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// The longest wait of a single request.
+const WAIT_STEP_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClaimKind {
+    Lock,
+    Semaphore,
+    Election,
+}
+
+impl ClaimKind {
+    #[must_use]
+    pub fn plural(self) -> &'static str {
+        match self {
+            Self::Lock => "locks",
+            Self::Semaphore => "semaphores",
+            Self::Election => "elections",
+        }
+    }
+
+    #[must_use]
+    pub fn singular(self) -> &'static str {
+        match self {
+            Self::Lock => "lock",
+            Self::Semaphore => "semaphore",
+            Self::Election => "election",
+        }
+    }
+
+    /// Creates a request for the lock, semaphore or election `name`, with `rest` added to its path.
+    #[must_use]
+    pub fn request(self, method: Method, name: &str, rest: &str) -> Request {
+        Request::for_named_resource(method, &format!("/v1/{}", self.plural()), name, rest)
+    }
+}
+
+/// What to claim, and how.
+#[derive(Debug, Clone)]
+pub struct ClaimPlan {
+    pub kind: ClaimKind,
+    pub name: String,
+    pub ttl: Duration,
+    /// A label for the holder. The default is `HOST:PID`.
+    pub owner: Option<String>,
+    /// A semaphore's `limit`, and the `permits` that this claim takes.
+    pub limit: Option<u64>,
+    pub permits: Option<u64>,
+    /// A candidate's value.
+    pub value: Option<String>,
+    /// Fail if the claim cannot be held at once, without joining the queue.
+    pub only_try: bool,
+    /// How long to wait in the queue. `None` waits without end.
+    pub wait: Option<Duration>,
+}
+
+impl ClaimPlan {
+    /// Returns the one `POST` that creates the claim with a new lease.
+    #[must_use]
+    pub fn to_post_request(&self) -> Request {
+        let request = self.kind.request(Method::Post, &self.name, "").with("ttl", format_api_duration(self.ttl));
+        let request = request.with("owner", self.owner()).flag("enqueue", !self.only_try);
+        self.add_permits(request).with_optional_param("value", self.value.as_deref())
+    }
+
+    fn owner(&self) -> String {
+        self.owner.clone().unwrap_or_else(|| format!("{}:{}", host_name(), std::process::id()))
+    }
+
+    fn add_permits(&self, request: Request) -> Request {
+        request.with_optional_param("permits", self.permits).with_optional_param("limit", self.limit)
+    }
+}
+
+impl std::fmt::Display for ClaimPlan {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} '{}'", self.kind.singular(), self.name)
+    }
+}
+
+#[derive(Debug)]
+pub enum AcquireError {
+    /// The wait has run out.
+    TimedOut,
+    Failed(Error),
+}
+
+impl From<Error> for AcquireError {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// A member's answer about a claim.
+#[derive(Debug, Deserialize)]
+struct Status {
+    state: String,
+    #[serde(default)]
+    token: i64,
+    lease: String,
+    ttl_ms: u64,
+    #[serde(default)]
+    waited_ms: u64,
+}
+
+#[derive(Debug)]
+pub struct Claim {
+    client: Client,
+    plan: ClaimPlan,
+    /// The id of the claim, which is also that of its lease.
+    lease: String,
+    is_held: bool,
+    token: i64,
+    safe_until: Instant,
+    next_renewal: Instant,
+}
+
+impl Claim {
+    /// Chooses the claim's id. Nothing is sent yet.
+    pub fn new(client: Client, plan: ClaimPlan) -> Result<Self, Error> {
+        let (lease, now) = (format!("{:016x}", (random()? >> 1).max(1)), Instant::now());
+        Ok(Self { client, plan, lease, is_held: false, token: 0, safe_until: now, next_renewal: now })
+    }
+
+    #[must_use]
+    pub fn plan(&self) -> &ClaimPlan {
+        &self.plan
+    }
+
+    #[must_use]
+    pub fn lease(&self) -> &str {
+        &self.lease
+    }
+
+    /// Returns the fencing token of a held claim.
+    #[must_use]
+    pub fn token(&self) -> i64 {
+        self.token
+    }
+
+    /// Returns the value of the header `Tenure-Fence` for a held claim.
+    #[must_use]
+    pub fn fence(&self) -> String {
+        let prefix = match self.plan.kind {
+            ClaimKind::Lock => "",
+            ClaimKind::Semaphore => "sem:",
+            ClaimKind::Election => "election:",
+        };
+        format!("{prefix}{}={}", encode_component(self.plan.name.as_bytes()), self.token)
+    }
+
+    /// Returns the moment before which the claim cannot expire.
+    pub(crate) fn safe_until(&self) -> Instant {
+        self.safe_until
+    }
+
+    /// Returns the time until the claim may expire.
+    #[must_use]
+    pub fn time_left(&self) -> Duration {
+        self.safe_until.saturating_duration_since(Instant::now())
+    }
+
+    /// Joins the queue and waits until the claim is held. The first call is repeated for `timeout`, or tried once on
+    /// each endpoint if there is none. After an error or a cancellation, `release` leaves the queue.
+    pub async fn acquire(&mut self, timeout: Option<Duration>) -> Result<(), AcquireError> {
+        let until = self.plan.wait.and_then(|wait| Instant::now().checked_add(wait));
+        let patience = timeout.map_or(Patience::ONE_ROUND, Patience::for_timeout);
+        if self.plan.only_try {
+            self.create_by_post(patience).await?;
+        } else {
+            match self.put(self.wait_request(Duration::ZERO), patience).await {
+                Err(error) if is_from_old_member(&error) => self.create_by_post(patience).await?,
+                created => created?,
+            }
+        }
+        while !self.is_held {
+            let left = until.map_or(WAIT_STEP_MAX, |until| until.saturating_duration_since(Instant::now()));
+            if left < Duration::from_millis(1) {
+                return Err(AcquireError::TimedOut);
+            }
+            // A member that is paused during the wait stops renewing, so another must be asked well within the TTL.
+            let step = left.min(self.plan.ttl / 3).min(WAIT_STEP_MAX);
+            let patience = self.patience_until(Instant::now() + self.plan.ttl);
+            match self.put(self.wait_request(step), patience).await {
+                Err(error) if is_from_old_member(&error) => self.wait_on_old_member(step, patience).await?,
+                waited => waited?,
+            }
+        }
+        // A late answer leaves too little time to use the claim.
+        if Instant::now() >= self.next_renewal {
+            self.renew(self.patience_until(Instant::now() + self.plan.ttl)).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the next renewal is due, and renews the claim. Returns false if it is lost: a member says so, or its
+    /// time has run out. Cancel safe.
+    pub async fn renew_when_due(&mut self) -> bool {
+        loop {
+            sleep_until(self.next_renewal.min(self.safe_until)).await;
+            if Instant::now() >= self.safe_until {
+                return false;
+            }
+            match self.renew(self.patience_until(self.safe_until)).await {
+                Ok(()) => return true,
+                Err(error) if error.kind() == Kind::NotFound || error.has_code("claim-lost") => return false,
+                Err(_) => self.next_renewal = Instant::now() + self.plan.ttl / 10,
+            }
+        }
+    }
+
+    /// Leaves the queue, or gives up the held claim. If that fails, the claim expires with its TTL.
+    pub async fn release(&self, timeout: Option<Duration>) -> Result<(), Error> {
+        let patience = timeout.map_or(Patience::ONE_ROUND, Patience::for_timeout);
+        let released = match self.client.send_repeatedly(&self.request(Method::Delete), patience).await {
+            // The owner of a lease may still revoke it.
+            Err(error) if error.kind() == Kind::Denied => {
+                let revoke = Request::new(Method::Delete, format!("/v1/leases/{}", self.lease));
+                self.client.send_repeatedly(&revoke, patience).await
+            }
+            released => released,
+        };
+        match released {
+            Err(error) if error.kind() != Kind::NotFound => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    async fn renew(&mut self, patience: Patience) -> Result<(), Error> {
+        // It has no `value`, which would undo one that was published since.
+        match self.put(self.put_request().with("token", self.token.to_string()), patience).await {
+            Err(error) if is_from_old_member(&error) => {
+                let sent = self.renew_lease(patience).await?;
+                self.record_renewal(sent, self.plan.ttl);
+                Ok(())
+            }
+            renewed => renewed,
+        }
+    }
+
+    async fn put(&mut self, request: Request, patience: Patience) -> Result<(), Error> {
+        let timed = self.client.send_repeatedly(&request, patience).await.map_err(|error| match error {
+            // Whether the claim exists does not matter to anybody who was not told that it is held.
+            Error::Lost { endpoint, message } => Error::NoAnswer { endpoint, message },
+            error => error,
+        })?;
+        self.record_status(timed.answer.json()?, timed.sent);
+        Ok(())
+    }
+
+    async fn create_by_post(&mut self, patience: Patience) -> Result<(), Error> {
+        let request = self.plan.to_post_request().with_new_idempotency_key()?;
+        // A repetition gets the first attempt's answer, so the time counts from that attempt.
+        let sent = Instant::now();
+        let timed = self.client.send_repeatedly(&request, patience).await?;
+        self.record_status(timed.answer.json()?, sent);
+        Ok(())
+    }
+
+    async fn wait_on_old_member(&mut self, step: Duration, patience: Patience) -> Result<(), Error> {
+        let sent = self.renew_lease(patience).await?;
+        let request = self.request(Method::Get).with("wait", format_api_duration(step)).with_wait(step);
+        let timed = self.client.send_repeatedly(&request, patience).await?;
+        self.record_status(timed.answer.json()?, sent);
+        Ok(())
+    }
+
+    /// Renews the lease without looking at the claim, and returns when that was sent.
+    async fn renew_lease(&self, patience: Patience) -> Result<Instant, Error> {
+        let request = Request::new(Method::Post, format!("/v1/leases/{}/keepalive", self.lease));
+        Ok(self.client.send_repeatedly(&request, patience).await?.sent)
+    }
+
+    fn record_status(&mut self, status: Status, sent: Instant) {
+        self.is_held = status.state == "held";
+        (self.token, self.lease) = (status.token, status.lease);
+        // The member's clock may be faster than ours, but it cannot have renewed in our future.
+        let renewed = Instant::now().min(sent + Duration::from_millis(status.waited_ms).min(WAIT_STEP_MAX));
+        self.record_renewal(renewed, Duration::from_millis(status.ttl_ms).min(self.plan.ttl));
+    }
+
+    fn record_renewal(&mut self, sent: Instant, ttl: Duration) {
+        (self.safe_until, self.next_renewal) = (sent + ttl, sent + ttl / 3);
+    }
+
+    fn patience_until(&self, until: Instant) -> Patience {
+        Patience { hedge_after: Patience::ONE_ROUND.hedge_after.min(self.plan.ttl / 10), until: Some(until) }
+    }
+
+    fn request(&self, method: Method) -> Request {
+        self.plan.kind.request(method, &self.plan.name, &format!("/claims/{}", self.lease))
+    }
+
+    fn put_request(&self) -> Request {
+        self.plan.add_permits(self.request(Method::Put).with("ttl", format_api_duration(self.plan.ttl)))
+    }
+
+    fn wait_request(&self, wait: Duration) -> Request {
+        let request = self.put_request().with("owner", self.plan.owner());
+        let request = request.with_optional_param("value", self.plan.value.as_deref());
+        request.with("wait", format_api_duration(wait)).with_wait(wait)
+    }
+}
+
+/// Whether the member lacks the `PUT` of a claim. For an election it has one that takes none of its parameters.
+fn is_from_old_member(error: &Error) -> bool {
+    error.has_code("method-not-allowed")
+        || (error.refuses_parameter("ttl") && error.to_string().contains("not known here"))
+}

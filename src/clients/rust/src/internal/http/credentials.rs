@@ -1,0 +1,148 @@
+//! The credentials that a request is sent with.
+//!
+//! Invariant: secrets leave the process only in requests. `Debug` and errors do not show them.
+
+use super::Error;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use reqwest::header::HeaderValue;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+
+#[derive(Clone, Default)]
+pub struct Credentials {
+    user: Option<String>,
+    header: Option<HeaderValue>,
+    namespace: Option<String>,
+    fallback: Option<Arc<Fallback>>,
+}
+
+/// A second password, which is used if a member refuses the first.
+pub(super) struct Fallback {
+    header: HeaderValue,
+    pub(super) is_needed: OnceLock<bool>,
+}
+
+impl fmt::Debug for Credentials {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match (&self.user, &self.header) {
+            (None, None) => "Nobody",
+            (None, Some(_)) => "Token(…)",
+            (Some(_), _) => "Password(…)",
+        })
+    }
+}
+
+impl Credentials {
+    /// Creates credentials with only a user name. That is enough to print a request, but not to send it.
+    #[must_use]
+    pub fn from_user_name(user: impl Into<String>) -> Self {
+        Self { user: Some(user.into()), ..Self::default() }
+    }
+
+    /// # Errors
+    /// The name is empty or contains a colon, which HTTP Basic authentication cannot carry.
+    pub fn from_password(user: &str, password: &str) -> Result<Self, Error> {
+        if user.is_empty() || user.contains(':') {
+            return Err(Error::Usage("a user's name is not empty and has no colon".to_owned()));
+        }
+        let encoded = BASE64_STANDARD.encode(format!("{user}:{password}"));
+        let header = sensitive_header(&format!("Basic {encoded}"), "a password")?;
+        Ok(Self { user: Some(user.to_owned()), header: Some(header), ..Self::default() })
+    }
+
+    /// Uses `other` instead if a member refuses these credentials.
+    #[must_use]
+    pub fn with_fallback(self, other: Self) -> Self {
+        Self { fallback: other.header.map(|header| Arc::new(Fallback { header, is_needed: OnceLock::new() })), ..self }
+    }
+
+    pub(super) fn find_undecided_fallback(&self) -> Option<&Fallback> {
+        self.fallback.as_deref().filter(|fallback| fallback.is_needed.get().is_none())
+    }
+
+    /// # Errors
+    /// The token is empty or has characters other than visible ASCII.
+    pub fn from_token(token: &str) -> Result<Self, Error> {
+        if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(Error::Usage("a token is not empty and has only visible ASCII characters".to_owned()));
+        }
+        let header = sensitive_header(&format!("Bearer {token}"), "a token")?;
+        Ok(Self { header: Some(header), ..Self::default() })
+    }
+
+    /// Sets the namespace, for requests that have no query to carry it, such as gRPC calls.
+    #[must_use]
+    pub fn with_namespace(self, namespace: Option<String>) -> Self {
+        Self { namespace, ..self }
+    }
+
+    #[must_use]
+    pub fn namespace(&self) -> Option<&str> {
+        self.namespace.as_deref()
+    }
+
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        self.user.is_none() && self.header.is_none()
+    }
+
+    pub(super) fn authorization_header(&self) -> Option<&HeaderValue> {
+        let fallback = self.fallback.as_ref().filter(|fallback| fallback.is_needed.get() == Some(&true));
+        fallback.map(|fallback| &fallback.header).or(self.header.as_ref())
+    }
+
+    /// Returns the value of the `Authorization` header, for callers that build their own requests.
+    #[must_use]
+    pub fn authorization(&self) -> Option<&str> {
+        self.authorization_header().and_then(|header| header.to_str().ok())
+    }
+
+    #[must_use]
+    pub fn user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+}
+
+/// Strips a byte-order mark and trailing blank lines. Spaces at the end of the password's own line are kept.
+#[must_use]
+pub fn trim_file_password(text: &str) -> &str {
+    let text = text.trim_start_matches('\u{feff}');
+    let content = text.trim_end().len();
+    text[content..].find(['\r', '\n']).map_or(text, |line_end| &text[..content + line_end])
+}
+
+fn sensitive_header(text: &str, what: &str) -> Result<HeaderValue, Error> {
+    // Discard the header's own error, which could reveal the secret.
+    let mut header = HeaderValue::from_str(text).map_err(|_| Error::Usage(format!("{what} that cannot be sent")))?;
+    header.set_sensitive(true);
+    Ok(header)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_sent_in_the_header_but_never_printed() {
+        let ann = Credentials::from_password("ann", "p:w").unwrap();
+        assert_eq!(ann.authorization(), Some("Basic YW5uOnA6dw=="));
+        assert_eq!(format!("{ann:?}"), "Password(…)");
+        let token = Credentials::from_token("abc.1").unwrap();
+        assert_eq!(token.authorization(), Some("Bearer abc.1"));
+        assert!(!format!("{token:?}{:?}", token.authorization_header()).contains("abc"));
+        assert_eq!(Credentials::default().authorization(), None);
+        assert_eq!(Credentials::from_user_name("a b").authorization(), None);
+    }
+
+    #[test]
+    fn invalid_credentials_are_rejected_without_revealing_them() {
+        for wrong in [Credentials::from_password("", "canary"), Credentials::from_password("a:b", "canary")] {
+            assert!(!wrong.unwrap_err().to_string().contains("canary"));
+        }
+        for wrong in ["", "canary token", "canary\n", "canäry"] {
+            assert!(!Credentials::from_token(wrong).unwrap_err().to_string().contains("can"));
+        }
+        assert!(Credentials::from_password("ann", "ü\n\0").is_ok());
+    }
+}

@@ -1,0 +1,36 @@
+//! Requests to the REST API, and failover between endpoints. The `tenure` program re-exports this module as
+//! `tenure_cli::client`, which is released: its public items must keep working.
+//!
+//! Invariants: a request is built once, as data. It is retried on another endpoint only if the first certainly did not
+//! apply it, or if it is safe to repeat. Every error says whether a write may have been applied. It must not know what
+//! requests mean.
+
+#[cfg(feature = "program")]
+mod compat;
+mod credentials;
+#[cfg(feature = "program")]
+mod dial;
+mod endpoint;
+mod entry;
+mod error;
+mod key;
+mod lines;
+mod request;
+mod transport;
+mod watch;
+
+pub use credentials::{Credentials, trim_file_password};
+pub use endpoint::Endpoint;
+pub use entry::{Entry, TextOrBase64, bytes_to_json_field};
+pub use error::{Applied, Error, Kind, Problem};
+pub use key::{encode_component, encode_key_path};
+pub use lines::Lines;
+pub use request::{Body, Method, Request};
+pub(crate) use transport::Patience;
+pub use transport::{Answer, Attempt, Client, Options, Stream, Upload, format_api_duration};
+pub use watch::{ReconnectingWatch, WatchEvent, WatchUpdate};
+
+/// Returns a number from the system's random source, which forked processes do not share.
+pub(crate) fn random() -> Result<u64, Error> {
+    getrandom::u64().map_err(|error| Error::Local { context: "random numbers".to_owned(), message: error.to_string() })
+}

@@ -1,0 +1,472 @@
+//! Sends requests, and decides when to fail over to another endpoint.
+
+mod repeat;
+
+use super::{Applied, Body, Credentials, Endpoint, Error, Kind, Method, Problem, Request};
+use bytes::Bytes;
+use parking_lot::Mutex;
+use reqwest::header::{AUTHORIZATION, HeaderMap};
+use serde::de::DeserializeOwned;
+use std::collections::VecDeque;
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use tenure_dial::{ClientTls, find_rejection_reason, root_cause};
+use tokio::io::AsyncRead;
+use tokio_util::io::ReaderStream;
+
+pub(crate) use repeat::Patience;
+
+/// Names the namespace of the caller's account, in a request that is about the cluster.
+const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
+/// How many attempts are kept for `take_attempts`.
+const ATTEMPTS_MAX: usize = 64;
+/// Extra time after the deadline, so that the server's more precise timeout error can arrive first.
+const DEADLINE_GRACE: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(2);
+/// A stream that is silent for longer than this is considered dead.
+const STREAM_SILENCE_MAX: Duration = Duration::from_secs(60);
+/// The largest value or transaction that is read into memory. The server's own limit is lower.
+const BODY_BYTES_MAX: u64 = 64 << 20;
+const UPLOAD_CHUNK_BYTES: usize = 64 << 10;
+
+#[derive(Debug, Clone)]
+pub struct Options {
+    pub endpoints: Vec<Endpoint>,
+    /// The timeout for each endpoint that is tried.
+    pub timeout: Duration,
+    /// Send the timeout to the server too. Otherwise the server uses its default.
+    pub send_timeout: bool,
+    /// The credentials that are sent with every request.
+    pub credentials: Credentials,
+    /// The namespace for requests. `None` means the credentials' own namespace, or the default one.
+    pub namespace: Option<String>,
+}
+
+/// A record of one attempt on one endpoint, for `--verbose`.
+#[derive(Debug, Clone)]
+pub struct Attempt {
+    pub endpoint: String,
+    pub outcome: String,
+    pub request_id: Option<String>,
+}
+
+/// Clones share their connections and their choice of endpoint.
+#[derive(Debug, Clone)]
+pub struct Client {
+    http: reqwest::Client,
+    options: Arc<Options>,
+    /// The index of the endpoint to try first, normally the last one that responded.
+    current: Arc<AtomicUsize>,
+    attempts: Arc<Mutex<VecDeque<Attempt>>>,
+}
+
+impl Client {
+    pub fn new(options: Options) -> Result<Self, Error> {
+        if options.endpoints.is_empty() {
+            return Err(Error::Usage("there is no endpoint to talk to".to_owned()));
+        }
+        let tls = match options.endpoints.iter().find_map(Endpoint::tls) {
+            Some(tls) => tls.clone(),
+            None => ClientTls::with_no_roots().map_err(|error| Error::from_local_error("TLS", &error))?,
+        };
+        let http = reqwest::Client::builder()
+            .user_agent(concat!("tenure/", env!("CARGO_PKG_VERSION")))
+            .connect_timeout(options.timeout.min(CONNECT_TIMEOUT_MAX))
+            .redirect(reqwest::redirect::Policy::none())
+            .no_proxy()
+            .tls_backend_preconfigured(tls.to_http1().config())
+            .build()
+            .map_err(|error| Error::from_local_error("HTTP client", &error))?;
+        Ok(Self { http, options: Arc::new(options), current: Arc::default(), attempts: Arc::default() })
+    }
+
+    #[must_use]
+    pub fn endpoints(&self) -> &[Endpoint] {
+        &self.options.endpoints
+    }
+
+    #[must_use]
+    pub fn credentials(&self) -> &Credentials {
+        &self.options.credentials
+    }
+
+    /// Starts later requests at the next endpoint, because the current one is not responding.
+    pub fn switch_to_next_endpoint(&self) {
+        let next = (self.current.load(Ordering::Relaxed) + 1) % self.options.endpoints.len();
+        self.current.store(next, Ordering::Relaxed);
+    }
+
+    /// Returns the attempts since the last call, or the newest of them if there were many.
+    #[must_use]
+    pub fn take_attempts(&self) -> Vec<Attempt> {
+        std::mem::take(&mut *self.attempts.lock()).into()
+    }
+
+    #[must_use]
+    pub fn namespace(&self) -> Option<&str> {
+        self.options.namespace.as_deref()
+    }
+
+    fn add_namespace(&self, request: &Request) -> Request {
+        let request = request.clone();
+        match &self.options.namespace {
+            Some(namespace) if !request.has_param("ns") => {
+                let request = request.with_namespace(namespace);
+                let is_about_cluster = !request.has_param("ns") && request.path.starts_with("/v1/");
+                if is_about_cluster { request.header(USER_NAMESPACE_HEADER, namespace.clone()) } else { request }
+            }
+            _ => request,
+        }
+    }
+
+    /// Returns the request as it will be sent: with its namespace, and with the timeout if `send_timeout` is set.
+    #[must_use]
+    pub fn prepare_request(&self, request: &Request) -> Request {
+        let tell = self.options.send_timeout && !request.streams && request.path.starts_with("/v1/");
+        let request = self.add_namespace(request);
+        if tell { request.with("timeout", format_api_duration(self.options.timeout)) } else { request }
+    }
+
+    /// Sends a request and reads the whole response. A status of 400 or more is an error.
+    pub async fn send(&self, request: &Request) -> Result<Answer, Error> {
+        let stream = self.open_stream(request).await?;
+        stream.read_whole_body(self.request_timeout(request)).await
+    }
+
+    /// Like `send`, but only to this endpoint.
+    pub async fn send_to(&self, endpoint: &Endpoint, request: &Request) -> Result<Answer, Error> {
+        let request = self.prepare_request(request);
+        let body = load_body(&request.body)?.map(reqwest::Body::from);
+        let stream = self.send_and_record_attempt(endpoint, &request, body).await?;
+        stream.read_whole_body(self.request_timeout(&request)).await
+    }
+
+    /// Sends a request, failing over where that is safe, and reads the response headers.
+    pub async fn open_stream(&self, request: &Request) -> Result<Stream, Error> {
+        let request = self.prepare_request(request);
+        let body = load_body(&request.body)?;
+        let first = self.current.load(Ordering::Relaxed);
+        let count = self.options.endpoints.len();
+        let (mut failure, mut uncertain) = (None, None);
+        for index in (0..count).map(|step| (first + step) % count) {
+            match self.send_with_legacy_fallback(&self.options.endpoints[index], &request, body.clone()).await {
+                Ok(stream) => {
+                    self.current.store(index, Ordering::Relaxed);
+                    return Ok(stream);
+                }
+                Err(error @ Error::Lost { .. }) => {
+                    // A proxy accepts connections while its member is down, so later requests must start elsewhere.
+                    self.current.store((index + 1) % count, Ordering::Relaxed);
+                    uncertain = Some(error);
+                    if !request.is_idempotent() {
+                        break;
+                    }
+                }
+                Err(error) if error.can_fail_over(request.read_only) => {
+                    // A member's own error is more informative than another endpoint being unreachable.
+                    if !matches!(failure, Some(Error::Refused(_))) {
+                        failure = Some(error);
+                    }
+                }
+                Err(error) if error.is_result_of_write() => return Err(error),
+                Err(error) => return Err(uncertain.unwrap_or(error)),
+            }
+        }
+        Err(uncertain.or(failure).unwrap_or_else(|| Error::Usage("there is no endpoint to talk to".to_owned())))
+    }
+
+    async fn send_with_legacy_fallback(
+        &self,
+        endpoint: &Endpoint,
+        request: &Request,
+        body: Option<Bytes>,
+    ) -> Result<Stream, Error> {
+        let fallback = match self.send_and_record_attempt(endpoint, request, body.clone().map(Into::into)).await {
+            Ok(stream) => return Ok(stream),
+            Err(error) => request.fallback_for_old_member(&error).ok_or(error)?,
+        };
+        self.send_and_record_attempt(endpoint, &fallback, body.map(Into::into)).await
+    }
+
+    /// Sends a body that can be read only once to the endpoint that responded last.
+    pub async fn upload(&self, request: &Request, body: Upload) -> Result<Answer, Error> {
+        let endpoint = &self.options.endpoints[self.current.load(Ordering::Relaxed)];
+        let stream = self.send_and_record_attempt(endpoint, &self.add_namespace(request), Some(body.0)).await?;
+        stream.read_whole_body(self.request_timeout(request)).await
+    }
+
+    fn request_timeout(&self, request: &Request) -> Option<Duration> {
+        (!request.streams).then(|| self.options.timeout + request.wait + DEADLINE_GRACE)
+    }
+
+    async fn send_and_record_attempt(
+        &self,
+        endpoint: &Endpoint,
+        request: &Request,
+        body: Option<reqwest::Body>,
+    ) -> Result<Stream, Error> {
+        Box::pin(self.probe_fallback_password(endpoint)).await;
+        let outcome = self.send_and_check_status(endpoint, request, body).await;
+        let (text, request_id) = match &outcome {
+            Ok(stream) => (format!("status {}", stream.head.status), stream.header("x-request-id").map(str::to_owned)),
+            Err(error) => (error.to_string(), error.problem().and_then(|problem| problem.request_id.clone())),
+        };
+        let mut attempts = self.attempts.lock();
+        // Keep this bounded, because a client may run for weeks before its attempts are collected.
+        if attempts.len() == ATTEMPTS_MAX {
+            attempts.pop_front();
+        }
+        attempts.push_back(Attempt { endpoint: endpoint.to_string(), outcome: text, request_id });
+        outcome
+    }
+
+    /// Finds out which of two passwords is valid. This runs before the real request, whose body may be readable only
+    /// once.
+    pub async fn probe_fallback_password(&self, endpoint: &Endpoint) {
+        let Some(fallback) = self.options.credentials.find_undecided_fallback() else { return };
+        let answer = self.send_raw(endpoint, &self.add_namespace(&Request::new(Method::Get, "/v1/status")), None).await;
+        if let Ok(status @ (200 | 401 | 403)) = answer.map(|stream| stream.head.status) {
+            fallback.is_needed.get_or_init(|| status == 401);
+        }
+    }
+
+    /// Sends a request to a server that is not Tenure, reads the whole response, and returns its status.
+    pub async fn fetch_http_status(&self, request: &Request) -> Result<u16, Error> {
+        let stream = self.send_raw(&self.options.endpoints[0], request, None).await?;
+        Ok(stream.read_whole_body(self.request_timeout(request)).await?.status())
+    }
+
+    /// Sends a request and reads the response headers, whatever the status.
+    async fn send_raw(
+        &self,
+        endpoint: &Endpoint,
+        request: &Request,
+        body: Option<reqwest::Body>,
+    ) -> Result<Stream, Error> {
+        let method = match request.method {
+            Method::Get => reqwest::Method::GET,
+            Method::Put => reqwest::Method::PUT,
+            Method::Post => reqwest::Method::POST,
+            Method::Patch => reqwest::Method::PATCH,
+            Method::Delete => reqwest::Method::DELETE,
+        };
+        let mut builder = self.http.request(method, format!("{}{}", endpoint.base_url(), request.path_and_query()));
+        for (name, value) in &request.headers {
+            builder = builder.header(*name, value);
+        }
+        if let Some(authorization) = self.options.credentials.authorization_header() {
+            builder = builder.header(AUTHORIZATION, authorization);
+        }
+        if let Some(body) = body {
+            builder = builder.body(body);
+        }
+        if let Some(deadline) = self.request_timeout(request) {
+            builder = builder.timeout(deadline);
+        }
+        let response =
+            builder.send().await.map_err(|error| classify_transport_error(endpoint, request.read_only, &error))?;
+        let head = ResponseHead {
+            status: response.status().as_u16(),
+            headers: response.headers().clone(),
+            endpoint: endpoint.to_string(),
+        };
+        Ok(Stream { head, response, read_only: request.read_only })
+    }
+
+    async fn send_and_check_status(
+        &self,
+        endpoint: &Endpoint,
+        request: &Request,
+        body: Option<reqwest::Body>,
+    ) -> Result<Stream, Error> {
+        let stream = self.send_raw(endpoint, request, body).await?;
+        if stream.head.status < 400 {
+            return Ok(stream);
+        }
+        // The status already gives the outcome. A truncated body only loses the explanation.
+        let (head, status) = (stream.head.clone(), stream.head.status);
+        let body = stream.read_whole_body(Some(DEADLINE_GRACE)).await.map(|answer| answer.body).unwrap_or_default();
+        let mut problem = Problem::decode(status, &body);
+        // A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
+        let is_from_member = head.header("tenure-served-by").is_some() || problem.retryable;
+        if matches!(status, 502..=504) && !is_from_member {
+            return Err(
+                head.truncated_response_error(request.read_only, format!("a proxy answered with status {status}"))
+            );
+        }
+        if request.read_only {
+            problem.applied = Some(Applied::No);
+        }
+        Err(Error::Refused(Box::new(problem)))
+    }
+}
+
+/// Formats a duration as the API reads it.
+#[must_use]
+pub fn format_api_duration(duration: Duration) -> String {
+    match duration.subsec_millis() {
+        0 => format!("{}s", duration.as_secs()),
+        _ => format!("{}ms", duration.as_millis()),
+    }
+}
+
+/// Classifies a failure without a response by whether anything may have been sent.
+fn classify_transport_error(endpoint: &Endpoint, read_only: bool, error: &reqwest::Error) -> Error {
+    let endpoint = endpoint.to_string();
+    if error.is_builder() {
+        return Error::from_local_error("request", error);
+    }
+    if let Some(message) = find_rejection_reason(error) {
+        return Error::Insecure { endpoint, message };
+    }
+    if error.is_connect() {
+        let message = if error.is_timeout() { "connecting timed out".to_owned() } else { root_cause(error) };
+        return Error::Unreachable { endpoint, message };
+    }
+    let message = if error.is_timeout() { "timed out".to_owned() } else { root_cause(error) };
+    if read_only { Error::NoAnswer { endpoint, message } } else { Error::Lost { endpoint, message } }
+}
+
+fn load_body(body: &Body) -> Result<Option<Bytes>, Error> {
+    match body {
+        Body::None => Ok(None),
+        Body::Inline(bytes) => Ok(Some(bytes.clone())),
+        Body::File(path) => read_file(path).map(Some),
+        Body::Stdin => read_bounded("standard input", std::io::stdin().lock()).map(Some),
+    }
+}
+
+fn read_file(path: &Path) -> Result<Bytes, Error> {
+    let name = path.display().to_string();
+    let file = std::fs::File::open(path).map_err(|error| Error::from_local_error(&name, &error))?;
+    read_bounded(&name, file)
+}
+
+fn read_bounded(name: &str, source: impl Read) -> Result<Bytes, Error> {
+    let mut bytes = Vec::new();
+    source.take(BODY_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| Error::from_local_error(name, &error))?;
+    if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > BODY_BYTES_MAX {
+        return Err(Error::Usage(format!("{name} has more than {BODY_BYTES_MAX} bytes; a value may not be that long")));
+    }
+    Ok(bytes.into())
+}
+
+/// A body that is streamed as it is read.
+#[derive(Debug)]
+pub struct Upload(reqwest::Body);
+
+impl Upload {
+    pub fn from_reader(reader: impl AsyncRead + Send + 'static) -> Self {
+        Self(reqwest::Body::wrap_stream(ReaderStream::with_capacity(reader, UPLOAD_CHUNK_BYTES)))
+    }
+}
+
+#[derive(Debug, Clone)]
+struct ResponseHead {
+    status: u16,
+    headers: HeaderMap,
+    endpoint: String,
+}
+
+impl ResponseHead {
+    fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name).and_then(|value| value.to_str().ok())
+    }
+
+    /// Returns the error for a truncated response. A read can be retried, but a write's outcome is unknown.
+    fn truncated_response_error(&self, read_only: bool, message: String) -> Error {
+        let endpoint = self.endpoint.clone();
+        if read_only { Error::NoAnswer { endpoint, message } } else { Error::Lost { endpoint, message } }
+    }
+}
+
+/// A response whose body has not been read yet.
+#[derive(Debug)]
+pub struct Stream {
+    head: ResponseHead,
+    response: reqwest::Response,
+    read_only: bool,
+}
+
+impl Stream {
+    #[must_use]
+    pub fn endpoint(&self) -> &str {
+        &self.head.endpoint
+    }
+
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.head.header(name)
+    }
+
+    #[must_use]
+    pub fn content_length(&self) -> Option<u64> {
+        self.response.content_length()
+    }
+
+    /// Returns the next chunk, or `None` at a clean end.
+    pub async fn next_chunk(&mut self) -> Result<Option<Bytes>, Error> {
+        match tokio::time::timeout(STREAM_SILENCE_MAX, self.response.chunk()).await {
+            Ok(Ok(chunk)) => Ok(chunk),
+            Ok(Err(error)) => Err(self.broken_stream_error(root_cause(&error))),
+            Err(_) => Err(self.broken_stream_error(format!("silent for {} s", STREAM_SILENCE_MAX.as_secs()))),
+        }
+    }
+
+    pub(super) fn broken_stream_error(&self, message: String) -> Error {
+        self.head.truncated_response_error(self.read_only, message)
+    }
+
+    async fn read_whole_body(self, deadline: Option<Duration>) -> Result<Answer, Error> {
+        let Self { head, response, read_only } = self;
+        let body = match deadline {
+            None => response.bytes().await,
+            Some(deadline) => match tokio::time::timeout(deadline, response.bytes()).await {
+                Ok(body) => body,
+                Err(_) => {
+                    return Err(
+                        head.truncated_response_error(read_only, "timed out in the middle of the answer".to_owned())
+                    );
+                }
+            },
+        };
+        let body = body.map_err(|error| head.truncated_response_error(read_only, root_cause(&error)))?;
+        Ok(Answer { head, body })
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct Answer {
+    head: ResponseHead,
+    pub body: Bytes,
+}
+
+impl Answer {
+    #[must_use]
+    pub fn status(&self) -> u16 {
+        self.head.status
+    }
+
+    #[must_use]
+    pub fn endpoint(&self) -> &str {
+        &self.head.endpoint
+    }
+
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.head.header(name)
+    }
+
+    pub fn json<T: DeserializeOwned>(&self) -> Result<T, Error> {
+        serde_json::from_slice(&self.body).map_err(|error| Error::NotTenure {
+            endpoint: self.head.endpoint.clone(),
+            message: format!("the answer is not the expected JSON: {error}"),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

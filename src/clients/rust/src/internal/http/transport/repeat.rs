@@ -1,0 +1,122 @@
+//! Sends a request that is safe to repeat until some member answers it.
+//!
+//! A slow attempt is not cancelled. Another one starts beside it, and the first answer wins. So a paused member costs
+//! only a short delay, and a cluster that is slow everywhere still gets its time.
+//!
+//! Invariant: a write is reported as not applied only if no attempt may have applied it.
+
+use super::{Answer, Client, Error, Kind, Request, load_body};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+const HEDGE_DELAY: Duration = Duration::from_secs(1);
+/// The pause after every endpoint has failed once. It doubles up to the hedge delay.
+const ROUND_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long to keep trying.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Patience {
+    /// How long an attempt may take, on top of the request's `wait`, before the next one starts.
+    pub(crate) hedge_after: Duration,
+    /// When to give up. `None` tries each endpoint once.
+    pub(crate) until: Option<Instant>,
+}
+
+impl Patience {
+    pub(crate) const ONE_ROUND: Self = Self { hedge_after: HEDGE_DELAY, until: None };
+
+    pub(crate) fn for_timeout(timeout: Duration) -> Self {
+        Self { hedge_after: HEDGE_DELAY.min(timeout / 4), until: Some(Instant::now() + timeout) }
+    }
+}
+
+/// An answer, and when the attempt that got it was sent. A lease's time counts from then.
+#[derive(Debug)]
+pub(crate) struct TimedAnswer {
+    pub(crate) answer: Answer,
+    pub(crate) sent: Instant,
+}
+
+impl Client {
+    /// Sends a read, or a write that has the same effect however often it arrives.
+    pub(crate) async fn send_repeatedly(&self, request: &Request, patience: Patience) -> Result<TimedAnswer, Error> {
+        let request = &self.prepare_request(request);
+        let body = &load_body(&request.body)?;
+        let attempt = |index: usize| async move {
+            let sent = Instant::now();
+            let outcome = async {
+                let endpoint = &self.options.endpoints[index];
+                let stream = self.send_with_legacy_fallback(endpoint, request, body.clone()).await?;
+                Ok::<_, Error>(TimedAnswer {
+                    answer: stream.read_whole_body(self.request_timeout(request)).await?,
+                    sent,
+                })
+            };
+            (index, outcome.await)
+        };
+        let (first, count) = (self.current.load(Ordering::Relaxed), self.options.endpoints.len());
+        let mut running = FuturesUnordered::new();
+        let (mut started, mut next_start, mut pause) = (0, Instant::now(), ROUND_PAUSE);
+        let (mut failure, mut uncertain) = (None, None);
+        loop {
+            // One more than there are endpoints, so that a single proxy in front of several members is asked again.
+            let may_start = running.len() <= count && (patience.until.is_some() || started < count);
+            if !may_start && running.is_empty() {
+                break;
+            }
+            let (index, outcome) = tokio::select! {
+                biased;
+                Some(ended) = running.next() => ended,
+                () = sleep_until(patience.until.unwrap_or(next_start)), if patience.until.is_some() => break,
+                () = wait_until(next_start), if may_start => {
+                    running.push(attempt((first + started) % count));
+                    started += 1;
+                    next_start = Instant::now() + request.wait + patience.hedge_after;
+                    continue;
+                }
+            };
+            match outcome {
+                Ok(answer) => {
+                    self.current.store(index, Ordering::Relaxed);
+                    return Ok(answer);
+                }
+                Err(error) if error.kind() == Kind::OutcomeUnknown => uncertain = Some(error),
+                Err(error) if error.can_fail_over(request.read_only) => {
+                    // A member's own error is more informative than another endpoint being unreachable.
+                    if !matches!(failure, Some(Error::Refused(_))) {
+                        failure = Some(error);
+                    }
+                }
+                Err(error) => {
+                    self.current.store(index, Ordering::Relaxed);
+                    if request.read_only || error.is_result_of_write() {
+                        return Err(error);
+                    }
+                    failure = Some(error);
+                    break;
+                }
+            }
+            next_start = Instant::now();
+            if started % count == 0 {
+                next_start += pause;
+                pause = (pause * 2).min(patience.hedge_after.max(ROUND_PAUSE));
+            }
+        }
+        let endpoint = || self.options.endpoints[first].to_string();
+        if !request.read_only && !running.is_empty() {
+            uncertain.get_or_insert_with(|| Error::Lost { endpoint: endpoint(), message: "timed out".to_owned() });
+        }
+        let timed_out = || Error::NoAnswer { endpoint: endpoint(), message: "timed out".to_owned() };
+        Err(uncertain.or(failure).unwrap_or_else(timed_out))
+    }
+}
+
+/// Like `sleep_until`, but a moment in the past does not cost a tick of the timer.
+async fn wait_until(moment: Instant) {
+    if moment > Instant::now() {
+        sleep_until(moment).await;
+    }
+}

@@ -1,0 +1,270 @@
+//! A service instance: its name and address, and how they are stored, as the key `services/NAME/INSTANCE` with a JSON
+//! value.
+//!
+//! Invariant: names and addresses are plain words, whoever wrote them. They cannot end a line, a string or a directive
+//! in the configuration files that templates render from them.
+
+use serde::Serialize;
+use serde_json::{Map, Value};
+use std::str::FromStr;
+
+/// The key prefix of all services.
+pub const SERVICES_PREFIX: &str = "services/";
+const NAME_BYTES_MAX: usize = 200;
+
+/// Checks that the text has no characters with a special meaning in a configuration file.
+pub fn is_plain_word(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "-._~:/?[]@+,=%&".contains(c))
+}
+
+fn is_valid_name(text: &str) -> bool {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-._:".contains(c);
+    // `.` and `..` have a special meaning in paths.
+    !text.is_empty() && text.len() <= NAME_BYTES_MAX && text.chars().all(plain) && text != "." && text != ".."
+}
+
+const ALLOWED_NAME_CHARS: &str = "letters, digits and -._:";
+
+/// A service name and an instance name, such as `web/1`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct InstanceName {
+    pub service: String,
+    pub instance: String,
+}
+
+impl InstanceName {
+    /// Parses a service name without an instance: `web` or `web/`.
+    pub fn parse_service(text: &str) -> Result<String, String> {
+        let name = text.strip_suffix('/').unwrap_or(text);
+        if is_valid_name(name) {
+            Ok(name.to_owned())
+        } else {
+            Err(format!("a service is called by {ALLOWED_NAME_CHARS}, such as web"))
+        }
+    }
+
+    pub fn store_key(&self) -> String {
+        format!("{SERVICES_PREFIX}{self}")
+    }
+
+    fn from_key(key: &[u8]) -> Option<Self> {
+        std::str::from_utf8(key).ok()?.strip_prefix(SERVICES_PREFIX)?.parse().ok()
+    }
+}
+
+impl FromStr for InstanceName {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.split_once('/') {
+            Some((service, instance)) if is_valid_name(service) && is_valid_name(instance) => {
+                Ok(Self { service: service.to_owned(), instance: instance.to_owned() })
+            }
+            _ => Err(format!("expected NAME/INSTANCE, such as web/1, each of {ALLOWED_NAME_CHARS}")),
+        }
+    }
+}
+
+impl std::fmt::Display for InstanceName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}/{}", self.service, self.instance)
+    }
+}
+
+/// An address of the form `[SCHEME://]HOST:PORT[/PATH]`. For http and https the port is optional.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Address {
+    text: String,
+    pub scheme: Option<String>,
+    /// The host. An IPv6 address includes its brackets.
+    pub host: String,
+    pub port: u16,
+    /// The path with its leading slash, and the query.
+    pub path: String,
+}
+
+impl FromStr for Address {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if !is_plain_word(text) {
+            return Err("expected [SCHEME://]HOST:PORT, without blanks, quotes and the like".to_owned());
+        }
+        let (scheme, rest) = match text.split_once("://") {
+            Some((scheme, rest)) => (Some(scheme), rest),
+            None => (None, text),
+        };
+        let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+        let (host, port) = match authority.rsplit_once(':') {
+            // A colon within brackets is part of the host.
+            Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
+            _ => (authority, None),
+        };
+        let port = match (port, scheme) {
+            (Some(port), _) => port.parse().ok().filter(|port| *port > 0).ok_or(format!("{port:?} is no port"))?,
+            (None, Some("http")) => 80,
+            (None, Some("https")) => 443,
+            (None, _) => return Err("expected [SCHEME://]HOST:PORT: there is no port".to_owned()),
+        };
+        let inside = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+        let is_host = match inside {
+            Some(inside) => inside.parse::<std::net::Ipv6Addr>().is_ok(),
+            None => !host.is_empty() && host.chars().all(|c| c.is_alphanumeric() || "-._".contains(c)),
+        };
+        if !is_host {
+            return Err(format!("{host:?} is no host; an IPv6 address stands in brackets, such as [::1]:8080"));
+        }
+        Ok(Self {
+            text: text.to_owned(),
+            scheme: scheme.map(str::to_owned),
+            host: host.to_owned(),
+            port,
+            path: path.to_owned(),
+        })
+    }
+}
+
+impl std::fmt::Display for Address {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// A registered instance of a service.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Instance {
+    /// The name of the service: `web` for `web/1`.
+    pub name: String,
+    /// The name of the instance: `1` for `web/1`.
+    pub instance: String,
+    /// The address as it was registered, such as `http://10.0.0.7:8080`. Other clients may register without one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
+    /// The host of the address. An IPv6 address includes its brackets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// The port of the address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
+    /// The host that it was registered on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The metadata that it was registered with.
+    pub meta: Map<String, Value>,
+}
+
+#[doc(hidden)]
+impl Instance {
+    /// Builds the JSON value that a registration stores.
+    pub(crate) fn encode_value(address: Option<&Address>, node: &str, meta: &[(String, String)]) -> String {
+        let mut value = Map::new();
+        value.extend(address.map(|address| ("address".to_owned(), address.to_string().into())));
+        value.insert("node".to_owned(), node.into());
+        let meta: Map<String, Value> = meta.iter().map(|(name, text)| (name.clone(), text.as_str().into())).collect();
+        if !meta.is_empty() {
+            value.insert("meta".to_owned(), meta.into());
+        }
+        Value::Object(value).to_string()
+    }
+
+    /// Parses a stored entry. Other programs may write these keys too, so a bare address is also accepted.
+    pub fn from_entry(key: &[u8], value: &[u8]) -> Result<Self, String> {
+        let name = InstanceName::from_key(key)
+            .ok_or(format!("its name is not NAME/INSTANCE, each of {ALLOWED_NAME_CHARS}"))?;
+        let text = std::str::from_utf8(value).map_err(|_| "its value is no text".to_owned())?.trim();
+        let mut value = match serde_json::from_str(text) {
+            Ok(Value::Object(value)) => value,
+            _ => Map::from_iter([("address".to_owned(), text.into())]),
+        };
+        let address = match value.remove("address") {
+            Some(Value::String(text)) => Some(text.parse::<Address>().map_err(|why| format!("its address: {why}"))?),
+            Some(Value::Null) | None => None,
+            Some(_) => return Err("its address is no text".to_owned()),
+        };
+        let node =
+            value.remove("node").and_then(|node| node.as_str().filter(|node| is_plain_word(node)).map(str::to_owned));
+        let meta = match value.remove("meta") {
+            Some(Value::Object(meta)) => meta,
+            _ => Map::new(),
+        };
+        Ok(Self {
+            name: name.service,
+            instance: name.instance,
+            host: address.as_ref().map(|address| address.host.clone()),
+            port: address.as_ref().map(|address| address.port),
+            address: address.map(|address| address.text),
+            node,
+            meta,
+        })
+    }
+
+    pub fn format_meta(&self) -> String {
+        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let pairs: Vec<String> = self.meta.iter().map(|(name, value)| format!("{name}={}", text(value))).collect();
+        pairs.join(" ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_a_service_and_an_instance() {
+        let name: InstanceName = "web/10.0.0.7:8080".parse().unwrap();
+        assert_eq!((name.service.as_str(), name.instance.as_str()), ("web", "10.0.0.7:8080"));
+        assert_eq!(name.store_key(), "services/web/10.0.0.7:8080");
+        for wrong in ["web", "web/", "/1", "a/b/c", "web/a b", "web/..", "we;b/1", "web/1\n", ""] {
+            assert!(wrong.parse::<InstanceName>().is_err(), "{wrong:?}");
+        }
+        assert_eq!(
+            (InstanceName::parse_service("web/"), InstanceName::parse_service("web")),
+            (Ok("web".to_owned()), Ok("web".to_owned()))
+        );
+        assert!(InstanceName::parse_service("web/1").is_err() && InstanceName::parse_service("").is_err());
+    }
+
+    #[test]
+    fn addresses_have_a_host_and_a_port() {
+        for (text, host, port, path) in [
+            ("http://10.0.0.7:8080", "10.0.0.7", 8080, ""),
+            ("10.0.0.7:5432", "10.0.0.7", 5432, ""),
+            ("https://db1.example/a?b=c", "db1.example", 443, "/a?b=c"),
+            ("http://[::1]", "[::1]", 80, ""),
+            ("tcp://[fe80::7]:22", "[fe80::7]", 22, ""),
+        ] {
+            let address: Address = text.parse().unwrap();
+            assert_eq!((address.host.as_str(), address.port, address.path.as_str()), (host, port, path), "{text}");
+            assert_eq!(address.to_string(), text);
+        }
+        for wrong in ["", "host", "tcp://host", "host:0", "host:99999", ":80", "::1:80", "http://a b", "h:1;", "u@h:1"]
+        {
+            assert!(wrong.parse::<Address>().is_err(), "{wrong:?}");
+        }
+    }
+
+    #[test]
+    fn stored_instance_round_trips() {
+        let meta = [("v".to_owned(), "say \"hi\"; }".to_owned())];
+        let address = "http://10.0.0.7:8080".parse().unwrap();
+        let value = Instance::encode_value(Some(&address), "db1", &meta);
+        assert_eq!(value, r#"{"address":"http://10.0.0.7:8080","meta":{"v":"say \"hi\"; }"},"node":"db1"}"#);
+        let read = Instance::from_entry(b"services/web/1", value.as_bytes()).unwrap();
+        assert_eq!((read.host.as_deref(), read.port), (Some("10.0.0.7"), Some(8080)));
+        assert_eq!((read.format_meta().as_str(), read.node.as_deref()), ("v=say \"hi\"; }", Some("db1")));
+        assert_eq!(Instance::encode_value(None, "db1", &[]), r#"{"node":"db1"}"#);
+    }
+
+    #[test]
+    fn values_from_other_writers_are_accepted_only_if_safe() {
+        let read = |value: &str| Instance::from_entry(b"services/web/1", value.as_bytes());
+        assert_eq!(read("10.0.0.7:8080\n").unwrap().port, Some(8080));
+        assert_eq!(read(r#"{"v":"1.4"}"#).unwrap().address, None);
+        for wrong in [r#"{"address":"h:1; } evil"}"#, r#"{"address":5}"#, "h:1\nevil", "online"] {
+            assert!(read(wrong).is_err(), "{wrong}");
+        }
+        assert!(Instance::from_entry(b"services/web/1/2", b"{}").is_err());
+        assert!(Instance::from_entry(b"services/web/\xff", b"{}").is_err());
+    }
+}

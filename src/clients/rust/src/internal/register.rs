@@ -1,0 +1,403 @@
+//! Keeps a service instance in the store while it is healthy.
+//!
+//! Invariants: its key is attached to a lease that a member revokes when our connection closes, so the key disappears
+//! however this process exits. The key is written only if it is free, is ours, or belongs to a process that is known to
+//! be dead.
+
+use super::host_name;
+use super::http::{Answer, Body, Client, Entry, Error, Kind, Method, Patience, Request};
+use super::instance::{Address, Instance, InstanceName};
+use super::lease::{HoldEnd, HoldPlan, grant_request, hold_until_lost, revoke_best_effort};
+use super::process::Process;
+use serde::Deserialize;
+use serde_json::Value;
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// A member that renews a lease notices within this time that the holder's host has vanished.
+const DEAD_HOST_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long the first registration may take.
+const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long one request waits for a change.
+const LONG_POLL_WAIT: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(2);
+/// How many of our own leases to remember, since the key may still be attached to one of them.
+const OWN_LEASES_MAX: usize = 16;
+
+#[derive(Debug, Clone)]
+pub struct RegisterPlan {
+    pub name: InstanceName,
+    pub address: Option<Address>,
+    pub meta: Vec<(String, String)>,
+    pub ttl: Duration,
+    /// The value of `Tenure-Fence` for the writes.
+    pub fence: Option<String>,
+    /// How long to wait if another instance has the name. The default is as long as a crashed one can keep it.
+    pub wait: Option<Duration>,
+}
+
+impl RegisterPlan {
+    pub(crate) fn encode_value(&self) -> String {
+        Instance::encode_value(self.address.as_ref(), &host_name(), &self.meta)
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Health {
+    /// No check has passed yet.
+    Starting,
+    Passing,
+    Failing(String),
+    /// The service was asked to stop. This state is final.
+    Leaving,
+}
+
+#[derive(Debug)]
+pub enum Event<'a> {
+    /// The key that was created at this revision is ours, and cannot expire before `safe_until`.
+    Present { create_revision: i64, safe_until: Instant },
+    /// The key is gone, or somebody has changed it.
+    Absent,
+    /// A new state for people to read. It continues the instance's name.
+    Status(&'a str),
+}
+
+/// The reason why the first registration failed.
+#[derive(Debug)]
+pub enum RegisterError {
+    /// Another instance, on the host `node`, has the name.
+    NameTaken {
+        message: String,
+        node: Option<String>,
+    },
+    /// The key exists and will never expire.
+    KeyWithoutLease {
+        message: String,
+        key: String,
+    },
+    Failed(Error),
+}
+
+pub struct Registrar {
+    client: Client,
+    plan: RegisterPlan,
+    on_event: Box<dyn Fn(Event<'_>) + Send + Sync>,
+    key: String,
+    value: String,
+    /// This process's leases, newest last. We may overwrite the key if it is attached to one of them.
+    own_leases: Vec<String>,
+    /// The last status reported, so that it is not repeated.
+    last_message: String,
+}
+
+/// A successful registration: the key exists and is attached to one of our leases.
+#[derive(Debug)]
+pub struct RegisteredKey {
+    lease: String,
+    revision: i64,
+    create_revision: i64,
+}
+
+/// The reason why the key was not written.
+enum WriteError {
+    /// Another instance has the name.
+    NameTaken(Entry),
+    Failed(Error),
+}
+
+impl From<Error> for WriteError {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+#[derive(Debug, Deserialize)]
+struct Lease {
+    id: String,
+    ttl_ms: u64,
+    #[serde(default)]
+    metadata: Value,
+}
+
+/// The instance that currently has the name: its lease's TTL, and whether its process is alive, if known.
+struct NameHolder {
+    ttl: Duration,
+    is_alive: Option<bool>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Put {
+    revision: i64,
+}
+
+impl Registrar {
+    pub fn new(client: Client, plan: RegisterPlan, on_event: impl Fn(Event<'_>) + Send + Sync + 'static) -> Self {
+        let (key, value, on_event) = (plan.name.store_key(), plan.encode_value(), Box::new(on_event));
+        Self { client, plan, on_event, key, value, own_leases: Vec::new(), last_message: String::new() }
+    }
+
+    fn report_status(&mut self, text: String) {
+        if text != self.last_message {
+            (self.on_event)(Event::Status(&text));
+            self.last_message = text;
+        }
+    }
+
+    /// Registers the instance, or with `only_look` only checks that the name is free and returns `None`.
+    pub async fn register(&mut self, only_look: bool) -> Result<Option<RegisteredKey>, RegisterError> {
+        let began = Instant::now();
+        loop {
+            let entering = async {
+                match self.fetch_foreign_entry().await? {
+                    Some(entry) => Err(WriteError::NameTaken(entry)),
+                    None if only_look => Ok(None),
+                    None => self.grant_lease_and_put_key().await.map(Some),
+                }
+            };
+            let (why, error) = match tokio::time::timeout(REGISTER_TIMEOUT, entering).await {
+                Ok(Ok(here)) => {
+                    if here.is_some() {
+                        self.report_status("is registered".to_owned());
+                    }
+                    return Ok(here);
+                }
+                Ok(Err(WriteError::NameTaken(entry))) => {
+                    self.wait_for_name_release(&entry, began).await?;
+                    continue;
+                }
+                Ok(Err(WriteError::Failed(error))) => (error.to_string(), error),
+                Err(_) => {
+                    let timed_out =
+                        Error::NoAnswer { endpoint: "the members".to_owned(), message: "timed out".to_owned() };
+                    (format!("no answer within {} s", REGISTER_TIMEOUT.as_secs()), timed_out)
+                }
+            };
+            if error.is_transient() {
+                self.report_status(format!("cannot be registered for now: {why}"));
+            }
+            return Err(RegisterError::Failed(error));
+        }
+    }
+
+    async fn read(&self, request: &Request) -> Result<Answer, Error> {
+        Ok(self.client.send_repeatedly(request, Patience::ONE_ROUND).await?.answer)
+    }
+
+    async fn write(&self, request: Request) -> Result<Answer, Error> {
+        let request = request.with_fence(self.plan.fence.as_deref()).with_new_idempotency_key()?;
+        Ok(self.client.send_repeatedly(&request, Patience::ONE_ROUND).await?.answer)
+    }
+
+    /// Returns the entry at our key, unless there is none or it is ours.
+    async fn fetch_foreign_entry(&self) -> Result<Option<Entry>, Error> {
+        let request = Request::for_key(Method::Get, "/v1/kv/", self.key.as_bytes()).with("format", "json");
+        match self.read(&request).await {
+            Ok(answer) => answer.json().map(|entry| Some(entry).filter(|entry| !self.owns_entry(entry))),
+            Err(error) if error.kind() == Kind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn owns_entry(&self, entry: &Entry) -> bool {
+        entry.lease.as_ref().is_some_and(|lease| self.own_leases.contains(lease))
+    }
+
+    /// Looks up the lease of the instance that has the name, and revokes it if its process is known to be dead. Returns
+    /// `None` if the key has no lease.
+    async fn check_name_holder(&self, entry: &Entry) -> Result<Option<NameHolder>, Error> {
+        let Some(lease) = &entry.lease else { return Ok(None) };
+        let lease: Lease = self.read(&Request::new(Method::Get, format!("/v1/leases/{lease}"))).await?.json()?;
+        let lives = serde_json::from_value(lease.metadata).ok().and_then(|process: Process| process.is_alive());
+        if lives == Some(false) {
+            revoke_best_effort(&self.client, &lease.id).await;
+        }
+        Ok(Some(NameHolder { ttl: Duration::from_millis(lease.ttl_ms), is_alive: lives }))
+    }
+
+    /// Waits for another instance to give up the name. Returns `Ok` when it is worth trying again.
+    async fn wait_for_name_release(&mut self, entry: &Entry, began: Instant) -> Result<(), RegisterError> {
+        let other = match self.check_name_holder(entry).await {
+            Ok(Some(NameHolder { is_alive: Some(false), .. })) => return Ok(()),
+            Ok(Some(other)) => other,
+            Ok(None) => {
+                let message = format!("{} is there without a lease: it does not go by itself", self.key);
+                return Err(RegisterError::KeyWithoutLease { message, key: self.key.clone() });
+            }
+            Err(error) if error.kind() == Kind::NotFound || error.is_transient() => {
+                // The lease is ending, or the error is transient.
+                tokio::time::sleep(RETRY_DELAY).await;
+                return Ok(());
+            }
+            Err(error) => return Err(RegisterError::Failed(error)),
+        };
+        let node =
+            Instance::from_entry(self.key.as_bytes(), &entry.value_bytes()).ok().and_then(|instance| instance.node);
+        let by = node.as_ref().map(|node| format!(" by {node}")).unwrap_or_default();
+        let patience = match self.plan.wait {
+            Some(wait) => wait,
+            None if other.is_alive == Some(true) => Duration::ZERO,
+            None => other.ttl + DEAD_HOST_TIMEOUT,
+        };
+        let left = patience.saturating_sub(began.elapsed());
+        if left.is_zero() {
+            return Err(RegisterError::NameTaken {
+                message: format!("{} is registered already{by}", self.plan.name),
+                node,
+            });
+        }
+        self.report_status(format!("is registered{by}: waiting until that ends, at most {} s", patience.as_secs()));
+        // If this times out, the next attempt reports it.
+        tokio::time::timeout(left, self.wait_for_key_change(entry.mod_revision)).await.ok();
+        Ok(())
+    }
+
+    /// Grants a new lease and writes the key with it.
+    async fn grant_lease_and_put_key(&mut self) -> Result<RegisteredKey, WriteError> {
+        let metadata = Process::current().and_then(|process| serde_json::to_value(process).ok());
+        let request = grant_request(self.plan.ttl, Some(&self.key), None, metadata);
+        let sent = Instant::now();
+        let Lease { id: lease, .. } = self.write(request).await?.json()?;
+        if self.own_leases.len() == OWN_LEASES_MAX {
+            self.own_leases.remove(0);
+        }
+        self.own_leases.push(lease.clone());
+        let mut replaced: Option<Entry> = None;
+        loop {
+            let request = Request::for_key(Method::Put, "/v1/kv/", self.key.as_bytes())
+                .with("lease", &lease)
+                .with("cas", replaced.as_ref().map_or(0, |entry| entry.mod_revision).to_string())
+                .header("Content-Type", "application/json")
+                .body(Body::Inline(self.value.clone().into()));
+            let error = match self.write(request).await {
+                Ok(answer) => {
+                    let Put { revision } = answer.json()?;
+                    let create_revision = replaced.map_or(revision, |entry| entry.create_revision);
+                    (self.on_event)(Event::Present { create_revision, safe_until: sent + self.plan.ttl });
+                    return Ok(RegisteredKey { lease, revision, create_revision });
+                }
+                Err(error) => error,
+            };
+            let refusal = error.problem().filter(|problem| problem.code == "precondition-failed");
+            let there = refusal.map(|problem| problem.more.get("current").cloned().unwrap_or_default());
+            match there.map(serde_json::from_value::<Option<Entry>>) {
+                Some(Ok(None)) => replaced = None,
+                Some(Ok(Some(entry))) if self.owns_entry(&entry) => replaced = Some(entry),
+                Some(Ok(Some(entry))) => {
+                    revoke_best_effort(&self.client, &lease).await;
+                    return Err(WriteError::NameTaken(entry));
+                }
+                Some(Err(_)) | None => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Waits until the key is changed or deleted after this revision.
+    async fn wait_for_key_change(&self, revision: i64) {
+        let request = Request::for_key(Method::Get, "/v1/kv/", self.key.as_bytes())
+            .with("wait", format!("{}s", LONG_POLL_WAIT.as_secs()))
+            .header("If-None-Match", format!("\"{revision}\""))
+            .with_wait(LONG_POLL_WAIT);
+        loop {
+            match self.client.send(&request).await {
+                Ok(answer) if answer.status() == 304 => {}
+                Ok(_) => return,
+                Err(error) if error.kind() == Kind::NotFound => return,
+                Err(_) => tokio::time::sleep(RETRY_DELAY_MAX).await,
+            }
+        }
+    }
+
+    /// Keeps the key registered while the service is healthy, across member failures.
+    pub async fn keep_registered(
+        &mut self,
+        mut here: Option<RegisteredKey>,
+        mut health: watch::Receiver<Health>,
+    ) -> Infallible {
+        let mut pause = RETRY_DELAY;
+        loop {
+            let began = Instant::now();
+            let now = match here.take() {
+                Some(now) => Ok(now),
+                None => {
+                    self.wait_until_healthy(&mut health).await;
+                    self.grant_lease_and_put_key().await
+                }
+            };
+            match now {
+                Ok(now) => {
+                    self.report_status("is registered".to_owned());
+                    self.hold(&now, &mut health).await;
+                }
+                Err(WriteError::NameTaken(entry)) => {
+                    if !matches!(
+                        self.check_name_holder(&entry).await,
+                        Ok(Some(NameHolder { is_alive: Some(false), .. }))
+                    ) {
+                        self.report_status("is not registered: another instance has the name".to_owned());
+                        self.wait_for_key_change(entry.mod_revision).await;
+                    }
+                }
+                Err(WriteError::Failed(error)) => self.report_status(format!("cannot be registered for now: {error}")),
+            }
+            // Retry at once after a long-lived attempt. Otherwise back off.
+            if began.elapsed() > RETRY_DELAY_MAX {
+                pause = RETRY_DELAY;
+            } else {
+                tokio::time::sleep(pause).await;
+                pause = (pause * 2).min(RETRY_DELAY_MAX);
+            }
+        }
+    }
+
+    /// Renews the key's lease until the key has to be written again, or the service is unhealthy.
+    async fn hold(&mut self, key: &RegisteredKey, health: &mut watch::Receiver<Health>) {
+        let (plan, ttl) = (HoldPlan { id: &key.lease, every: None, keep: false }, self.plan.ttl);
+        let on_renewed =
+            |sent| (self.on_event)(Event::Present { create_revision: key.create_revision, safe_until: sent + ttl });
+        let end = tokio::select! {
+            end = hold_until_lost(&self.client, plan, ttl, on_renewed) => end,
+            () = self.wait_for_key_change(key.revision) => HoldEnd::LeaseEnded,
+            () = wait_until_unhealthy(health) => {
+                revoke_best_effort(&self.client, &key.lease).await;
+                HoldEnd::LeaseEnded
+            }
+        };
+        match end {
+            HoldEnd::LeaseEnded => (self.on_event)(Event::Absent),
+            HoldEnd::RenewalStopped => {}
+            HoldEnd::Failed(error) => self.report_status(format!("cannot be kept registered: {error}")),
+        }
+    }
+
+    async fn wait_until_healthy(&mut self, health: &mut watch::Receiver<Health>) {
+        loop {
+            let now = health.borrow_and_update().clone();
+            match now {
+                Health::Passing => return,
+                Health::Starting => {}
+                Health::Failing(why) => self.report_status(format!("is not registered, its check fails: {why}")),
+                Health::Leaving => self.report_status("has left the register: it was told to end".to_owned()),
+            }
+            if health.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+
+    /// Removes the key. If no member can be reached, it expires with its TTL.
+    pub async fn deregister(&self) {
+        // The key is attached to the newest lease, or else to the one before it.
+        for lease in self.own_leases.iter().rev().take(2) {
+            revoke_best_effort(&self.client, lease).await;
+        }
+    }
+}
+
+async fn wait_until_unhealthy(health: &mut watch::Receiver<Health>) {
+    if health.wait_for(|health| *health != Health::Passing).await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}

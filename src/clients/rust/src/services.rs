@@ -1,0 +1,252 @@
+//! Registers service instances, and follows them. Background tasks drive the protocols that `tenure register` and
+//! `tenure discover` use.
+
+use crate::internal::discover::{InstanceList, Notice, ServiceQuery};
+use crate::internal::instance::InstanceName;
+use crate::internal::register::{Event, Health, RegisterError, RegisterPlan, RegisteredKey, Registrar};
+use crate::scope::{Deadline, before_expiry, runtime_gone, spawn};
+use crate::{Compare, Error, Holder, Instance, Op, Result, Tenure};
+use futures_util::future::BoxFuture;
+use std::time::Duration;
+use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
+
+const DEFAULT_TTL: Duration = Duration::from_secs(15);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+impl Tenure {
+    /// Registers an instance of a service, such as `web/1` at `http://10.0.0.7:8080`.
+    ///
+    /// ```
+    /// # tenure_test_node::run(async |t| {
+    /// let mut web = t.services("web").await?;
+    /// let me = t.register("web/1", "http://10.0.0.7:8080").meta("version", "1.4").await?;
+    /// assert_eq!(web.wait_for(|all| all.len() == 1).await?[0].port, Some(8080));
+    /// # assert!(matches!(t.register("web/1", "h:1").await, Err(tenure_client::Error::Held(_))));
+    /// # assert!(matches!(t.register("web", "h:1").await, Err(tenure_client::Error::Invalid(_))));
+    /// me.put("shards/7", "web/1").await?; // only while web/1 is registered
+    ///
+    /// me.deregister().await;
+    /// web.wait_for(Vec::is_empty).await?;
+    /// # Ok(()) });
+    /// ```
+    pub fn register(&self, name: impl Into<String>, address: impl Into<String>) -> RegisterBuilder {
+        let (name, address) = (name.into(), address.into());
+        RegisterBuilder { tenure: self.clone(), name, address, meta: Vec::new(), ttl: DEFAULT_TTL, wait: None }
+    }
+
+    /// Returns the instances of a service, ordered by name, and keeps the list up to date until you drop it.
+    ///
+    /// While no member can be reached, the list stays as it was. After an error that a retry cannot fix, such as a lost
+    /// permission, the error is logged and the channel closes.
+    pub async fn services(&self, name: &str) -> Result<watch::Receiver<Vec<Instance>>> {
+        let name =
+            InstanceName::parse_service(name).map_err(|why| Error::invalid(format!("service {name:?}: {why}")))?;
+        let (instances, mut receiver) = watch::channel(Vec::new());
+        let (failed, failure) = oneshot::channel();
+        let client = self.http.clone();
+        spawn(async move {
+            let query = ServiceQuery { client: &client, names: &[name], on_notice: log_notice };
+            let publish =
+                |list: &InstanceList| drop(instances.send_replace(list.instances.values().cloned().collect()));
+            tokio::select! {
+                Err(error) = Box::pin(query.watch(publish)) => {
+                    if let Err(error) = failed.send(error) {
+                        tracing::error!(%error, "the list of instances is no longer updated");
+                    }
+                }
+                () = instances.closed() => {}
+            }
+        });
+        match tokio::time::timeout(self.timeout, receiver.changed()).await {
+            Ok(Ok(())) => Ok(receiver),
+            Ok(Err(_)) => Err(failure.await.map_err(runtime_gone)?.into()),
+            Err(_) => Err(Error::unavailable(format!("no member has listed the instances within {:?}", self.timeout))),
+        }
+    }
+}
+
+fn log_notice(notice: Notice<'_>) {
+    match notice {
+        Notice::Invalid { key, why } => tracing::warn!(key = %key.escape_ascii(), why, "ignoring an invalid instance"),
+        Notice::Unreachable(error) => tracing::warn!(%error, "no member answers; keeping the known instances"),
+        Notice::Reachable => tracing::info!("the members answer again"),
+    }
+}
+
+/// The options of a registration. Await it to get the [`Registration`] once others can see the instance.
+#[derive(Debug)]
+#[must_use = "nothing is registered until you await it"]
+pub struct RegisterBuilder {
+    tenure: Tenure,
+    name: String,
+    address: String,
+    meta: Vec<(String, String)>,
+    ttl: Duration,
+    wait: Option<Duration>,
+}
+
+impl RegisterBuilder {
+    /// Adds an item to [`Instance::meta`].
+    pub fn meta(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
+        self.meta.push((name.into(), value.into()));
+        self
+    }
+
+    /// Sets how long the instance stays registered if this process is cut off. The default is 15 seconds, the least 1.
+    pub fn ttl(self, ttl: Duration) -> Self {
+        Self { ttl, ..self }
+    }
+
+    /// Waits this long if another instance has the name, and then fails with [`Error::Held`]. By default it waits only
+    /// as long as a crashed instance can keep the name.
+    pub fn wait(self, wait: Duration) -> Self {
+        Self { wait: Some(wait), ..self }
+    }
+
+    async fn register(self) -> Result<Registration> {
+        let Self { tenure, name, address, meta, ttl, wait } = self;
+        let plan = RegisterPlan {
+            name: name.parse().map_err(|why| Error::invalid(format!("instance {name:?}: {why}")))?,
+            address: Some(address.parse().map_err(|why| Error::invalid(format!("address of {name}: {why}")))?),
+            meta,
+            ttl,
+            fence: tenure.fence_header()?,
+            wait,
+        };
+        let (key, value, timeout) = (plan.name.store_key(), plan.encode_value(), tenure.timeout);
+        let (publisher, presence) = watch::channel(None);
+        let registrar = Registrar::new(tenure.http.clone(), plan, move |event| match event {
+            Event::Present { create_revision, safe_until } => {
+                record_presence(&publisher, create_revision, before_expiry(safe_until, ttl));
+            }
+            Event::Absent => publisher.send_replace(None).iter().for_each(|old| old.deadline.end()),
+            Event::Status(status) => tracing::info!(instance = name, status, "registration"),
+        });
+        let ((registered, outcome), (stop, stopped)) = (oneshot::channel(), oneshot::channel());
+        spawn(keep_registered(registrar, timeout, registered, stopped));
+        outcome.await.map_err(runtime_gone)??;
+        Ok(Registration { tenure, key, value, presence, stop })
+    }
+}
+
+impl IntoFuture for RegisterBuilder {
+    type Output = Result<Registration>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.register())
+    }
+}
+
+/// A period in which the instance is registered without a gap.
+#[derive(Debug, Clone)]
+struct Presence {
+    create_revision: i64,
+    deadline: Deadline,
+}
+
+fn record_presence(publisher: &watch::Sender<Option<Presence>>, create_revision: i64, until: Instant) {
+    publisher.send_modify(|presence| match presence {
+        Some(old) if old.create_revision == create_revision && old.deadline.extend(until) => {}
+        _ => {
+            let new = Presence { create_revision, deadline: Deadline::new(until) };
+            presence.replace(new).iter().for_each(|old| old.deadline.end());
+        }
+    });
+}
+
+/// The background task. `stopped` resolves when the registration is dropped, or to a sender that waits for its removal.
+async fn keep_registered(
+    mut registrar: Registrar,
+    timeout: Duration,
+    registered: oneshot::Sender<Result<()>>,
+    stopped: oneshot::Receiver<oneshot::Sender<()>>,
+) {
+    let (_health, always_healthy) = watch::channel(Health::Passing);
+    let keep = async {
+        match register_within(&mut registrar, timeout).await {
+            Ok(key) => {
+                registered.send(Ok(())).ok();
+                match registrar.keep_registered(key, always_healthy).await {}
+            }
+            Err(error) => drop(registered.send(Err(error))),
+        }
+    };
+    let waiting = tokio::select! {
+        waiting = stopped => waiting.ok(),
+        () = Box::pin(keep) => None,
+    };
+    registrar.deregister().await;
+    waiting.map(|waiting| waiting.send(()));
+}
+
+async fn register_within(registrar: &mut Registrar, timeout: Duration) -> Result<Option<RegisteredKey>> {
+    let began = Instant::now();
+    loop {
+        return match registrar.register(false).await {
+            Ok(key) => Ok(key),
+            Err(RegisterError::Failed(error)) if error.is_transient() && began.elapsed() < timeout => {
+                tokio::time::sleep(RETRY_DELAY).await;
+                continue;
+            }
+            Err(RegisterError::Failed(error)) => Err(error.into()),
+            Err(RegisterError::NameTaken { message, node }) => Err(Error::Held(Holder { message, owner: node })),
+            Err(RegisterError::KeyWithoutLease { message, .. }) => Err(Error::Held(Holder { message, owner: None })),
+        };
+    }
+}
+
+/// A registered instance. It is renewed in the background, and registered again after an outage or a delete.
+///
+/// The instance disappears at once when you drop this, or when the process exits or is killed. If the process is paused
+/// or cut off, it disappears after its TTL.
+#[derive(Debug)]
+#[must_use = "the instance is deregistered when this is dropped"]
+pub struct Registration {
+    tenure: Tenure,
+    key: String,
+    value: String,
+    presence: watch::Receiver<Option<Presence>>,
+    stop: oneshot::Sender<oneshot::Sender<()>>,
+}
+
+impl Registration {
+    /// Whether the instance counts as registered at this moment.
+    #[must_use]
+    pub fn is_registered(&self) -> bool {
+        self.current_presence().is_ok()
+    }
+
+    /// Runs `work` until the registration has a gap. Then `work` is dropped, and the result is [`Error::Fenced`].
+    ///
+    /// If renewals fail, that happens before the instance can expire. If a member removes the instance because its
+    /// connection broke, it happens a moment afterwards. Use a [`Lock`](crate::Lock) for work that must never overlap.
+    pub async fn run<T>(&self, work: impl IntoFuture<Output = T>) -> Result<T> {
+        self.current_presence()?.deadline.run(work).await
+    }
+
+    /// Writes a key only if the instance is registered at that moment, and returns the revision. Otherwise the result
+    /// is [`Error::Fenced`].
+    pub async fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<i64> {
+        self.write(Op::put(key, value)).await
+    }
+
+    /// Like [`Registration::put`], for a delete or any other write.
+    pub async fn write(&self, op: Op) -> Result<i64> {
+        let is_same_key = Compare::create_revision(&self.key, self.current_presence()?.create_revision);
+        let result = self.tenure.txn().when(is_same_key).when(Compare::value(&self.key, &self.value)).then(op).await?;
+        if result.succeeded { Ok(result.revision) } else { Err(Error::Fenced) }
+    }
+
+    /// Removes the instance, and waits a few seconds at most until the cluster has done so.
+    pub async fn deregister(self) {
+        let (done, removed) = oneshot::channel();
+        self.stop.send(done).ok();
+        removed.await.ok();
+    }
+
+    fn current_presence(&self) -> Result<Presence> {
+        self.presence.borrow().clone().filter(|presence| !presence.deadline.has_passed()).ok_or(Error::Fenced)
+    }
+}

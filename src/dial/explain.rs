@@ -1,0 +1,123 @@
+//! Turns TLS handshake errors into messages that say what to do.
+
+use rustls::{AlertDescription, CertificateError, Error};
+use std::error::Error as StdError;
+use std::io;
+
+/// Explains a TLS error. Returns `None` for other errors.
+#[must_use]
+pub fn explain(error: &(dyn StdError + 'static)) -> Option<String> {
+    find_rustls_error(error).map(describe_tls_error)
+}
+
+/// Whether the handshake failed because the peer does not speak TLS.
+#[must_use]
+pub fn is_plaintext_peer(error: &io::Error) -> bool {
+    matches!(find_rustls_error(error), Some(Error::InvalidMessage(_)))
+}
+
+/// Returns the reason if one end refused the other in the handshake. In that case no request got through.
+#[must_use]
+pub fn find_rejection_reason(error: &(dyn StdError + 'static)) -> Option<String> {
+    let of_certificates = |alert: AlertDescription| {
+        matches!(
+            alert,
+            AlertDescription::CertificateRequired
+                | AlertDescription::BadCertificate
+                | AlertDescription::UnsupportedCertificate
+                | AlertDescription::CertificateRevoked
+                | AlertDescription::CertificateExpired
+                | AlertDescription::CertificateUnknown
+                | AlertDescription::UnknownCA
+                | AlertDescription::ProtocolVersion
+                | AlertDescription::HandshakeFailure
+        )
+    };
+    let is_refusal = |error: &&Error| match error {
+        Error::InvalidCertificate(_) | Error::PeerIncompatible(_) => true,
+        Error::AlertReceived(alert) => of_certificates(*alert),
+        _ => false,
+    };
+    let mut cause = Some(error);
+    while let Some(error) = cause {
+        if let Some(refusal) = find_rustls_error(error).filter(is_refusal) {
+            return Some(describe_tls_error(refusal));
+        }
+        cause = error.source();
+    }
+    None
+}
+
+/// Finds the rustls error inside an `io::Error`, which does not expose it as its source.
+fn find_rustls_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Error> {
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        Some(inner) => find_rustls_error(inner),
+        None => error.downcast_ref(),
+    }
+}
+
+fn describe_tls_error(error: &Error) -> String {
+    match error {
+        Error::InvalidCertificate(why) => describe_certificate_error(why),
+        Error::AlertReceived(alert) => format!("the other end refuses: {}", describe_alert(*alert)),
+        Error::NoCertificatesPresented => "no certificate was shown, and one is required".to_owned(),
+        Error::InvalidMessage(_) => "this is not TLS".to_owned(),
+        other => other.to_string(),
+    }
+}
+
+fn describe_certificate_error(error: &CertificateError) -> String {
+    let at = |seconds: u64| format_unix_seconds(i64::try_from(seconds).unwrap_or(i64::MAX));
+    match error {
+        CertificateError::ExpiredContext { time, not_after } => {
+            format!("the certificate ended on {}; the clock here says {}", at(not_after.as_secs()), at(time.as_secs()))
+        }
+        CertificateError::NotValidYetContext { time, not_before } => format!(
+            "the certificate is not valid before {}; the clock here says {}: is it right?",
+            at(not_before.as_secs()),
+            at(time.as_secs())
+        ),
+        CertificateError::ApplicationVerificationFailure => {
+            "another key was shown than the one that this member is known by".to_owned()
+        }
+        CertificateError::Revoked => "the certificate was revoked".to_owned(),
+        CertificateError::UnknownIssuer => "the certificate is from an authority that is not trusted here".to_owned(),
+        CertificateError::NotValidForNameContext { expected, presented } => {
+            let presented = if presented.is_empty() { "no host".to_owned() } else { presented.join(", ") };
+            format!("the certificate is not for {}, but for {presented}", expected.to_str())
+        }
+        CertificateError::InvalidPurposeContext { .. } => {
+            "the certificate is not meant for this (see its extended key usage)".to_owned()
+        }
+        CertificateError::Other(why) if why.to_string().contains("CaUsedAsEndEntity") => {
+            "the certificate is self-signed or an authority's own, and is not trusted here".to_owned()
+        }
+        other => format!("the certificate is refused: {other}"),
+    }
+}
+
+/// Explains an alert from the receiver's point of view.
+fn describe_alert(alert: AlertDescription) -> String {
+    match alert {
+        AlertDescription::UnknownCA => "it does not trust the authority of the certificate shown to it".to_owned(),
+        AlertDescription::CertificateRequired => "it requires a certificate".to_owned(),
+        AlertDescription::CertificateExpired => {
+            "the certificate shown to it has ended, or its clock is wrong".to_owned()
+        }
+        AlertDescription::CertificateRevoked => "the certificate shown to it was revoked".to_owned(),
+        AlertDescription::BadCertificate => "it does not accept the certificate shown to it".to_owned(),
+        AlertDescription::ProtocolVersion => "there is no version of TLS that both speak".to_owned(),
+        AlertDescription::HandshakeFailure => "there is nothing that both accept".to_owned(),
+        other => format!("{other:?}"),
+    }
+}
+
+/// The end of the year 9999, which some CAs use for "never expires".
+const NO_EXPIRY_SECONDS: u64 = 253_402_300_799;
+
+/// Formats seconds since 1970 as an RFC 3339 time in UTC.
+#[must_use]
+pub fn format_unix_seconds(seconds: i64) -> String {
+    let since = std::time::Duration::from_secs(u64::try_from(seconds).unwrap_or_default().min(NO_EXPIRY_SECONDS));
+    humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + since).to_string()
+}

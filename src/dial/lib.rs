@@ -1,0 +1,62 @@
+//! TLS settings and outgoing connections, shared by the server and the client library. It is not meant to be used
+//! directly: the server re-exports it in `net` and `net::tls`.
+//!
+//! Invariants: one crypto provider (ring) is used for everything; an unusable file is reported with its path and the
+//! cause; every handshake verifies certificates, because sessions are never resumed. It must not know HTTP, or anything
+//! about the product.
+
+#[cfg(feature = "program")]
+mod about;
+mod cause;
+mod client;
+#[cfg(feature = "program")]
+mod compat;
+mod explain;
+mod files;
+mod renamed_methods;
+#[cfg(feature = "program")]
+mod wire;
+
+#[cfg(feature = "program")]
+pub use about::{CertificateInfo, hash_public_key, key_hash, parse_certificate};
+pub use cause::root_cause;
+pub use client::{ClientFiles, ClientTls};
+pub use explain::{explain, find_rejection_reason, format_unix_seconds, is_plaintext_peer};
+pub use files::{read_certificates, read_key, read_revocations};
+#[cfg(feature = "program")]
+pub use wire::{DialTimeouts, Security, SetAckTimeout, TLS_HANDSHAKE_BYTE, Wire};
+
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::{self, kx_group};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use thiserror::Error;
+
+/// The reason why a certificate, key or revocation list cannot be used. The message starts with the file's path.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("{0}")]
+pub struct TlsError(String);
+
+impl TlsError {
+    #[must_use]
+    pub fn new(message: String) -> Self {
+        Self(message)
+    }
+
+    #[must_use]
+    pub fn for_file(path: &Path, why: impl std::fmt::Display) -> Self {
+        Self(format!("{}: {why}", path.display()))
+    }
+}
+
+/// Returns the crypto provider of all TLS connections.
+#[must_use]
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, which is all that this provider lacks")]
+pub fn crypto_provider() -> Arc<CryptoProvider> {
+    static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
+    // A rustls server picks P-384 whenever it can, which triples the cost of the handshake and adds a round trip. Every
+    // TLS 1.3 implementation must support P-256.
+    let quick =
+        || CryptoProvider { kx_groups: vec![kx_group::X25519, kx_group::SECP256R1], ..ring::default_provider() };
+    Arc::clone(PROVIDER.get_or_init(|| Arc::new(quick())))
+}
