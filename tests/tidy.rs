@@ -623,7 +623,10 @@ fn find_first_string_arguments<'a>(source: &'a Source, function: &str) -> Vec<(u
 
 fn check_metric_names(sources: &[Source]) -> Vec<String> {
     let (mut complaints, mut seen) = (Vec::new(), Vec::new());
-    for source in sources.iter().filter(|source| source.path.starts_with("src/")) {
+    // The client library has no metrics. Its `register` is about services.
+    let can_have_metrics =
+        |source: &&Source| source.path.starts_with("src/") && !source.path.starts_with("src/clients/");
+    for source in sources.iter().filter(can_have_metrics) {
         let home = source.top_level_module() == Some("telemetry");
         for function in ["counter", "gauge", "seconds", "register", "register_with_unit"] {
             for (at, name) in find_first_string_arguments(source, function) {
