@@ -55,6 +55,11 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
     params.label.name.get_or_insert_with(|| id.clone());
     let (ttl_ms, has_value, wait) = (params.ttl_ms, params.value.is_some(), params.wait.unwrap_or_default());
     let (request, lease) = (params.into_request(name.clone(), None)?, claim_id_to_lease(&name, &id));
+    if token.is_none() {
+        // A member that was paused finds requests whose clients have gone elsewhere, and have released the claim since.
+        // This lets the connection notice that it is closed, and cancel the call before it creates the claim again.
+        tokio::task::yield_now().await;
+    }
     let put = ClaimPut { request, lease, ttl_ms, has_value, token, wait };
     let answer = call.service.claim().put(&context, put).await.map_err(|failure| match failure {
         Failure::Rejected(Rejection::LeaseNotFound(_) | Rejection::ClaimNotFound { .. }) => {

@@ -10,12 +10,14 @@ use crate::cli::guard::{CommandEnd, GuardedCommand, map_to_wrapper_failure};
 use crate::cli::output::{Mode, Printer};
 use crate::cli::session::{Session, print_note};
 use crate::cli::signals::{Signals, signal_exit_code};
-use crate::client::{Client, Kind};
+use crate::client::Client;
 use crate::env::host_time;
 use std::ffi::OsString;
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};
 
+/// How long to try to leave the queue.
+const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(3);
 const GRACE: Duration = Duration::from_secs(5);
 /// Time reserved for killing the command before another client may hold the claim.
 const KILL_MARGIN: Duration = Duration::from_millis(100);
@@ -145,14 +147,14 @@ async fn acquire(client: &Client, plan: &HoldPlan, signals: &mut Signals) -> Res
     let acquired = tokio::select! {
         acquired = Box::pin(claim.acquire(None)) => acquired,
         signal = signals.next() => {
-            release(&claim).await;
+            release_within(&claim, WITHDRAW_TIMEOUT).await;
             return Err(CliError::SilentExit(signal_exit_code(signal)));
         }
     };
     match acquired {
         Ok(()) => Ok(claim),
         Err(AcquireError::TimedOut) => {
-            release(&claim).await;
+            release_within(&claim, WITHDRAW_TIMEOUT).await;
             let message = format!("{} was not had within {:?}", plan.claim, plan.claim.wait.unwrap_or_default());
             Err(CliError::new(plan.conflict_exit_code, message))
         }
@@ -164,10 +166,8 @@ async fn acquire(client: &Client, plan: &HoldPlan, signals: &mut Signals) -> Res
             Err(CliError::new(NOT_FOUND, error.to_string()))
         }
         Err(AcquireError::Failed(error)) => {
-            if error.kind() == Kind::Denied {
-                // The right may have been taken away during the wait. If this fails too, the claim expires.
-                claim.release(None).await.ok();
-            }
+            // The claim may be in the queue. If this fails too, it expires.
+            tokio::time::timeout(WITHDRAW_TIMEOUT, claim.release(None)).await.ok();
             Err(error.into())
         }
     }
@@ -237,8 +237,12 @@ async fn wait_for_command_stop(plan: &HoldPlan, command: &mut GuardedCommand) ->
 
 /// Releases the claim. If no member can be reached, it expires with its TTL.
 async fn release(claim: &Claim) {
+    release_within(claim, claim.plan().ttl).await;
+}
+
+async fn release_within(claim: &Claim, timeout: Duration) {
     let plan = claim.plan();
-    match tokio::time::timeout(plan.ttl, claim.release(None)).await {
+    match tokio::time::timeout(timeout, claim.release(None)).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => print_note(&format!("{plan} could not be given up, it ends with its TTL: {error}")),
         Err(_) => print_note(&format!("{plan} could not be given up, it ends with its TTL")),

@@ -1,5 +1,5 @@
 //! Locks, semaphores and elections as scopes. A background task owns the claim from before it is sent until it is
-//! released, so cancelling a future never leaves a claim behind.
+//! released, so cancelling a future also withdraws its claim.
 //!
 //! Invariant: a claim that counts as lost is no longer renewed, but it is released only when its scope ends. The work
 //! may still be running until then.
@@ -15,6 +15,8 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
+/// How long each call may take between the end of a wait and its error.
+const GIVE_UP_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before a candidate stands again.
 const CAMPAIGN_PAUSE: Duration = Duration::from_millis(200);
 
@@ -110,7 +112,7 @@ impl LockBuilder {
     ///
     /// A wait also ends, with [`Error::Unavailable`], if no member answers for a whole TTL.
     pub fn wait(mut self, wait: Duration) -> Self {
-        (self.plan.wait, self.plan.only_try) = (Some(wait), wait.is_zero());
+        self.plan.wait = Some(wait);
         self
     }
 
@@ -158,14 +160,22 @@ async fn keep_claim(tenure: Tenure, mut claim: Claim, mut acquired: oneshot::Sen
         Ok(()) => {}
         Err(AcquireError::TimedOut) => {
             // Leave the queue first, because the program may exit as soon as it has the error.
-            claim.release(timeout).await.ok();
+            let left = tokio::time::timeout(GIVE_UP_TIMEOUT, claim.release(timeout)).await;
             if !acquired.is_closed() {
                 acquired.send(Err(Error::Held(fetch_holder(&tenure, claim.plan()).await))).ok();
+            }
+            if left.is_err() {
+                claim.release(timeout).await.ok();
             }
             return;
         }
         Err(AcquireError::Failed(error)) => {
-            acquired.send(Err(error.into())).ok();
+            let error = match error.into() {
+                // A claim that may exist is withdrawn below, or expires.
+                Error::OutcomeUnknown(cause) => Error::Unavailable(cause),
+                error => error,
+            };
+            acquired.send(Err(error)).ok();
             claim.release(None).await.ok();
             return;
         }
@@ -208,8 +218,9 @@ async fn keep_claim(tenure: Tenure, mut claim: Claim, mut acquired: oneshot::Sen
 
 /// Describes who holds a claim. The owner is left out if it cannot be read.
 async fn fetch_holder(tenure: &Tenure, plan: &ClaimPlan) -> Holder {
-    let state = tenure.read(&plan.kind.request(Method::Get, &plan.name, "")).await.and_then(|answer| answer.json());
-    let state: Value = state.unwrap_or_default();
+    let request = plan.kind.request(Method::Get, &plan.name, "");
+    let answer = tokio::time::timeout(GIVE_UP_TIMEOUT, tenure.read(&request)).await.ok().and_then(Result::ok);
+    let state: Value = answer.and_then(|answer| answer.json().ok()).unwrap_or_default();
     let owner = ["/holder/owner", "/holders/0/owner", "/leader/owner"].iter().find_map(|path| state.pointer(path));
     let owner = owner.and_then(Value::as_str);
     let by = owner.map(|owner| format!(" by {owner}")).unwrap_or_default();
@@ -257,7 +268,8 @@ impl Lock {
     /// anybody else can get it, and the result is [`Error::Fenced`].
     ///
     /// A future can only be dropped at an `.await`. If an operator breaks the lock, the next renewal finds that out,
-    /// within a third of the TTL. Fenced writes are safe in both cases.
+    /// within a third of the TTL. Fenced writes are safe in both cases. A write that `work` had sent when it was dropped
+    /// may have been applied, but only while the lock was held.
     ///
     /// ```
     /// # use tenure_client::Error;
@@ -350,7 +362,6 @@ impl ElectBuilder {
                     me.resign().await.ok();
                     outcome
                 }
-                Err(Error::OutcomeUnknown(cause)) => Err(Error::Unavailable(cause)),
                 Err(error) => Err(error),
             };
             match outcome {

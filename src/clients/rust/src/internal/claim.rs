@@ -2,7 +2,7 @@
 //!
 //! Invariants: only this host's clock counts. A claim is safe for one TTL after the last acknowledged renewal was *sent*.
 //! A renewal names the claim's token, so a lost claim is never replaced unnoticed. A waiting claim keeps its place in
-//! the queue, whichever member is asked.
+//! the queue, whichever member is asked. If it expires because this process stood still, it joins the queue again.
 //!
 //! Members of release 0.2.0 do not have the `PUT` that does all of this. They get the calls that it replaces.
 
@@ -12,6 +12,8 @@ use serde::Deserialize;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
+/// How long the last request of a wait may be late.
+const WAIT_GRACE: Duration = Duration::from_secs(1);
 /// The longest wait of a single request.
 const WAIT_STEP_MAX: Duration = Duration::from_secs(60);
 
@@ -61,7 +63,7 @@ pub struct ClaimPlan {
     pub permits: Option<u64>,
     /// A candidate's value.
     pub value: Option<String>,
-    /// Fail if the claim cannot be held at once, without joining the queue.
+    /// Fail if the claim cannot be held at once, without joining the queue. This request is never repeated.
     pub only_try: bool,
     /// How long to wait in the queue. `None` waits without end.
     pub wait: Option<Duration>,
@@ -178,14 +180,7 @@ impl Claim {
     pub async fn acquire(&mut self, timeout: Option<Duration>) -> Result<(), AcquireError> {
         let until = self.plan.wait.and_then(|wait| Instant::now().checked_add(wait));
         let patience = timeout.map_or(Patience::ONE_ROUND, Patience::for_timeout);
-        if self.plan.only_try {
-            self.create_by_post(patience).await?;
-        } else {
-            match self.put(self.wait_request(Duration::ZERO), patience).await {
-                Err(error) if is_from_old_member(&error) => self.create_by_post(patience).await?,
-                created => created?,
-            }
-        }
+        self.create(patience).await?;
         while !self.is_held {
             let left = until.map_or(WAIT_STEP_MAX, |until| until.saturating_duration_since(Instant::now()));
             if left < Duration::from_millis(1) {
@@ -193,9 +188,16 @@ impl Claim {
             }
             // A member that is paused during the wait stops renewing, so another must be asked well within the TTL.
             let step = left.min(self.plan.ttl / 3).min(WAIT_STEP_MAX);
-            let patience = self.patience_until(Instant::now() + self.plan.ttl);
-            match self.put(self.wait_request(step), patience).await {
-                Err(error) if is_from_old_member(&error) => self.wait_on_old_member(step, patience).await?,
+            let limit = until.map_or(self.plan.ttl, |_| self.plan.ttl.min(left.saturating_add(WAIT_GRACE)));
+            let patience = self.patience_until(Instant::now() + limit);
+            let waited = match self.put(self.wait_request(step), patience).await {
+                Err(error) if is_from_old_member(&error) => self.wait_on_old_member(step, patience).await,
+                waited => waited,
+            };
+            match waited {
+                Err(error) if error.is_transient() && until.is_some_and(|until| until <= Instant::now()) => {
+                    return Err(AcquireError::TimedOut);
+                }
                 waited => waited?,
             }
         }
@@ -251,22 +253,35 @@ impl Claim {
         }
     }
 
-    async fn put(&mut self, request: Request, patience: Patience) -> Result<(), Error> {
-        let timed = self.client.send_repeatedly(&request, patience).await.map_err(|error| match error {
-            // Whether the claim exists does not matter to anybody who was not told that it is held.
-            Error::Lost { endpoint, message } => Error::NoAnswer { endpoint, message },
-            error => error,
-        })?;
+    async fn create(&mut self, patience: Patience) -> Result<(), Error> {
+        if self.plan.only_try {
+            return self.create_by_post().await;
+        }
+        match self.put(self.wait_request(Duration::ZERO), patience).await {
+            Err(error) if is_from_old_member(&error) => {
+                // An earlier attempt may have created a claim at a newer member. We would wait behind it.
+                self.release(None).await.ok();
+                self.create_by_post().await
+            }
+            Err(Error::NoAnswer { endpoint, message }) => Err(Error::Lost { endpoint, message }),
+            created => created,
+        }
+    }
+
+    async fn put(&mut self, mut request: Request, patience: Patience) -> Result<(), Error> {
+        // As with a read, only the last answer counts, whatever became of earlier attempts.
+        request.read_only = true;
+        let timed = self.client.send_repeatedly(&request, patience).await?;
         self.record_status(timed.answer.json()?, timed.sent);
         Ok(())
     }
 
-    async fn create_by_post(&mut self, patience: Patience) -> Result<(), Error> {
-        let request = self.plan.to_post_request().with_new_idempotency_key()?;
-        // A repetition gets the first attempt's answer, so the time counts from that attempt.
+    /// This must not be repeated, even with an `Idempotency-Key`. A member of release 0.2.0 withdraws the claim when the
+    /// first attempt's connection closes, although the second attempt was told that it is held.
+    async fn create_by_post(&mut self) -> Result<(), Error> {
         let sent = Instant::now();
-        let timed = self.client.send_repeatedly(&request, patience).await?;
-        self.record_status(timed.answer.json()?, sent);
+        let status = self.client.send(&self.plan.to_post_request()).await?.json()?;
+        self.record_status(status, sent);
         Ok(())
     }
 

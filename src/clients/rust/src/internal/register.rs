@@ -220,7 +220,11 @@ impl Registrar {
     /// Waits for another instance to give up the name. Returns `Ok` when it is worth trying again.
     async fn wait_for_name_release(&mut self, entry: &Entry, began: Instant) -> Result<(), RegisterError> {
         let other = match self.check_name_holder(entry).await {
-            Ok(Some(NameHolder { is_alive: Some(false), .. })) => return Ok(()),
+            Ok(Some(NameHolder { is_alive: Some(false), .. })) => {
+                // Its lease is revoked by now, unless we have no right to do that.
+                tokio::time::timeout(RETRY_DELAY_MAX, self.wait_for_key_change(entry.mod_revision)).await.ok();
+                return Ok(());
+            }
             Ok(Some(other)) => other,
             Ok(None) => {
                 let message = format!("{} is there without a lease: it does not go by itself", self.key);
