@@ -6,30 +6,28 @@ use std::str::Chars;
 
 /// Only these count as blanks. Others, such as a no-break space, are part of a value.
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
+const UNCLOSED_QUOTE: &str = "a quote does not end; add the closing quote";
 
-/// Parses an env file. Quoting works as in a shell. An unquoted value runs to the end of the line or to a comment.
+/// Parses an env file. An unquoted value runs to the end of the line or to a comment.
+///
+/// Shells and Docker disagree about `\'` within single quotes. A shell ends the value there, as in `'C:\data\'`, and
+/// Docker reads a quote, as in `'it\'s'`. The shell's reading is preferred, because `get -o env` writes for shells.
 pub(super) fn parse_env(text: &str) -> Result<Converted, String> {
-    let has_unix_lines = text.split_inclusive('\n').any(|line| line.ends_with('\n') && !line.ends_with("\r\n"));
-    let mut reader =
-        EnvReader { chars: text.chars().peekable(), line: 1, has_unix_lines, converted: Converted::default() };
-    while reader.chars.peek().is_some() {
-        let start = reader.line;
-        let name: String = reader.take_until(|c| matches!(c, '=' | '\n'));
-        let name = name.trim_start().trim_end();
-        if name.is_empty() && reader.chars.peek() != Some(&'=') || name.starts_with('#') {
-            reader.take_until(|c| c == '\n');
-            reader.take_char();
-            continue;
-        }
-        let name = name.strip_prefix("export ").map_or(name, str::trim_start).to_owned();
-        let fits = |c: char| c.is_alphanumeric() || "_.-/".contains(c);
-        if reader.take_char() != Some('=') || name.is_empty() || !name.chars().all(fits) {
-            return Err(format!("line {start}: expected NAME=value"));
-        }
-        let value = reader.parse_value()?;
-        reader.converted.pairs.push(Pair::new(start, name, value));
+    let mut shell = EnvReader::new(text, Dialect::Shell);
+    let as_shell = shell.read_all();
+    if as_shell.is_ok() && !shell.suspects_escaped_quote {
+        return Ok(shell.converted);
     }
-    Ok(reader.converted)
+    let mut docker = EnvReader::new(text, Dialect::Docker);
+    match (as_shell, docker.read_all()) {
+        (_, Ok(())) => Ok(docker.converted),
+        (Ok(()), Err(_)) => Ok(shell.converted),
+        // The reading that got further is more likely the one that the author meant.
+        (Err(_), Err(why)) if docker.entry_line >= shell.entry_line => {
+            Err(format!("line {}: {why}", docker.entry_line))
+        }
+        (Err(why), Err(_)) => Err(format!("line {}: {why}", shell.entry_line)),
+    }
 }
 
 /// Normalizes all line endings to Unix style.
@@ -37,16 +35,78 @@ fn normalize_line_endings(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dialect {
+    /// A backslash has no meaning within single quotes.
+    Shell,
+    /// `\'` within single quotes is a quote, unless it is the last thing on its line.
+    Docker,
+}
+
 struct EnvReader<'t> {
     chars: Peekable<Chars<'t>>,
+    dialect: Dialect,
     line: usize,
+    /// The line on which the current entry starts. Errors name this line.
+    entry_line: usize,
+    /// Whether a `\'` was read as a closing quote in a place such as `'it\'s'`. Any later apostrophe, even in a
+    /// comment, makes such a file valid for a shell by accident.
+    suspects_escaped_quote: bool,
     /// Whether the file has Unix line endings. If so, a carriage return within quotes is part of the value. Otherwise
     /// it ends a line.
     has_unix_lines: bool,
     converted: Converted,
 }
 
-impl EnvReader<'_> {
+impl<'t> EnvReader<'t> {
+    fn new(text: &'t str, dialect: Dialect) -> Self {
+        Self {
+            chars: text.chars().peekable(),
+            dialect,
+            line: 1,
+            entry_line: 1,
+            suspects_escaped_quote: false,
+            has_unix_lines: text.split_inclusive('\n').any(|line| line.ends_with('\n') && !line.ends_with("\r\n")),
+            converted: Converted::default(),
+        }
+    }
+
+    fn read_all(&mut self) -> Result<(), &'static str> {
+        while self.chars.peek().is_some() {
+            self.entry_line = self.line;
+            self.read_entry()?;
+        }
+        Ok(())
+    }
+
+    /// Reads `NAME=value`, `NAME: value`, a name alone, a comment or an empty line.
+    fn read_entry(&mut self) -> Result<(), &'static str> {
+        let name = self.take_until(|c| matches!(c, '=' | ':' | '\n'));
+        let name = name.trim();
+        let delimiter = self.peek_char().filter(|c| *c != '\n');
+        if name.is_empty() && delimiter.is_none() || name.starts_with('#') {
+            self.take_line();
+            return Ok(());
+        }
+        let name = name.strip_prefix("export").filter(|rest| rest.starts_with(BLANKS)).map_or(name, str::trim_start);
+        self.take_char();
+        if delimiter.is_none() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
+            // Docker takes the value of such a name from its own environment.
+            self.converted.add_note(self.entry_line, "a name without `=` has no value, so it is left out");
+            return Ok(());
+        }
+        if delimiter.is_none() || name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "_.-/".contains(c)) {
+            return Err("expected NAME=value or NAME: value");
+        }
+        if delimiter == Some(':') && self.chars.clone().find(|c| c.is_whitespace() || "='\"".contains(*c)) == Some('=')
+        {
+            return Err("the name could end at `:` or at `=`; put a blank after the colon, or take it out of the name");
+        }
+        let value = self.parse_value()?;
+        self.converted.pairs.push(Pair::new(self.entry_line, name, value));
+        Ok(())
+    }
+
     /// Takes the next character. Any kind of line end comes back as `\n`.
     fn take_char(&mut self) -> Option<char> {
         let taken = self.peek_char()?;
@@ -78,7 +138,14 @@ impl EnvReader<'_> {
         text
     }
 
-    fn parse_value(&mut self) -> Result<String, String> {
+    /// Takes the rest of the line and its line end. Returns the text without the line end.
+    fn take_line(&mut self) -> String {
+        let text = self.take_until(|c| c == '\n');
+        self.take_char();
+        text
+    }
+
+    fn parse_value(&mut self) -> Result<String, &'static str> {
         let blanks = self.take_until(|c| !BLANKS.contains(&c));
         if !matches!(self.chars.peek(), Some('\'' | '"')) {
             let line = blanks + &self.take_until(|c| c == '\n');
@@ -91,50 +158,93 @@ impl EnvReader<'_> {
             self.take_char();
             return Ok(value.to_owned());
         }
-        let start = self.line;
-        let open = || format!("line {start}: a quote does not end");
         let mut value = String::new();
         // Adjacent pieces form one word, as in 'it'\''s'.
         loop {
             match self.take_char() {
                 None | Some('\n') => return Ok(value),
-                Some('\'') => loop {
-                    match self.take_quoted_char().ok_or_else(open)? {
-                        '\'' => break,
-                        c => value.push(c),
+                Some('\'') => {
+                    // Only shells join pieces, and they have no escaped quotes.
+                    if self.read_single_quoted(&mut value)? {
+                        break;
                     }
-                },
-                Some('"') => loop {
-                    match self.take_quoted_char().ok_or_else(open)? {
-                        '$' if self.peek_char().is_some_and(is_variable_start) => {
-                            self.note_unexpanded_variable();
-                            value.push('$');
-                        }
-                        '"' => break,
-                        '\\' => match self.take_char().ok_or_else(open)? {
-                            'n' => value.push('\n'),
-                            'r' => value.push('\r'),
-                            't' => value.push('\t'),
-                            c @ ('"' | '\\' | '$' | '`') => value.push(c),
-                            '\n' => {}
-                            other => value.extend(['\\', other]),
-                        },
-                        c => value.push(c),
-                    }
-                },
-                Some('\\') => value.extend(self.take_char()),
-                Some(' ' | '\t') => {
-                    let rest = self.take_until(|c| c == '\n');
-                    self.take_char();
-                    return match rest.trim_start() {
-                        "" => Ok(value),
-                        comment if comment.starts_with('#') => Ok(value),
-                        _ => Err(format!("line {start}: something follows the quoted value")),
-                    };
                 }
-                Some(c) => value.push(c),
+                Some('"') => self.read_double_quoted(&mut value)?,
+                Some('\\') => value.extend(self.take_char()),
+                Some(' ' | '\t') => break,
+                Some(c) => self.push_and_note_variable(&mut value, c),
             }
         }
+        match self.take_line().trim_start().chars().next() {
+            None | Some('#') => Ok(value),
+            Some(_) => Err("something follows the quoted value; move it within the quotes, or put `#` before it"),
+        }
+    }
+
+    /// Reads up to and including the closing quote. Returns whether there was an escaped quote before it.
+    fn read_single_quoted(&mut self, value: &mut String) -> Result<bool, &'static str> {
+        let mut has_escaped_quote = false;
+        loop {
+            match self.take_quoted_char().ok_or(UNCLOSED_QUOTE)? {
+                '\'' => return Ok(has_escaped_quote),
+                '\\' if self.chars.next_if_eq(&'\'').is_some() => {
+                    if self.is_quote_escaped(has_escaped_quote)? {
+                        has_escaped_quote = true;
+                        value.push('\'');
+                    } else {
+                        value.push('\\');
+                        return Ok(false);
+                    }
+                }
+                c => value.push(c),
+            }
+        }
+    }
+
+    /// Decides whether the `\'` that was just taken is an escaped quote, or a backslash and the closing quote.
+    fn is_quote_escaped(&mut self, follows_escaped_quote: bool) -> Result<bool, &'static str> {
+        let has_later_quote = self.chars.clone().find(|c| matches!(c, '\'' | '\n' | '\r')) == Some('\'');
+        if self.dialect == Dialect::Shell {
+            self.suspects_escaped_quote |= has_later_quote && self.peek_char().is_some_and(|c| !"\\'\" \t".contains(c));
+            return Ok(false);
+        }
+        if follows_escaped_quote {
+            return Ok(true);
+        }
+        let is_before_blank = self.peek_char().is_some_and(|c| BLANKS.contains(&c));
+        match self.chars.clone().find(|c| !BLANKS.contains(c)) {
+            Some('#') if is_before_blank && has_later_quote => {
+                Err("`\\'` could be a quote within the value or its end; write the value in double quotes")
+            }
+            Some('#') => Ok(!is_before_blank),
+            None | Some('\n' | '\r') => Ok(false),
+            Some(_) => Ok(true),
+        }
+    }
+
+    /// Reads up to and including the closing quote.
+    fn read_double_quoted(&mut self, value: &mut String) -> Result<(), &'static str> {
+        loop {
+            match self.take_quoted_char().ok_or(UNCLOSED_QUOTE)? {
+                '"' => return Ok(()),
+                '\\' => match self.take_char().ok_or(UNCLOSED_QUOTE)? {
+                    'n' => value.push('\n'),
+                    'r' => value.push('\r'),
+                    't' => value.push('\t'),
+                    c @ ('"' | '\\' | '$' | '`') => value.push(c),
+                    '\n' => {}
+                    other => value.extend(['\\', other]),
+                },
+                c => self.push_and_note_variable(value, c),
+            }
+        }
+    }
+
+    fn push_and_note_variable(&mut self, value: &mut String, c: char) {
+        if c == '$' && self.peek_char().is_some_and(is_variable_start) {
+            self.note_unexpanded_variable();
+        }
+        value.push(c);
     }
 }
 
@@ -152,11 +262,12 @@ pub(super) fn parse_properties(text: &str, separator: &str) -> Result<Converted,
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
-        let mut whole = line.to_owned();
+        let (mut whole, mut last) = (line.to_owned(), line);
         // A line that ends in an odd number of backslashes continues on the next one.
-        while whole.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1 {
+        while last.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1 {
             whole.pop();
-            whole.push_str(lines.next().map_or("", |(_, next)| next.trim_start_matches(BLANKS)));
+            last = lines.next().map_or("", |(_, next)| next.trim_start_matches(BLANKS));
+            whole.push_str(last);
         }
         let (name, value) = split_name_and_value(&whole);
         let unescaped = |text| {
@@ -232,9 +343,69 @@ mod tests {
         ];
         assert_eq!(convert_to_strings(text, Form::Env), to_string_pairs(&expected));
         assert_eq!(convert_to_strings(&text.replace("\r\n", "\r"), Form::Env), to_string_pairs(&expected));
-        for (wrong, line) in [("A=1\nB", "line 2"), ("A='x", "line 1"), ("A='x' y", "line 1"), ("A B=1", "line 1")] {
+        for (wrong, line) in [("A=1\nB C", "line 2"), ("A='x", "line 1"), ("A='x' y", "line 1"), ("A B=1", "line 1")] {
             assert!(parse_env(wrong).unwrap_err().contains(line), "{wrong}");
         }
+    }
+
+    #[test]
+    fn env_files_are_read_as_docker_documents_them() {
+        for (text, value) in [
+            (r"A='Let\'s go'", "Let's go"),
+            (r"A='say \'hi\'' # a comment", "say 'hi'"),
+            (r"A='say \'hi\' # twice'", "say 'hi' # twice"),
+            (r"A='\'\''", "''"),
+            ("A='it\\'s'\n# don't", "it's"),
+            ("A='it\\'s\ntwo lines'", "it's\ntwo lines"),
+            (r#"A="{\"a\": \"b\"}""#, r#"{"a": "b"}"#),
+            (r"A='a\tb'", r"a\tb"),
+            ("A: b=c:d # a comment", "b=c:d"),
+            ("A:b", "b"),
+            ("A : 'b c'", "b c"),
+            ("A:", ""),
+            ("A=b: c", "b: c"),
+            ("export\tA=b", "b"),
+            ("FROM_OUTSIDE\nA=b", "b"),
+        ] {
+            assert_eq!(convert_to_strings(text, Form::Env), to_string_pairs(&[("A", value)]), "{text}");
+        }
+    }
+
+    #[test]
+    fn backslash_before_a_closing_quote_is_kept() {
+        for (text, value) in [
+            (r"A='C:\data\'", r"C:\data\"),
+            (r"A='C:\data\' # it's here", r"C:\data\"),
+            ("A='C:\\data\\'\n# the users'", r"C:\data\"),
+            (r"A='C:\data\'file", r"C:\data\file"),
+            (r"A='C:\data\'x'\y'", r"C:\data\x\y"),
+            ("A='a\\'\\''\n#'", "a\\'\n#"),
+        ] {
+            assert_eq!(convert_to_strings(text, Form::Env), to_string_pairs(&[("A", value)]), "{text}");
+        }
+        let mixed = "A='C:\\data\\'\nB='it\\'s'\nC='D:\\' # a drive\n";
+        let expected = [("A", r"C:\data\"), ("B", "it's"), ("C", r"D:\")];
+        assert_eq!(convert_to_strings(mixed, Form::Env), to_string_pairs(&expected));
+    }
+
+    #[test]
+    fn ambiguous_env_lines_are_rejected() {
+        for (text, start) in [
+            ("A=1\nLogging:Level=debug", "line 2: the name could end"),
+            ("A='it\\'s so'\nB='a\\' # b'", "line 2: `\\'` could be"),
+            ("A='it\\'s'\n\nB C", "line 3: expected"),
+            ("A=1\n: 2", "line 2: expected"),
+        ] {
+            let refusal = parse_env(text).unwrap_err();
+            assert!(refusal.starts_with(start), "{text}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn env_notes_name_variables_and_names_without_values() {
+        let text = "A=${X:-1}\nB: \"${X}\"\nC='a'${X}\nD='${X}'\nE=\"\\${X}\"\nF=5$\nG\n";
+        let notes = parse_env(text).unwrap().notes;
+        assert_eq!(notes.into_values().collect::<Vec<_>>(), [vec![7], vec![1, 2, 3]]);
     }
 
     #[test]
