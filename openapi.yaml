@@ -579,11 +579,16 @@ paths:
         With `delimiter` the keys that continue after it are grouped into `prefixes`, as folders would
         be. With `Accept: application/x-ndjson` the whole range is answered as one entry a line, by key;
         `sort`, `delimiter`, `count` and `count_only` do not go with it.
+
+        With `match` only the keys that match a pattern are listed. Such a page also ends after it has
+        skipped 10000 keys or 4 MiB of their names, so it can be short or empty while `more` is true.
+        Follow `next` until `more` is false. A search needs the right to read the whole range.
       x-curl: |
         curl 'localhost:2379/v1/kv?prefix=app/'   # → 200 {"revision":…,"items":[{"key":"app/db/host",…},{"key":"app/db/opts",…}],"more":false}
         curl 'localhost:2379/v1/kv?prefix=app/&keys_only'   # → 200
         curl 'localhost:2379/v1/kv?prefix=app/&count_only'   # → 200 {"revision":…,…"count":2…}
         curl 'localhost:2379/v1/kv?prefix=app/&delimiter=/&keys_only'   # → 200 {…"prefixes":["app/db/"]…}
+        curl 'localhost:2379/v1/kv?prefix=app/&match=*host*&keys_only'   # → 200 {"revision":…,"items":[{"key":"app/db/host",…}],"more":false}
         curl -i 'localhost:2379/v1/kv?prefix=app/&limit=1'   # → 200 …rel="next"…
         curl -H 'Accept: application/x-ndjson' 'localhost:2379/v1/kv?prefix=app/'   # → 200 {"key":"app/db/host",…
       parameters:
@@ -600,6 +605,14 @@ paths:
           in: query
           description: Leave values out; `size` says how long they are.
           schema: { type: boolean, default: false }
+        - name: match
+          in: query
+          description: |
+            Only keys that match this pattern of at most 127 bytes. The whole key must match, including
+            its prefix, and case matters. `*` stands for any text, also with `/`, and `?` for one character.
+            A backslash makes the next character literal. Not together with `count`, `count_only`, a `sort`
+            other than `key`, or NDJSON.
+          schema: { type: string, minLength: 1, maxLength: 127 }
         - name: count_only
           in: query
           description: Only count the keys of the range.
@@ -3011,6 +3024,7 @@ paths:
         compaction. What nobody asks for costs nothing, however much of it has changed.
       x-curl: |
         curl 'localhost:2379/v1/log?prefix=app/db/&limit=2'   # → 200 {…"items":[{"key":"app/db/opts",…"at":…},…
+        curl 'localhost:2379/v1/log?key=app/db/host&since=2h'   # → 200 {…"items":[{"key":"app/db/host",…
         curl 'localhost:2379/v1/log?key=app/db/host&before=1h'   # → 200 {…"items":[],"more":false}
       parameters:
         - name: key
@@ -3030,6 +3044,14 @@ paths:
           in: query
           description: The key that ends the range, itself not in it; needs `start`.
           schema: { type: string, minLength: 1 }
+        - name: since
+          in: query
+          description: Only changes after this revision or time.
+          schema: { $ref: '#/components/schemas/Point' }
+        - name: until
+          in: query
+          description: Only changes up to and including this revision or time. Not together with `before`.
+          schema: { $ref: '#/components/schemas/Point' }
         - name: before
           in: query
           description: Only changes before this revision or time.
@@ -9023,7 +9045,7 @@ components:
           type: integer
           minimum: 0
         more:
-          description: The range has more entries than this page.
+          description: The range has more entries than this page. With `match`, it may be that none of them matches.
           type: boolean
         next:
           description: The `cursor` of the next page; absent with a `sort` other than `key`.

@@ -17,6 +17,7 @@ pub mod guard;
 pub mod key;
 pub mod limits;
 pub mod namespace;
+mod pattern;
 pub mod position;
 pub mod rate;
 pub mod read;
@@ -42,6 +43,7 @@ pub use failure::{Failure, Fault, Outcome, Rejection, Why};
 pub use guard::Guard;
 pub use key::{HIDDEN_PREFIX, KeyRange};
 pub use namespace::{NamespaceCommand, NamespaceLimits};
+pub use pattern::KeyPattern;
 pub use position::LogPosition;
 pub use rate::Rate;
 pub use read::{

@@ -5,8 +5,8 @@ use crate::machine::{self, FEATURE_LEVEL_0_3};
 use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::{
-    Command, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyRange, ListOp, ListPage, Op, PutOp,
-    RangeOp, RangeReply, Rejection, Reply, Revision, Txn, Why,
+    Command, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp,
+    ListPage, Op, PutOp, RangeOp, RangeReply, Rejection, Reply, Revision, Txn, Why,
 };
 
 impl Kv<'_> {
@@ -63,6 +63,19 @@ impl Kv<'_> {
     pub async fn list(self, context: &Context, read: ReadOptions, list: ListOp) -> Result<Answer<ListPage>, Failure> {
         context.audit_read(&list.range);
         self.core.read(context, read, |view| view.list(&context.caller, &list)).await
+    }
+
+    /// Reads one page of the keys that match `pattern`, in key order and without a count. A page examines a limited
+    /// number of keys, so it may be empty although more follow.
+    pub(crate) async fn search(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        list: &ListOp,
+        pattern: &KeyPattern,
+    ) -> Result<Answer<ListPage>, Failure> {
+        context.audit_read(&list.range);
+        self.core.read(context, read, |view| view.search(&context.caller, list, pattern)).await
     }
 
     /// Lists a key's versions, newest first, including deletions. `None` if the retained history has none.

@@ -4,8 +4,8 @@ use super::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, to_m
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::failure::TooMany;
 use crate::model::{
-    ChangesOp, ChangesPage, Command, DiffOp, DiffPage, Difference, Failure, Idempotency, KeyRange, KeyValue, Rejection,
-    Reply, Revert, Reverted, Revision, limits,
+    Changed, ChangesOp, ChangesPage, Command, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency,
+    KeyRange, KeyValue, Rejection, Reply, Revert, Reverted, Revision, limits,
 };
 use std::time::Duration;
 
@@ -16,6 +16,12 @@ pub enum Point {
     /// A time in ms since 1970.
     At(u64),
     Ago(Duration),
+}
+
+struct ResolvedPoint {
+    revision: Revision,
+    /// The time in ms since 1970, if the point was given as a time.
+    at_ms: Option<u64>,
 }
 
 /// A request to revert a range of keys to an earlier revision.
@@ -58,15 +64,33 @@ const STALE_READ: ReadOptions =
 impl Past<'_> {
     /// Resolves a point to a revision. A time before the retained history gives the oldest retained revision.
     pub async fn find_revision(self, context: &Context, read: ReadOptions, point: Point) -> Result<Revision, Failure> {
+        Ok(self.resolve_point(context, read, point).await?.revision)
+    }
+
+    /// Returns the revision that divides history at a point: it and all later ones were written after the point.
+    pub(crate) async fn find_first_revision_after(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        point: Point,
+    ) -> Result<Revision, Failure> {
+        let ResolvedPoint { revision, at_ms } = self.resolve_point(context, read, point).await?;
+        // A time before the retained history resolves to a revision that was written after it.
+        let is_later = at_ms.is_some_and(|at_ms| self.find_time(revision).is_some_and(|written| written > at_ms));
+        Ok(if is_later { revision } else { revision.saturating_add(1) })
+    }
+
+    async fn resolve_point(self, context: &Context, read: ReadOptions, point: Point) -> Result<ResolvedPoint, Failure> {
         let (at_ms, ago_ms) = match point {
-            Point::Revision(revision) => return Ok(revision),
+            Point::Revision(revision) => return Ok(ResolvedPoint { revision, at_ms: None }),
             Point::At(at_ms) => (Some(at_ms), 0),
             Point::Ago(ago) => (None, to_millis(ago)),
         };
         let (_, view) = self.core.read_view(context, read).await?;
         // Log time stands still while nothing is written, and never goes back if the wall clock does.
         let now_ms = view.now_ms().max(self.core.parts().clock.wall_ms());
-        Ok(view.revision_at(at_ms.unwrap_or_else(|| now_ms.saturating_sub(ago_ms)))?)
+        let at_ms = at_ms.unwrap_or_else(|| now_ms.saturating_sub(ago_ms));
+        Ok(ResolvedPoint { revision: view.revision_at(at_ms)?, at_ms: Some(at_ms) })
     }
 
     /// Returns when a revision was written, if that is known.
@@ -84,6 +108,32 @@ impl Past<'_> {
     ) -> Result<Answer<ChangesPage>, Failure> {
         context.audit_read(&op.range);
         self.core.read(context, read, |view| view.changes(&context.caller, &op)).await
+    }
+
+    /// Like `list_changes`, but ends the listing at revision `oldest`.
+    pub(crate) async fn list_changes_back_to(
+        self,
+        context: &Context,
+        read: ReadOptions,
+        op: ChangesOp,
+        oldest: Revision,
+    ) -> Result<Answer<ChangesPage>, Failure> {
+        let is_wanted = |changed: &Changed| match &changed.item {
+            HistoryItem::Put(kv, _) => kv.mod_revision >= oldest,
+            HistoryItem::Delete { revision, .. } => *revision >= oldest,
+        };
+        context.audit_read(&op.range);
+        let (header, view) = self.core.read_view(context, read).await?;
+        let mut page = view.changes(&context.caller, &op)?;
+        page.items.retain(is_wanted);
+        if page.next.is_some() {
+            // Offer another page only if it would not be empty.
+            let following = ChangesOp { before: page.next, limit: 1, keys_only: true, ..op };
+            if !view.changes(&context.caller, &following)?.items.iter().any(is_wanted) {
+                page.next = None;
+            }
+        }
+        Ok(Answer::new(header, page))
     }
 
     /// Compares a range at two revisions. Returns one page, which is either full or the last.

@@ -436,6 +436,7 @@ async fn check_range_and_import_operations(run: &mut ContractChecker) {
         "prefix=l/&keys_only",
         "prefix=l/&count",
         "prefix=l/&count_only",
+        "prefix=l/&match=*1&keys_only",
         "start=l/&end=l/2",
         "prefix=%00",
         "prefix=l/&delimiter=/",

@@ -14,11 +14,17 @@ use crate::model::limits::{
     HISTORY_PAGE_DEFAULT, HISTORY_PAGE_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX,
 };
 use crate::model::{Changed, ChangesOp, DiffOp, Difference, HistoryItem, KeyRange, KeyValue, Revision};
+use crate::service::{Context, Point, ReadOptions, Service};
 use bytes::Bytes;
 use hyper::StatusCode;
 
 const LOG: AllowedParams = AllowedParams {
-    allowed: &[&["key", "prefix", "start", "end", "before", "limit", "cursor", "keys_only"], READ, NAMESPACE, ALWAYS],
+    allowed: &[
+        &["key", "prefix", "start", "end", "since", "until", "before", "limit", "cursor", "keys_only"],
+        READ,
+        NAMESPACE,
+        ALWAYS,
+    ],
 };
 const DIFF: AllowedParams = AllowedParams {
     allowed: &[
@@ -49,6 +55,46 @@ fn truncated_cursor_error() -> Problem {
     Problem::new(Code::BadCursor, "the cursor is cut short")
 }
 
+/// The part of history that a log has yet to list. The cursor carries it, so that `since=2h` does not move between
+/// pages.
+struct LogBounds {
+    /// A revision and the index of a write within it, as in `ChangesOp`.
+    before: Option<(Revision, u32)>,
+    oldest: Option<Revision>,
+}
+
+impl LogBounds {
+    async fn from_query(
+        service: &Service,
+        query: &Query,
+        context: &Context,
+        read: ReadOptions,
+    ) -> Result<Self, Problem> {
+        let before = match (query.get_revision_or_time("before")?, query.get_revision_or_time("until")?) {
+            (Some(_), Some(_)) => return Err(Problem::invalid_parameter("until", "give either `until` or `before`")),
+            (None, None) => None,
+            (Some(Point::Revision(revision)), None) => Some(revision),
+            (Some(point), None) | (None, Some(point)) => {
+                Some(service.past().find_first_revision_after(context, read, point).await?)
+            }
+        };
+        let oldest = match query.get_revision_or_time("since")? {
+            Some(point) => Some(service.past().find_first_revision_after(context, read, point).await?),
+            None => None,
+        };
+        Ok(Self { before: before.map(|revision| (revision, 0)), oldest })
+    }
+
+    fn from_cursor(cursor: &Cursor) -> Result<Self, Problem> {
+        let (sub, rest) = cursor.resume.split_first_chunk::<4>().ok_or_else(truncated_cursor_error)?;
+        let oldest = match rest {
+            [] => None,
+            bytes => Some(Revision::from_be_bytes(bytes.try_into().map_err(|_| truncated_cursor_error())?)),
+        };
+        Ok(Self { before: Some((cursor.revision, u32::from_be_bytes(*sub))), oldest })
+    }
+}
+
 pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     let query = call.parse_query(&LOG)?;
     let range = parse_key_or_range(&query)?;
@@ -56,20 +102,19 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     let (context, read) = (call.build_context(&query)?, parse_read_options(&query)?);
     let keys_only = query.get_flag("keys_only")?;
     let limit = query.get_positive_int("limit")?.unwrap_or(HISTORY_PAGE_DEFAULT).min(HISTORY_PAGE_MAX);
-    let filter = hash_query_params(&query, &["key", "prefix", "start", "end", "before"]);
-    let before = match query.get_string("cursor")? {
-        Some(text) => {
-            let cursor = Cursor::decode(text, filter)?;
-            let sub: [u8; 4] = cursor.resume[..].try_into().map_err(|_| truncated_cursor_error())?;
-            Some((cursor.revision, u32::from_be_bytes(sub)))
-        }
-        None => match query.get_revision_or_time("before")? {
-            None => None,
-            point => Some((call.resolve_revision(&context, read, point).await?, 0)),
-        },
+    let mut names = vec!["key", "prefix", "start", "end", "before"];
+    // These count only if they are given, so that other cursors stay valid on members that do not know them.
+    names.extend(["since", "until"].into_iter().filter(|name| query.contains(name)));
+    let filter = hash_query_params(&query, &names);
+    let LogBounds { before, oldest } = match query.get_string("cursor")? {
+        Some(text) => LogBounds::from_cursor(&Cursor::decode(text, filter)?)?,
+        None => Box::pin(LogBounds::from_query(&call.service, &query, &context, read)).await?,
     };
-    let answer =
-        call.service.past().list_changes(&context, read, ChangesOp { range, before, limit, keys_only }).await?;
+    let op = ChangesOp { range, before, limit, keys_only };
+    let answer = match oldest {
+        Some(oldest) => call.service.past().list_changes_back_to(&context, read, op, oldest).await?,
+        None => call.service.past().list_changes(&context, read, op).await?,
+    };
     let page = answer.body;
     let mut json = Writer::with_capacity(512 + page.items.iter().map(estimate_json_size).sum::<usize>());
     json.begin_object();
@@ -86,7 +131,7 @@ pub(crate) async fn list_change_log(call: &mut Call) -> Outcome {
     json.end_array();
     json.write_bool("more", page.next.is_some());
     if let Some((revision, sub)) = page.next {
-        let resume = Bytes::copy_from_slice(&sub.to_be_bytes());
+        let resume = sub.to_be_bytes().into_iter().chain(oldest.into_iter().flat_map(Revision::to_be_bytes)).collect();
         json.write_string("next", &Cursor { revision, filter, resume }.encode());
     }
     json.end_object();

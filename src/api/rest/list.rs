@@ -14,8 +14,8 @@ use crate::api::problem::{Problem, ProblemContext};
 use crate::api::status::Code;
 use crate::model::limits::{DRY_RUN_KEYS_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
 use crate::model::{
-    Caller, Delimiter, Failure, KeyRange, KeyValue, ListOp, ListPage, Op, OpReply, RangeSort, Reply, Revision,
-    SortOrder, TxnReply, Why,
+    Caller, Delimiter, Failure, KeyPattern, KeyRange, KeyValue, ListOp, ListPage, Op, OpReply, RangeSort, Reply,
+    Revision, SortOrder, TxnReply, Why,
 };
 use crate::service::{Admission, Context, DryRunEffects, DryRunKey, KeyChange, Point, ReadOptions, Service};
 use bytes::Bytes;
@@ -34,7 +34,7 @@ const STREAM_BYTES_MIN: usize = 256 << 10;
 const GET: AllowedParams = AllowedParams {
     allowed: &[
         &["prefix", "start", "end", "limit", "cursor", "keys_only", "count_only", "count", "delimiter"],
-        &["revision", "at", "modified_after", "order", "sort"],
+        &["revision", "at", "modified_after", "order", "sort", "match"],
         READ,
         NAMESPACE,
         ALWAYS,
@@ -67,6 +67,7 @@ pub(super) fn parse_key_range(query: &Query) -> Result<KeyRange, Problem> {
 /// A parsed listing request, with the hash that ties cursors to it.
 struct ListRequest {
     op: ListOp,
+    pattern: Option<KeyPattern>,
     filter: FilterHash,
     limit: Option<u64>,
     ndjson: bool,
@@ -107,7 +108,9 @@ impl ListRequest {
             order: order.unwrap_or_default(),
             sort,
         };
-        let mut listing = Self { filter: hash_query_params(query), op, limit, ndjson };
+        let pattern = query.get_bytes("match").map(KeyPattern::parse).transpose();
+        let pattern = pattern.map_err(|why| Problem::invalid_parameter("match", format!("`match`: {why}")))?;
+        let mut listing = Self { filter: hash_query_params(query), op, pattern, limit, ndjson };
         listing.validate_parameters(query)?;
         listing.apply_cursor(query)?;
         Ok(listing)
@@ -138,6 +141,16 @@ impl ListRequest {
         }
         if sorted && self.op.delimiter.is_some() {
             return refuse("delimiter", "cannot be used with `sort`");
+        }
+        if self.pattern.is_some() {
+            // Each of these would have to examine the whole range in one request.
+            let unbounded = [("sort", sorted), ("count", self.op.count), ("count_only", self.op.count_only)];
+            if let Some((name, _)) = unbounded.into_iter().find(|(_, is_given)| *is_given) {
+                return refuse(name, "cannot be used with `match`, which searches a page at a time in key order");
+            }
+            if self.ndjson {
+                return refuse("match", "cannot be used with NDJSON: ask for JSON and follow `next`");
+            }
         }
         if self.ndjson && (sorted || self.op.delimiter.is_some() || self.op.count || self.op.count_only) {
             let name = ["sort", "delimiter", "count_only", "count"].into_iter().find(|name| query.contains(name));
@@ -173,7 +186,8 @@ fn as_explicit_revision(point: Option<Point>) -> Option<Revision> {
 /// Hashes the parameters that must not change between pages. The page size may change.
 fn hash_query_params(query: &Query) -> FilterHash {
     let kept = ["prefix", "start", "end", "delimiter", "modified_after", "order"];
-    let parts = kept.iter().flat_map(|name| {
+    // `match` counts only if it is given, so that other cursors stay valid on members that do not know it.
+    let parts = kept.into_iter().chain(query.contains("match").then_some("match")).flat_map(|name| {
         let value = query.get_bytes(name);
         // Distinguish an absent parameter from an empty one.
         [if value.is_some() { name.as_bytes() } else { b"" }, value.unwrap_or_default()]
@@ -191,7 +205,10 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     if ndjson {
         return stream_listing(call, context, read, listing).await;
     }
-    let answer = call.service.kv().list(&context, read, listing.op.clone()).await?;
+    let answer = match &listing.pattern {
+        Some(pattern) => call.service.kv().search(&context, read, &listing.op, pattern).await?,
+        None => call.service.kv().list(&context, read, listing.op.clone()).await?,
+    };
     let page = answer.body;
     let next = listing.next_cursor(&page);
     let mut json = Writer::with_capacity(1024 + dto::estimate_json_size(&page.items));
@@ -456,7 +473,9 @@ mod tests {
         let next = |raw: &str| ListRequest::from_query(&parse_query(&format!("{raw}&cursor={cursor}"), &GET), false);
         let second = next("prefix=a/&limit=500").unwrap();
         assert_eq!((second.op.revision, second.op.resume.as_deref()), (9, Some(&b"a/2"[..])));
-        for other in ["prefix=a", "prefix=a/&order=desc", "prefix=a/&delimiter=/", "prefix=a/&revision=8"] {
+        for other in
+            ["prefix=a", "prefix=a/&order=desc", "prefix=a/&delimiter=/", "prefix=a/&revision=8", "prefix=a/&match=*"]
+        {
             assert_eq!(next(other).err().map(|problem| problem.code()), Some(Code::BadCursor), "{other}");
         }
         assert_eq!(next("prefix=a/&sort=mod").err().map(|problem| problem.code()), Some(Code::InvalidParameter));
@@ -474,6 +493,11 @@ mod tests {
             ("sort=mod&delimiter=/", false),
             ("sort=mod", true),
             ("count", true),
+            ("match=", false),
+            ("match=*", true),
+            ("match=*&sort=mod", false),
+            ("match=*&count", false),
+            ("match=*&count_only", false),
             ("prefix=a&start=a&end=b", false),
         ] {
             assert!(ListRequest::from_query(&parse_query(raw, &GET), ndjson).is_err(), "{raw}");

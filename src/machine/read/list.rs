@@ -1,6 +1,9 @@
 //! Key listings: paged by count and bytes, in either direction, and optionally one level of a hierarchy at a time.
 //!
 //! The keys below a delimiter are returned as one prefix and then skipped with a seek, however many there are.
+//!
+//! A search is a listing that skips the keys that do not match a pattern. Its page also ends once it has skipped many
+//! keys, so a page may be empty although more follow.
 
 use super::ReadSource;
 use super::authority::Authorized;
@@ -8,8 +11,12 @@ use super::range::{ENTRY_OVERHEAD_BYTES, LiveKey, count_live_keys, iter_live_key
 use crate::machine::state::index::Direction;
 use crate::machine::stop::MachineError;
 use crate::model::key::prefix_end;
-use crate::model::{Delimiter, KeyRange, ListOp, ListPage, RangeSort, Revision, SortOrder};
+use crate::model::{Delimiter, KeyPattern, KeyRange, ListOp, ListPage, RangeSort, Revision, SortOrder};
 use bytes::Bytes;
+
+/// The most keys that one page of a search skips, and the most bytes of their names.
+const SKIPPED_KEYS_MAX: usize = 10_000;
+const SKIPPED_BYTES_MAX: usize = 4 << 20;
 
 impl ReadSource<'_> {
     pub(crate) fn list_keys(&self, op: Authorized<&ListOp>) -> Result<ListPage, MachineError> {
@@ -22,16 +29,30 @@ impl ReadSource<'_> {
         if op.count_only {
             return Ok(page);
         }
-        let mut filling = PageBuilder { page, bytes: 0, op };
+        let mut filling = PageBuilder::new(page, op);
         if op.sort == RangeSort::Key {
-            self.list_in_key_order(&mut filling, revision)?;
+            self.list_in_key_order(&mut filling, revision, None)?;
         } else {
             self.list_sorted(&mut filling, revision)?;
         }
         Ok(filling.page)
     }
 
-    fn list_in_key_order(&self, filling: &mut PageBuilder<'_>, revision: Revision) -> Result<(), MachineError> {
+    /// Lists the keys that match `pattern`, always in key order and without a count.
+    pub(crate) fn search_keys(&self, op: Authorized<&ListOp>, pattern: &KeyPattern) -> Result<ListPage, MachineError> {
+        let op = op.get();
+        let revision = self.resolve_read_revision(op.revision)?;
+        let mut filling = PageBuilder::new(ListPage { revision, ..ListPage::default() }, op);
+        self.list_in_key_order(&mut filling, revision, Some(pattern))?;
+        Ok(filling.page)
+    }
+
+    fn list_in_key_order(
+        &self,
+        filling: &mut PageBuilder<'_>,
+        revision: Revision,
+        pattern: Option<&KeyPattern>,
+    ) -> Result<(), MachineError> {
         let op = filling.op;
         let direction = match op.order {
             SortOrder::Ascending => Direction::Forward,
@@ -44,10 +65,18 @@ impl ReadSource<'_> {
             let visible = iter_live_keys(self.root, &range, direction, revision, newer_than);
             // The requested range decides whether a key is hidden, not the point where a page resumes.
             for live in visible.filter(|live| op.range.contains_visible(&live.key.key)) {
-                if filling.is_full() {
+                let is_match = pattern.is_none_or(|pattern| pattern.matches(&live.key.key));
+                let ends_page = if is_match { filling.is_full() } else { !filling.can_skip_more() };
+                if ends_page {
                     filling.page.next = Some(rest.next_page_cursor(direction));
                     filling.page.more = true;
                     return Ok(());
+                }
+                if !is_match {
+                    filling.skipped_keys += 1;
+                    filling.skipped_bytes += live.key.key.len();
+                    rest.last_key = Some(live.key.key.clone());
+                    continue;
                 }
                 if let Some(group) =
                     op.delimiter.as_ref().and_then(|delimiter| find_common_prefix(delimiter, &live.key.key))
@@ -92,10 +121,20 @@ impl ReadSource<'_> {
 struct PageBuilder<'a> {
     page: ListPage,
     bytes: usize,
+    skipped_keys: usize,
+    skipped_bytes: usize,
     op: &'a ListOp,
 }
 
-impl PageBuilder<'_> {
+impl<'a> PageBuilder<'a> {
+    fn new(page: ListPage, op: &'a ListOp) -> Self {
+        Self { page, bytes: 0, skipped_keys: 0, skipped_bytes: 0, op }
+    }
+
+    fn can_skip_more(&self) -> bool {
+        self.skipped_keys < SKIPPED_KEYS_MAX && self.skipped_bytes < SKIPPED_BYTES_MAX
+    }
+
     fn is_full(&self) -> bool {
         let entries = self.page.items.len() + self.page.prefixes.len();
         let limit = usize::try_from(self.op.limit.max(1)).unwrap_or(usize::MAX);
@@ -111,7 +150,7 @@ impl PageBuilder<'_> {
 /// The part of the range that has not been visited yet.
 struct RemainingRange {
     range: KeyRange,
-    /// The last key returned since `range` was updated.
+    /// The last key returned or skipped since `range` was updated.
     last_key: Option<Bytes>,
 }
 

@@ -15,9 +15,9 @@ use crate::model::namespace::DEFAULT_ID;
 use crate::model::reserved::Author;
 use crate::model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
-    HistoryOp, HistoryPage, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition, NamedTokenId,
-    NamespaceId, NamespaceLimits, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision,
-    TokenHash,
+    HistoryOp, HistoryPage, KeyPattern, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition,
+    NamedTokenId, NamespaceId, NamespaceLimits, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection,
+    Revision, TokenHash,
 };
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -290,6 +290,11 @@ impl View {
     /// As `range`.
     pub fn list(&self, caller: &Caller, op: &ListOp) -> Result<ListPage, Failure> {
         Ok(self.read_source().list_keys(self.authorize(caller, op)?)?)
+    }
+
+    /// Lists the keys that match `pattern`. The caller needs the same rights as for listing the whole range.
+    pub(crate) fn search(&self, caller: &Caller, op: &ListOp, pattern: &KeyPattern) -> Result<ListPage, Failure> {
+        Ok(self.read_source().search_keys(self.authorize(caller, op)?, pattern)?)
     }
 
     /// Returns a page of a key's versions, or `None` if the key has not existed since the last compaction.
