@@ -142,6 +142,18 @@ async fn history_commands_show_and_restore_past_values() {
     let words: Vec<Vec<&str>> = log.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!((words.len(), words[1][2], words[2][3]), (3, "deleted", "app/a"), "{log}");
 
+    let logged = |bounds: &[&str]| -> Vec<i64> {
+        let log = run(&[&["log", "-o", "json"], bounds].concat()).json();
+        log["items"].as_array().unwrap().iter().map(|item| item["revision"].as_i64().unwrap() - first).collect()
+    };
+    assert_eq!(logged(&["--since", &ago()]), [3, 2]);
+    assert_eq!(logged(&["--until", &ago()]), [1, 0]);
+    assert_eq!(logged(&["--before", &ago()]), [1, 0]);
+    assert_eq!(logged(&["--since", &first.to_string(), "--until", &(first + 2).to_string()]), [2, 1]);
+    let note = |limit: &str| run(&["log", "--since", &ago(), "-n", limit]).assert_exit_code(0).stderr;
+    assert_eq!((note("1").contains("raise -n"), note("2").as_str()), (true, ""));
+    assert!(run(&["log", "--since", "1h", "--until", "2h"]).assert_exit_code(2).stderr.contains("swap them"));
+
     let shown = run(&["revert", "app/", "--to", &ago(), "--dry-run"]).assert_exit_code(0).stdout;
     assert!(shown.contains("would write 2 and delete 0 keys"), "{shown}");
     assert!(run(&["revert", "--to", &ago()]).assert_exit_code(2).stderr.contains("give a key"));
@@ -168,6 +180,38 @@ async fn history_commands_show_and_restore_past_values() {
     run(&["compact", "--keep", "0s"]).assert_exit_code(0);
     let kept = run(&["diff", "app/", "--from", "2020-01-01", "-o", "json"]).json();
     assert_eq!((kept["items"].as_array().map(Vec::len), &kept["from"]), (Some(0), &kept["to"]), "{kept}");
+    assert_eq!((logged(&["--since", "2020-01-01"]), logged(&["--until", "2020-01-01"])), (logged(&[]), vec![]));
     eventually("the member answers", Duration::from_secs(5), async || run(&["health"]).code == 0).await;
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_are_searched_and_compared_between_namespaces() {
+    let mut node = Node::start().await;
+    let run = |arguments: &[&str]| run_tenure(&node.url(), arguments);
+    // These names fill more than one page of a search that matches none of them.
+    let long = |at| json!({"key": format!("b/{at:04}{}", "x".repeat(4000)), "value": ""}).to_string() + "\n";
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), (0..1100).map(long).collect::<String>()).unwrap();
+    run(&["import", file.path().to_str().unwrap(), "--from", "ndjson"]).assert_exit_code(0);
+    run(&["put", "app/color", "blue"]).assert_exit_code(0);
+    run(&["put", "web/ui/color", "red"]).assert_exit_code(0);
+    assert_eq!(run(&["ls", "--match", "*color*"]).assert_exit_code(0).stdout, "app/color\nweb/ui/color\n");
+    assert_eq!(run(&["ls", "web/", "--match", "*color", "--count"]).assert_exit_code(0).stdout, "1\n");
+    assert!(run(&["ls", "app/", "--match", "color"]).assert_exit_code(0).stderr.contains("--match '*color*'"));
+    let page = reqwest::get(format!("{}/v1/kv?match=web/*", node.url())).await.unwrap().text().await.unwrap();
+    assert!(page.contains(r#""items":[],"more":true"#), "{page}");
+
+    run(&["namespace", "create", "prod"]).assert_exit_code(0);
+    run(&["--ns", "prod", "put", "app/color", "green"]).assert_exit_code(0);
+    assert_eq!(
+        run(&["diff", "--with", "prod", "app/"]).assert_exit_code(0).stdout,
+        "changed  app/color\n-blue\n+green\n"
+    );
+
+    // A final slash does not make a key a prefix, and the hint stays in the namespace.
+    let deleted = run(&["--ns", "prod", "del", "app/"]).assert_exit_code(0);
+    assert!(deleted.stdout.starts_with("deleted 0") && deleted.stderr.contains("`tenure --ns prod del --prefix app/`"));
+    assert!(run(&["undelete", "app/"]).assert_exit_code(3).stderr.contains("revert"));
     node.stop().await;
 }

@@ -3,8 +3,10 @@
 use super::shared::{RawBytes, ReadFrom, Retry, Trial, raw_bytes_parser};
 use crate::cli::completion::key_completer;
 use crate::cli::fence::Fence;
+use crate::model::KeyPattern;
 use crate::node::config::parse;
 use clap::Args;
+use clap::builder::{OsStringValueParser, TypedValueParser as _, ValueParser};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -105,6 +107,9 @@ pub(in crate::cli) struct Ls {
     /// List what begins with this
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
     pub(in crate::cli) prefix: Option<RawBytes>,
+    /// Search all levels for keys like '*color*'. The whole key must match: * is any text, ? is one character
+    #[arg(long = "match", value_name = "PATTERN", value_parser = key_pattern_parser())]
+    pub(in crate::cli) pattern: Option<KeyPattern>,
     /// All levels at once
     #[arg(short, long)]
     pub(in crate::cli) recursive: bool,
@@ -122,6 +127,10 @@ pub(in crate::cli) struct Ls {
     pub(in crate::cli) watch: bool,
     #[command(flatten)]
     pub(in crate::cli) read: ReadFrom,
+}
+
+fn key_pattern_parser() -> ValueParser {
+    OsStringValueParser::new().try_map(|text| KeyPattern::parse(text.as_encoded_bytes())).into()
 }
 
 #[derive(Debug, Args)]

@@ -5,6 +5,7 @@ use crate::cli::completion::key_completer;
 use crate::cli::fence::Fence;
 use crate::cli::when::RevisionOrTime;
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 
 /// A key, or with a slash at its end everything below it; or any other prefix.
 #[derive(Debug, Args)]
@@ -34,6 +35,12 @@ pub(in crate::cli) struct History {
 pub(in crate::cli) struct Log {
     #[command(flatten)]
     pub(in crate::cli) below: Below,
+    /// Only what came after this revision, or after a time such as 2h (ago) or 'yesterday 18:00'
+    #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
+    pub(in crate::cli) since: Option<RevisionOrTime>,
+    /// Only what came up to and including this revision or time
+    #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse, conflicts_with = "before")]
+    pub(in crate::cli) until: Option<RevisionOrTime>,
     /// Only what came before this revision or time
     #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
     pub(in crate::cli) before: Option<RevisionOrTime>,
@@ -47,11 +54,14 @@ pub(in crate::cli) struct Diff {
     #[command(flatten)]
     pub(in crate::cli) below: Below,
     /// Since when: a revision, or a time such as 1h or 'yesterday 9:00'
-    #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
-    pub(in crate::cli) from: RevisionOrTime,
+    #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse, required_unless_present = "with")]
+    pub(in crate::cli) from: Option<RevisionOrTime>,
     /// Until when [default: now]
     #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
     pub(in crate::cli) to: Option<RevisionOrTime>,
+    /// Compare with the same keys in this namespace, instead of with an earlier time
+    #[arg(long, value_name = "NAMESPACE", value_parser = NonEmptyStringValueParser::new(), conflicts_with_all = ["from", "to"])]
+    pub(in crate::cli) with: Option<String>,
     /// Only name the keys
     #[arg(long)]
     pub(in crate::cli) keys: bool,

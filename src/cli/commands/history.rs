@@ -1,7 +1,8 @@
 //! `history`: former versions of a key, and what each changed.
 
+use super::read::folder_hint;
 use crate::cli::args::History;
-use crate::cli::exit::CliError;
+use crate::cli::exit::{CliError, NOT_FOUND};
 use crate::cli::output::{Mode, Printer, escape_bytes};
 use crate::cli::session::{Session, print_note};
 use crate::client::{Method, Request, TextOrBase64};
@@ -75,7 +76,12 @@ pub(in crate::cli) async fn show_history(session: &mut Session, args: &History) 
     if session.print_if_curl(&request)? {
         return Ok(());
     }
-    let mut page: HistoryPage = session.send(&request).await?.json()?;
+    let answer = session.send(&request).await;
+    let answer = answer.map_err(|error| match folder_hint(session, &args.key.0, "log", "lists the changes of") {
+        Some(hint) if error.exit_code() == NOT_FOUND => error.with_hint(hint),
+        _ => error,
+    })?;
+    let mut page: HistoryPage = answer.json()?;
     let mut items = std::mem::take(&mut page.items);
     while let Some(before) = page.next_before.filter(|_| page.more && len_as_u64(&items) < wanted) {
         let rest = wanted - len_as_u64(&items);

@@ -1,9 +1,9 @@
-//! Prints a list from the API as a table, as JSON or as NDJSON.
+//! Prints a list from the API as a table, as JSON or as NDJSON, and detects filters that a member does not know.
 
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
 use crate::cli::session::Session;
-use crate::client::{Method, Request};
+use crate::client::{Error, Method, Request};
 use serde_json::Value;
 
 /// Fetches `path` and prints a row for each item of the response's field `name`.
@@ -35,6 +35,12 @@ pub(super) async fn send_and_print_list(
         return items.iter().try_for_each(|item| session.out.print_json_line(item));
     }
     session.out.print_table(columns, items.iter().map(row).collect())
+}
+
+/// Whether the member refused the query parameter `name` because its release does not have it.
+pub(super) fn is_unknown_parameter(error: &CliError, name: &str) -> bool {
+    let CliError::Client(Error::Refused(problem)) = error else { return false };
+    problem.code == "invalid-parameter" && problem.detail == Some(format!("`{name}` is not known here"))
 }
 
 pub(super) fn format_cell(value: &Value) -> String {

@@ -1,11 +1,16 @@
 //! `log`, `diff`, `revert` and `undelete`.
 
+mod namespaces;
+
 use super::history::print_diff as line_diff;
+use super::listing::is_unknown_parameter;
+use super::read::{folder_hint, note_folder_hint};
 use super::write::{Summary, ask_confirmation, can_prompt, print_response};
 use crate::cli::args::{Below, Diff, Log, Revert, Undelete};
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::{Mode, escape_bytes};
 use crate::cli::session::{Session, print_note, with_idempotency_key};
+use crate::cli::when::RevisionOrTime;
 use crate::client::{Method, Request, TextOrBase64};
 use owo_colors::Style;
 use serde::Deserialize;
@@ -124,9 +129,34 @@ fn with_key_or_prefix(request: Request, below: &Below) -> Request {
     }
 }
 
+/// Whether `since` lies after `until`. Only the member can compare a revision with a time.
+fn is_reversed(since: &RevisionOrTime, until: &RevisionOrTime) -> bool {
+    match (since.revision(), until.revision()) {
+        (Some(since), Some(until)) => since > until,
+        // Times are in UTC and of equal length, so they sort as text.
+        (None, None) => since.to_string() > until.to_string(),
+        _ => false,
+    }
+}
+
+fn explain_unknown_log_bounds(error: CliError) -> CliError {
+    if !["since", "until"].into_iter().any(|name| is_unknown_parameter(&error, name)) {
+        return error;
+    }
+    let error = error.with_message("this member is too old for --since and --until".to_owned());
+    error.with_hint("upgrade it, or use `tenure diff --from TIME` to see what has changed since then".to_owned())
+}
+
 pub(in crate::cli) async fn show_change_log(session: &mut Session, args: &Log) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
+    if let (Some(since), Some(until)) = (&args.since, &args.until)
+        && is_reversed(since, until)
+    {
+        return Err(CliError::Usage(format!("--since ({since}) is later than --until ({until}); swap them")));
+    }
     let request = with_key_or_prefix(Request::new(Method::Get, "/v1/log"), &args.below)
+        .with_optional_param("since", args.since.as_ref())
+        .with_optional_param("until", args.until.as_ref())
         .with_optional_param("before", args.before.as_ref());
     let mut request = request.with("limit", args.limit.min(PAGE_MAX).to_string());
     if session.print_if_curl(&request)? {
@@ -134,9 +164,12 @@ pub(in crate::cli) async fn show_change_log(session: &mut Session, args: &Log) -
     }
     let mut items: Vec<Value> = Vec::new();
     loop {
-        let page: Page = session.send(&request).await?.json()?;
+        let page: Page = session.send(&request).await.map_err(explain_unknown_log_bounds)?.json()?;
         items.extend(page.items);
         let left = args.limit.saturating_sub(u64::try_from(items.len()).unwrap_or(u64::MAX));
+        if left == 0 && page.next.is_some() && args.since.is_some() {
+            print_note(&format!("more has changed since then than the newest {}; raise -n to see it", args.limit));
+        }
         let Some(next) = page.next.filter(|_| left > 0) else { break };
         request = request.with("cursor", next).with("limit", left.min(PAGE_MAX).to_string());
     }
@@ -160,8 +193,11 @@ pub(in crate::cli) async fn show_change_log(session: &mut Session, args: &Log) -
 
 pub(in crate::cli) async fn show_diff(session: &mut Session, args: &Diff) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
+    if let Some(other) = &args.with {
+        return Box::pin(namespaces::compare(session, mode, args, other)).await;
+    }
     let request = with_key_or_prefix(Request::new(Method::Get, "/v1/diff"), &args.below);
-    let request = request.with("from", args.from.to_string()).with_optional_param("to", args.to.as_ref());
+    let request = request.with_optional_param("from", args.from.as_ref()).with_optional_param("to", args.to.as_ref());
     let mut request = request.flag("keys_only", args.keys);
     if session.print_if_curl(&request)? {
         return Ok(());
@@ -280,6 +316,18 @@ struct Newest {
 }
 
 pub(in crate::cli) async fn undelete(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
+    let (command, effect) = ("revert --to TIME", "puts back");
+    let Err(error) = undelete_key(session, args).await else {
+        note_folder_hint(session, &args.key.0, command, effect);
+        return Ok(());
+    };
+    Err(match folder_hint(session, &args.key.0, command, effect) {
+        Some(hint) if matches!(error.exit_code(), exit::NOT_FOUND | exit::OTHER) => error.with_hint(hint),
+        _ => error,
+    })
+}
+
+async fn undelete_key(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     session.reject_curl("undelete")?;
     let request = Request::for_key(Method::Get, "/v1/history/", &args.key.0).with("limit", "2").flag("keys_only", true);

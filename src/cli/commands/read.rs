@@ -1,5 +1,6 @@
 //! `get` and `ls`.
 
+use super::listing::is_unknown_parameter;
 use super::pages::{Page, Pager};
 use super::watch::format_event;
 use super::{KeyOrPrefix, select_key_or_prefix};
@@ -12,6 +13,7 @@ use crate::client::{
     Answer, Client, Entry, Error, Kind, Method, ReconnectingWatch, Request, WatchUpdate, format_api_duration, quote,
 };
 use crate::env::host_time;
+use crate::model::KeyPattern;
 use crate::model::limits::WAIT_MAX_MS;
 use owo_colors::Style;
 use serde::Serialize;
@@ -58,10 +60,8 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
         Some(wait) => wait_for_key(&session.client, &request, wait).await.map_err(CliError::from),
         None => session.send(&request).await,
     };
-    let answer = answer.map_err(|error| match error.exit_code() {
-        NOT_FOUND if key.ends_with(b"/") => {
-            error.with_hint(format!("`tenure get --prefix {}` prints everything below it", quote(key)))
-        }
+    let answer = answer.map_err(|error| match folder_hint(session, key, "get --prefix", "prints") {
+        Some(hint) if error.exit_code() == NOT_FOUND => error.with_hint(hint),
         _ => error,
     })?;
     if let Some(revision) = answer.header("tenure-read-revision") {
@@ -81,6 +81,19 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
             let entry: Entry = answer.json()?;
             print_in_config_format(session, &[(entry.key_bytes(), entry.value_bytes())], b"")
         }
+    }
+}
+
+/// If a key ends in a slash, the user may have meant the keys below it. Returns a hint that names the command for that.
+pub(super) fn folder_hint(session: &Session, key: &[u8], command: &str, effect: &str) -> Option<String> {
+    let hint = || format!("`{} {command} {}` {effect} everything below it", session.command_prefix(), quote(key));
+    key.ends_with(b"/").then(hint)
+}
+
+/// Prints `folder_hint` for a command that has not failed.
+pub(super) fn note_folder_hint(session: &Session, key: &[u8], command: &str, effect: &str) {
+    if let Some(hint) = folder_hint(session, key, command, effect) {
+        print_note(&format!("hint: {} means only the key of that name; {hint}", escape_bytes(key)));
     }
 }
 
@@ -188,12 +201,16 @@ pub(in crate::cli) async fn ls(session: &mut Session, args: &Ls) -> Result<(), C
     let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
     let wants_values = matches!(mode, Mode::Json | Mode::Ndjson) && !args.keys;
     let mut request = with_read_options(Request::new(Method::Get, RANGE).with("prefix", prefix), &args.read)
-        .flag("count_only", args.count)
-        .flag("keys_only", !args.count && !wants_values);
-    if !args.recursive && !args.count {
+        .flag("count_only", args.count && args.pattern.is_none())
+        .flag("keys_only", if args.count { args.pattern.is_some() } else { !wants_values });
+    if lists_one_level(args) {
         request = request.with("delimiter", "/");
     }
-    if session.print_if_curl(&request)? {
+    if args.count && args.pattern.is_some() {
+        session.reject_curl("ls --count --match")?;
+        return print_match_count(session, ListingPager::new(request, args), mode).await;
+    }
+    if session.print_if_curl(&with_pattern(request.clone(), args))? {
         return Ok(());
     }
     if args.count {
@@ -210,13 +227,55 @@ pub(in crate::cli) async fn ls(session: &mut Session, args: &Ls) -> Result<(), C
         let revision = print_listing(session, args, mode, request.clone()).await?;
         session.out.flush()?;
         // This returns only on a terminal, when the listing must be redrawn.
-        watch_listing_changes(session, mode, prefix, revision, redraws).await?;
+        watch_listing_changes(session, args, mode, prefix, revision, redraws).await?;
+    }
+}
+
+fn lists_one_level(args: &Ls) -> bool {
+    !args.recursive && !args.count && args.pattern.is_none()
+}
+
+fn with_pattern(request: Request, args: &Ls) -> Request {
+    match &args.pattern {
+        Some(pattern) => request.with("match", pattern.as_bytes()),
+        None => request,
+    }
+}
+
+/// The pages of `ls`. If the member is too old to search, this lists every key and applies `--match` itself.
+struct ListingPager<'a> {
+    pager: Pager,
+    pattern: Option<&'a KeyPattern>,
+    /// The request without the pattern. It is dropped after the first page, since starting over would repeat keys.
+    fallback: Option<Request>,
+}
+
+impl<'a> ListingPager<'a> {
+    fn new(request: Request, args: &'a Ls) -> Self {
+        let pager = Pager::new(with_pattern(request.clone(), args));
+        Self { pager, pattern: args.pattern.as_ref(), fallback: Some(request) }
+    }
+
+    async fn next_page(&mut self, session: &mut Session) -> Result<Option<Page>, CliError> {
+        let mut page = loop {
+            match (self.pager.next_page(session).await, self.fallback.take()) {
+                (Err(error), Some(request)) if is_unknown_parameter(&error, "match") => {
+                    self.pager = Pager::new(request)
+                }
+                (page, _) => break page?,
+            }
+        };
+        if let (Some(page), Some(pattern)) = (&mut page, self.pattern) {
+            page.items.retain(|entry| pattern.matches(&entry.key_bytes()));
+        }
+        Ok(page)
     }
 }
 
 /// With `redraws`, waits for the next change under the prefix. Otherwise prints a line for each change, forever.
 async fn watch_listing_changes(
     session: &mut Session,
+    args: &Ls,
     mode: Mode,
     prefix: &[u8],
     revision: i64,
@@ -225,10 +284,16 @@ async fn watch_listing_changes(
     let request = Request::new(Method::Get, "/v1/watch").with("prefix", prefix).with("values", "false");
     let mut follow = ReconnectingWatch::new(&session.client, request, Some(revision));
     loop {
-        let events = match follow.next().await? {
+        let mut events = match follow.next().await? {
             WatchUpdate::Events(events) => events,
             WatchUpdate::Synced(_) | WatchUpdate::Bookmark(_) | WatchUpdate::Reset(_) => continue,
         };
+        if let Some(pattern) = &args.pattern {
+            events.retain(|event| pattern.matches(&event.key));
+            if events.is_empty() {
+                continue;
+            }
+        }
         if redraws {
             // Wait briefly, so that a burst of writes causes only one redraw.
             tokio::time::sleep(REDRAW_AFTER).await;
@@ -251,21 +316,49 @@ async fn watch_listing_changes(
 
 /// Prints one listing and returns its revision.
 async fn print_listing(session: &mut Session, args: &Ls, mode: Mode, request: Request) -> Result<i64, CliError> {
-    let mut pager = Pager::new(request);
+    let mut pager = ListingPager::new(request, args);
+    let mut is_empty = true;
     let mut listing = ListingPrinter { long: args.long, needs_header: args.long, ..ListingPrinter::default() };
     while let Some(page) = pager.next_page(session).await? {
+        is_empty &= page.items.is_empty();
         listing.add_page(session, mode, page)?;
+    }
+    if let Some(pattern) = args.pattern.as_ref().filter(|_| is_empty && mode == Mode::Human) {
+        print_note(&describe_failed_search(pattern.as_bytes()));
     }
     let revision = listing.revision;
     note_resolved_revision(&args.read, revision);
     if mode == Mode::Json {
         let ListingPrinter { entries, common_prefixes: groups, .. } = listing;
         let groups = groups.iter().map(|group| String::from_utf8_lossy(group).into_owned()).collect();
-        let prefixes = (!args.recursive).then_some(groups);
+        let prefixes = lists_one_level(args).then_some(groups);
         let document = Document { revision, items: &entries, prefixes, more: false };
         session.out.print_json(&document)?;
     }
     Ok(revision)
+}
+
+fn describe_failed_search(pattern: &[u8]) -> String {
+    let star_unless = |has_star: bool| if has_star { &b""[..] } else { &b"*"[..] };
+    let wider = [star_unless(pattern.starts_with(b"*")), pattern, star_unless(pattern.ends_with(b"*"))].concat();
+    if wider == pattern {
+        return "no key matches".to_owned();
+    }
+    format!("no key matches; the pattern must match the whole key, so try --match {}", quote(&wider))
+}
+
+/// Counts the matches here, because a member searches only a page at a time.
+async fn print_match_count(session: &mut Session, mut pager: ListingPager<'_>, mode: Mode) -> Result<(), CliError> {
+    let (mut revision, mut count) = (0, 0);
+    while let Some(page) = pager.next_page(session).await? {
+        revision = page.revision;
+        count += page.items.len();
+    }
+    match mode {
+        Mode::Json => session.out.print_json(&json!({ "revision": revision, "count": count })),
+        Mode::Ndjson => session.out.print_json_line(&json!({ "revision": revision, "count": count })),
+        _ => session.out.print_line(count.to_string()),
+    }
 }
 
 async fn print_key_count(session: &mut Session, request: &Request, mode: Mode) -> Result<(), CliError> {

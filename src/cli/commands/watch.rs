@@ -5,6 +5,7 @@ mod child;
 mod run;
 mod show;
 
+use super::read::note_folder_hint;
 use crate::cli::args::{RawBytes, Watch};
 use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
@@ -26,6 +27,11 @@ pub(in crate::cli) async fn watch(session: &mut Session, args: &Watch) -> Result
     if session.print_if_curl(&ReconnectingWatch::new(&session.client, request.clone(), after).reconnect_request())? {
         return Ok(());
     }
+    if !has_bare_prefix(args) {
+        for key in &args.keys {
+            note_folder_hint(session, &key.0, "watch --prefix", "follows");
+        }
+    }
     let mut follow = ReconnectingWatch::new(&session.client, request, after);
     let ended = if args.command.is_empty() {
         show::print_events(&mut follow, &mut session.out, mode, &mut checkpoint, &mut Signals::listen_for_stop()?).await
@@ -36,10 +42,14 @@ pub(in crate::cli) async fn watch(session: &mut Session, args: &Watch) -> Result
     ended.and(saved)
 }
 
+/// Whether the keys are prefixes: `watch a/ --prefix` is `watch --prefix a/`, as with the other commands.
+fn has_bare_prefix(args: &Watch) -> bool {
+    args.prefixes.iter().any(|prefix| prefix.0.is_empty()) && !args.keys.is_empty()
+}
+
 fn build_watch_request(args: &Watch) -> Request {
     let mut request = Request::new(Method::Get, "/v1/watch");
-    // `watch a/ --prefix` is `watch --prefix a/`, as with the other commands.
-    let bare = args.prefixes.iter().any(|prefix| prefix.0.is_empty()) && !args.keys.is_empty();
+    let bare = has_bare_prefix(args);
     let add = |request: Request, name, items: &[RawBytes]| {
         items
             .iter()

@@ -1,5 +1,6 @@
 //! `put`, `del` and `incr`.
 
+use super::read::note_folder_hint;
 use super::{KeyOrPrefix, select_key_or_prefix};
 use crate::cli::args::{Del, Incr, Put};
 use crate::cli::exit::{self, CliError};
@@ -122,6 +123,10 @@ pub(in crate::cli) async fn del(session: &mut Session, args: &Del) -> Result<(),
     let key = args.target.key.as_ref().map_or(&b""[..], |key| &key.0);
     let answer =
         session.send(&final_request).await.map_err(|error| explain_failed_precondition(error, key, args.cas))?;
+    if args.target.prefix.is_none() {
+        let command = if args.dry_run { "del --dry-run --prefix" } else { "del --prefix" };
+        note_folder_hint(session, key, command, if args.dry_run { "tries deleting" } else { "deletes" });
+    }
     if args.dry_run {
         return print_dry_run(session, mode, &answer);
     }
