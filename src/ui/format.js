@@ -43,6 +43,9 @@ export function hex(bytes) {
   return lines.join("\n");
 }
 
+/** The `match` pattern for keys that contain a text. `*` and `?` in it stay wildcards. @param {string} text */
+export const containsPattern = (text) => `*${text.replaceAll("\\", "\\\\")}*`;
+
 /** @param {string} text */
 export function prettyJson(text) {
   try {

@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from "./vendor/hooks.js";
 import { Refused, ask, base64Of, bytesOf, call, get, placeOf } from "./api.js";
 import { diff, merge } from "./diff.js";
-import { count, hex, prettyJson, size, time } from "./format.js";
+import { containsPattern, count, hex, prettyJson, size, time } from "./format.js";
 import { html } from "./html.js";
 import { Action, Countdown, Curl, Diff, Empty, Problem, useLoaded } from "./parts.js";
 
@@ -10,6 +10,8 @@ import { Action, Countdown, Curl, Diff, Empty, Problem, useLoaded } from "./part
 /** @typedef {{ revision: number, version?: number, type: string, value?: string, value_base64?: string, at?: string, by?: string }} Version */
 
 const PAGE = 100;
+/** How many requests a search makes without a match before it asks whether to go on. */
+const SEARCH_REQUESTS_MAX = 20;
 
 /** @param {{ key?: string, key_base64?: string }} entry */
 const nameOf = ({ key, key_base64 }) => key ?? `base64:${key_base64}`;
@@ -20,14 +22,22 @@ const named = (name) => (name.startsWith("base64:") ? { key_base64: name.slice(7
 /** @param {string} key */
 const link = (key) => `#/keys/${encodeURIComponent(key)}`;
 
+/** Returns the text of a field once typing has paused. @param {string} typed */
+function useDebounced(typed) {
+  const [text, setText] = useState(typed);
+  useEffect(() => {
+    const timer = setTimeout(() => setText(typed), 200);
+    return () => clearTimeout(timer);
+  }, [typed]);
+  return text;
+}
+
 /** @param {{ path: string }} props */
 export function Keys({ path }) {
   const [filter, setFilter] = useState("");
-  const [asked, setAsked] = useState("");
-  useEffect(() => {
-    const timer = setTimeout(() => setAsked(filter), 200);
-    return () => clearTimeout(timer);
-  }, [filter]);
+  const [search, setSearch] = useState("");
+  const asked = useDebounced(filter);
+  const searched = useDebounced(search);
   return html`<div class=${path ? "split has-detail" : "split"}>
     <nav aria-label="Keys">
       <div class="row">
@@ -35,7 +45,11 @@ export function Keys({ path }) {
           onInput=${(/** @type {any} */ event) => setFilter(event.target.value)} />
         <a class="button" href=${link("new:" + asked)}>New</a>
       </div>
-      <${Level} key=${asked} prefix=${asked} open=${path} />
+      <div class="row">
+        <input type="search" placeholder="Search names…" aria-label="Search names" value=${search}
+          onInput=${(/** @type {any} */ event) => setSearch(event.target.value)} />
+      </div>
+      <${Level} key=${JSON.stringify([asked, searched])} prefix=${asked} search=${searched} open=${path} />
     </nav>
     <div class="detail">
       ${path === "" && html`<${Empty}>Choose a key. "/" goes to the filter.<//>`}
@@ -45,13 +59,16 @@ export function Keys({ path }) {
   </div>`;
 }
 
-/** What is right below a prefix, a page at a time. @param {{ prefix: string, open: string }} props */
-function Level({ prefix, open }) {
+/**
+ * What is right below a prefix, or what a search finds at any depth below it, a page at a time.
+ * @param {{ prefix: string, search?: string, open: string }} props
+ */
+function Level({ prefix, search, open }) {
   const [pages, setPages] = useState(/** @type {string[]} */ ([""]));
   return html`<ul class="tree">
     ${pages.map((cursor, at) => {
       const more = at === pages.length - 1 ? (/** @type {string} */ next) => setPages([...pages, next]) : undefined;
-      return html`<${Page} key=${cursor} prefix=${prefix} cursor=${cursor} open=${open} more=${more} />`;
+      return html`<${search ? Matches : Page} key=${cursor} prefix=${prefix} search=${search} cursor=${cursor} open=${open} more=${more} />`;
     })}
   </ul>`;
 }
@@ -71,6 +88,34 @@ function Page({ prefix, cursor, open, more }) {
       return html`<li key=${name}><a href=${link(name)} aria-current=${name === open ? "page" : undefined}>${shown}</a></li>`;
     })}
     ${data.more && more && html`<li><button type="button" class="quiet" onClick=${() => more(data.next)}>More</button></li>`}
+  `;
+}
+
+/**
+ * Fetches the next page that has a match. A member examines a limited number of keys per request, so pages may be empty.
+ * @param {string} prefix @param {string} search @param {string} cursor @param {AbortSignal} signal
+ */
+async function findMatches(prefix, search, cursor, signal) {
+  const query = { prefix, match: containsPattern(search), keys_only: true, limit: PAGE };
+  for (let requests = 1; ; requests++) {
+    const page = await get("/v1/kv", { ...query, cursor: cursor || undefined }, signal);
+    if (page.items.length > 0 || !page.more || requests === SEARCH_REQUESTS_MAX) return page;
+    cursor = page.next;
+  }
+}
+
+/** @param {{ prefix: string, search: string, cursor: string, open: string, more?: (next: string) => void }} props */
+function Matches({ prefix, search, cursor, open, more }) {
+  const { data, error } = useLoaded((signal) => findMatches(prefix, search, cursor, signal), [prefix, search, cursor]);
+  if (!data) return html`<li><${Problem} error=${error} />${!error && html`<${Empty}>Searching…<//>`}</li>`;
+  const isEmpty = data.items.length === 0 && !data.more;
+  return html`
+    ${isEmpty && html`<li><${Empty}>${cursor ? "No more matches" : `No key contains ${search}`}<//></li>`}
+    ${data.items.map((/** @type {Entry} */ entry) => {
+      const name = nameOf(entry);
+      return html`<li key=${name}><a href=${link(name)} aria-current=${name === open ? "page" : undefined}>${name}</a></li>`;
+    })}
+    ${data.more && more && html`<li><button type="button" class="quiet" onClick=${() => more(data.next)}>Search further</button></li>`}
   `;
 }
 

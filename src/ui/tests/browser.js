@@ -87,6 +87,10 @@ test("keys are found, edited into a conflict, and put back", { timeout: 60_000 }
   await page.getByRole("heading", { name: "fresh" }).waitFor();
   const { items } = await api("GET", "/v1/kv?prefix=fresh");
   assert.equal(items[0].content_type, undefined, "nobody has declared a type");
+  await page.getByLabel("Search names").fill("hos");
+  await page.getByRole("link", { name: "app/db/host" }).waitFor();
+  await page.getByLabel("Search names").fill("nowhere");
+  await page.getByText("No key contains nowhere").waitFor();
 });
 
 test("stored text is never markup", { timeout: 30_000 }, async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diff, merge } from "../diff.js";
-import { duration, hex, size } from "../format.js";
+import { containsPattern, duration, hex, size } from "../format.js";
 import { parse, quantile, sum } from "../prometheus.js";
 
 test("a diff tells both texts", () => {
@@ -41,6 +41,10 @@ n{x="1"} 2.5e1
   const [half, most] = [0.5, 0.99].map((share) => quantile(of(10, 10), of(110, 20), "t", share));
   assert.ok(half !== null && half > 0 && half < 0.1, `${half}`);
   assert.ok(most !== null && most > 0.1 && most <= 1, `${most}`);
+});
+
+test("a search finds its text anywhere in a key", () => {
+  assert.deepEqual(["color", "db*host", "c:\\"].map(containsPattern), ["*color*", "*db*host*", "*c:\\\\*"]);
 });
 
 test("figures are short", () => {
