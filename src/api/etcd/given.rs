@@ -1,5 +1,6 @@
-//! Parses requests in protobuf's JSON mapping as etcd's gateway does. It accepts both base64 alphabets, padded or not,
-//! and both names of a field, and it ignores unknown fields. Input that two parsers could read differently is refused.
+//! Parses requests in protobuf's JSON mapping as etcd's gateway does. It accepts both base64 alphabets, padded or not
+//! and with or without line breaks, and both names of a field. It ignores unknown fields. Input that two parsers could
+//! read differently is refused.
 
 use bytes::Bytes;
 use prost::Message;
@@ -77,19 +78,19 @@ impl<'de> Visitor<'de> for StrictJsonVisitor {
 }
 
 /// Encodes a JSON value as a protobuf message.
-pub(super) fn json_to_protobuf(descriptor: &MessageDescriptor, value: Value) -> Result<Bytes, String> {
+pub(super) fn json_to_protobuf(descriptor: &MessageDescriptor, mut value: Value) -> Result<Bytes, String> {
     if !value.is_object() {
         return Err("expected a JSON object".to_owned());
     }
-    reject_duplicate_fields(descriptor, &value)?;
+    normalize_message(descriptor, &mut value)?;
     let options = DeserializeOptions::new().deny_unknown_fields(false);
     let message = DynamicMessage::deserialize_with_options(descriptor.clone(), value, &options)
         .map_err(|error| error.to_string())?;
     Ok(message.encode_to_vec().into())
 }
 
-/// Refuses a field that is given under both of its names, and two fields of the same `oneof`.
-fn reject_duplicate_fields(descriptor: &MessageDescriptor, value: &Value) -> Result<(), String> {
+/// Normalizes every known field. Refuses a field that is given under both of its names, and two fields of one `oneof`.
+fn normalize_message(descriptor: &MessageDescriptor, value: &mut Value) -> Result<(), String> {
     let Value::Object(members) = value else { return Ok(()) };
     let mut given = BTreeSet::new();
     for (name, value) in members {
@@ -99,12 +100,20 @@ fn reject_duplicate_fields(descriptor: &MessageDescriptor, value: &Value) -> Res
         if !given.insert(place) {
             return Err(format!("duplicate field {name:?}: it is given by another name, or one that excludes it is"));
         }
-        if let Kind::Message(inner) = field.kind() {
-            match value {
-                Value::Array(items) => items.iter().try_for_each(|item| reject_duplicate_fields(&inner, item))?,
-                one => reject_duplicate_fields(&inner, one)?,
-            }
+        normalize_field(&field.kind(), value)?;
+    }
+    Ok(())
+}
+
+/// Removes line breaks from base64. The `base64` command wraps its output, and Go's decoder skips the breaks.
+fn normalize_field(kind: &Kind, value: &mut Value) -> Result<(), String> {
+    match (kind, value) {
+        (_, Value::Array(items)) => items.iter_mut().try_for_each(|item| normalize_field(kind, item))?,
+        (Kind::Message(descriptor), message) => normalize_message(descriptor, message)?,
+        (Kind::Bytes, Value::String(text)) if text.contains('\n') || text.contains('\r') => {
+            text.retain(|c| !matches!(c, '\n' | '\r'));
         }
+        _ => {}
     }
     Ok(())
 }
@@ -152,6 +161,15 @@ mod tests {
         for bad in ["Z", "Z g=", "Zg*=", "\u{e4}"] {
             assert!(round_trip_json("etcdserverpb.PutRequest", &json!({"key": bad}).to_string()).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn line_breaks_are_skipped_in_base64_but_kept_in_strings() {
+        let nested = r#"{"success":[{"requestPut":{"key":"Zm\n9v\n","value":"Zg=\r\n="}}]}"#;
+        let expected = r#"{"success":[{"request_put":{"key":"Zm9v","value":"Zg=="}}]}"#;
+        assert_eq!(round_trip_json("etcdserverpb.TxnRequest", nested).unwrap(), expected);
+        let login = r#"{"name":"a","password":"b\nc"}"#;
+        assert_eq!(round_trip_json("etcdserverpb.AuthenticateRequest", login).unwrap(), login);
     }
 
     #[test]
