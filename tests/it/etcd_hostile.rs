@@ -197,9 +197,13 @@ async fn oversized_requests_are_rejected() {
     let huge = etcd::PutRequest { key: vec![b'k'; 1_500_000].into(), ..Default::default() };
     assert!(etcd.kv().put(huge).await.is_ok(), "as in etcd, only the request has a limit");
     let beyond = etcd::PutRequest { key: vec![b'k'; 5 << 20].into(), ..Default::default() };
-    assert!(
-        [Code::ResourceExhausted, Code::OutOfRange].contains(&error_code_and_message(etcd.kv().put(beyond).await).0)
-    );
+    let over_limit = "grpc: received message larger than max (5242885 vs. 2097152)".to_owned();
+    assert_eq!(error_code_and_message(etcd.kv().put(beyond).await), (Code::ResourceExhausted, over_limit));
+    let create = etcd::WatchCreateRequest { key: vec![b'k'; 3 << 20].into(), ..Default::default() };
+    let request = etcd::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let mut watches = etcd::watch_client::WatchClient::new(etcd.0.clone());
+    let mut responses = watches.watch(futures_util::stream::iter([request])).await.unwrap().into_inner();
+    assert_eq!(responses.message().await.unwrap_err().code(), Code::ResourceExhausted);
     let many = etcd::TxnRequest { success: (0..129).map(|n| get_op(&n.to_string())).collect(), ..Default::default() };
     assert_eq!(error_code_and_message(etcd.txn(many).await).1, "etcdserver: too many operations in txn request");
     assert_eq!(

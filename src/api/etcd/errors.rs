@@ -149,6 +149,23 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
     })
 }
 
+/// Builds the error with which etcd's gRPC library refuses to receive a message.
+pub(super) fn oversized_message_status(bytes: usize, bytes_max: usize) -> Status {
+    Status::resource_exhausted(format!("grpc: received message larger than max ({bytes} vs. {bytes_max})"))
+}
+
+/// Translates tonic's error for a message over the size limit to etcd's. Returns `None` for any other status.
+///
+/// tonic uses `OutOfRange`, which etcd's clients take for a bad revision. Only its text tells the two apart.
+pub(super) fn translate_size_error(status: &Status) -> Option<Status> {
+    if status.code() == Code::ResourceExhausted && status.message().starts_with("Error decompressing") {
+        return Some(status.clone());
+    }
+    let sizes = status.message().strip_prefix("Error, decoded message length too large: ")?;
+    let mut numbers = sizes.split(' ').filter_map(|word| word.parse().ok());
+    Some(oversized_message_status(numbers.next()?, numbers.next()?))
+}
+
 fn auth_error_to_etcd_error(refusal: &AuthRefusal) -> EtcdError {
     match refusal {
         AuthRefusal::NobodyGiven | AuthRefusal::UserNameEmpty => USER_EMPTY,

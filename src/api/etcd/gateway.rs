@@ -5,6 +5,7 @@
 //! services. A request body is limited in size and time, and a streaming body is read as it arrives.
 
 use super::audited::ByGateway;
+use super::errors::oversized_message_status;
 use super::given::{StrictJson, json_to_protobuf};
 use super::json::{Chunks, JsonTranscoder, protobuf_to_json};
 use super::pieces::{FRAME_HEADER_BYTES, PIECE_BYTES};
@@ -209,6 +210,8 @@ struct BodyReader {
 impl BodyReader {
     fn new(body: Body, etcd: &Etcd) -> Self {
         let most = etcd.handler.state.options.request_bytes_max.saturating_mul(JSON_FACTOR);
+        // etcd has another error for requests up to the gRPC message limit, so those must fit here as base64.
+        let most = most.max(etcd.message_bytes_max.saturating_add(etcd.message_bytes_max / 2));
         let clock = Arc::clone(&etcd.handler.state.clock);
         let since = clock.monotonic();
         Self { body, bytes_max: most, received: 0, clock, started_at: since }
@@ -243,7 +246,7 @@ impl BodyReader {
         let mut all = BytesMut::new();
         while let Some(bytes) = self.next_chunk(false).await? {
             if all.len() + bytes.len() > self.bytes_max {
-                return Err(super::etcd_error_to_status(super::errors::TOO_LARGE));
+                return Err(oversized_message_status(all.len() + bytes.len(), self.bytes_max));
             }
             all.extend_from_slice(&bytes);
         }
@@ -299,7 +302,9 @@ fn json_stream_to_grpc_frames(
                     Ok(Some(bytes)) if buffer.len() + bytes.len() <= reader.bytes_max => {
                         buffer.extend_from_slice(&bytes)
                     }
-                    Ok(Some(_)) => return broken(super::etcd_error_to_status(super::errors::TOO_LARGE)),
+                    Ok(Some(bytes)) => {
+                        return broken(oversized_message_status(buffer.len() + bytes.len(), reader.bytes_max));
+                    }
                     Ok(None) => return None,
                     Err(status) => return broken(status),
                 },

@@ -1,7 +1,7 @@
 //! etcd's `Lease` service. TTLs are whole seconds here and milliseconds in `service`.
 
 use super::convert::header_to_proto;
-use super::errors::{LEASE_TTL_TOO_LARGE, NO_LEADER, STOPPED, etcd_error_to_status};
+use super::errors::{LEASE_TTL_TOO_LARGE, NO_LEADER, STOPPED, etcd_error_to_status, translate_size_error};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::lease_server::Lease;
 use super::{GrpcHandler, ResponseStream};
@@ -155,6 +155,7 @@ fn stream_keep_alive_responses(
     let (stopping, stopped) = (door.service().stopping().clone(), door.service().stopping().clone());
     let answers = requests.map(move |request| {
         let (door, context) = (door.clone(), context.clone());
+        let request = request.map_err(|status| translate_size_error(&status).unwrap_or(status));
         async move { door.keep_alive(&context, request?.id, needs_leader).await }
     });
     // The stream ends after the first error.

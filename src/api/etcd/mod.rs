@@ -37,7 +37,7 @@ use crate::service::{Admission, Context, Service};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use errors::{NO_LEADER, etcd_error_to_status, failure_to_status};
+use errors::{NO_LEADER, etcd_error_to_status, failure_to_status, translate_size_error};
 use futures_util::stream::BoxStream;
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
@@ -215,6 +215,9 @@ impl Etcd {
             unknown => Ok(Status::unimplemented(format!("unknown service {unknown}")).into_http()),
         };
         let answered: http::Response<tonic::body::Body> = answered.unwrap_or_else(|never| match never {});
+        if let Some(status) = Status::from_header_map(answered.headers()).as_ref().and_then(translate_size_error) {
+            return status_response(status);
+        }
         let answer = attach_final_body(answered, counting, &charged);
         let Some(ends_ms) = token_ends_ms else { return answer };
         let left = Duration::from_millis(ends_ms.saturating_sub(self.handler.state.clock.wall_ms()));

@@ -12,7 +12,7 @@ mod queue;
 
 use super::audited::end_trail_with_code;
 use super::convert::{header_to_proto, key_value_into_proto, key_value_to_proto, to_watch_range};
-use super::errors::{NO_LEADER, STOPPED, etcd_error_to_status, failure_to_status};
+use super::errors::{NO_LEADER, STOPPED, etcd_error_to_status, failure_to_status, translate_size_error};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::watch_create_request::FilterType;
 use super::pb::etcdserverpb::watch_request::RequestUnion;
@@ -183,7 +183,12 @@ impl Session {
                     Ok(())
                 }
                 Ok(Some(request)) => self.handle_request(request).await,
-                Err(_) => return,
+                Err(status) => {
+                    if let Some(status) = translate_size_error(&status) {
+                        self.shared.out.send_final_error(status);
+                    }
+                    return;
+                }
             };
             if done.is_err() {
                 return;
