@@ -5,6 +5,17 @@ use super::{Metrics, sampled};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
+/// The major and minor version of etcd that every member claims to implement.
+pub(crate) const CLUSTER_VERSION: &str = "3.6";
+
+/// Registers `etcd_cluster_version`, by which dashboards find etcd clusters.
+pub(crate) fn register_cluster_version(registry: &mut Registry) {
+    let one = Gauge::<i64>::default();
+    one.set(1);
+    let labelled = registry.sub_registry_with_label(("cluster_version".into(), CLUSTER_VERSION.into()));
+    labelled.register("etcd_cluster_version", "The version of etcd's API, as its label", one);
+}
+
 /// Registers the metrics. Call it once per registry. `facts` is called at each scrape.
 pub fn register<F>(registry: &mut Registry, metrics: &Metrics, server_id: u64, facts: F)
 where
@@ -16,6 +27,7 @@ where
     id.set(1);
     let label = ("server_id".into(), format!("{server_id:x}").into());
     registry.sub_registry_with_label(label).register("etcd_server_id", "This member's id, as its label", id);
+    register_cluster_version(registry);
     registry.register("etcd_server_has_leader", "1 if a leader is known", metrics.has_leader.clone());
     registry.register("etcd_server_is_leader", "1 if this member leads", metrics.is_leader.clone());
     registry.register("etcd_server_leader_changes_seen", "Leader changes seen", metrics.leader_changes.clone());
@@ -82,6 +94,7 @@ mod tests {
             "etcd_mvcc_db_total_size_in_use_in_bytes 5",
             "etcd_server_quota_backend_bytes 9",
             "etcd_server_has_leader 0",
+            "etcd_cluster_version{cluster_version=\"3.6\"} 1",
             "etcd_server_id{server_id=\"1a\"} 1",
             "etcd_server_proposals_committed_total 1",
             "etcd_disk_wal_fsync_duration_seconds_count 0",

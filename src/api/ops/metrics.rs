@@ -5,6 +5,7 @@ use crate::api::call::{Call, Outcome};
 use crate::api::problem::Problem;
 use crate::api::status::Code;
 use crate::service::Status;
+use crate::telemetry::etcd::register_cluster_version;
 use hyper::StatusCode;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::gauge::Gauge;
@@ -53,6 +54,7 @@ fn build_namespace_registry(status: &Status) -> Registry {
         gauge.set(value);
         registry.register(name, help, gauge);
     }
+    register_cluster_version(&mut registry);
     registry
 }
 
@@ -86,6 +88,12 @@ fn to_prometheus_text(page: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cluster_version_metric_matches_the_reported_etcd_version() {
+        let major_and_minor = crate::api::ETCD_VERSION.rsplit_once('.').unwrap().0;
+        assert_eq!(major_and_minor, crate::telemetry::etcd::CLUSTER_VERSION);
+    }
 
     #[test]
     fn help_and_type_lines_use_the_sample_name() {
