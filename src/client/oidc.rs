@@ -10,6 +10,7 @@ use crate::net::root_cause;
 use crate::net::tls::{ClientFiles, ClientTls};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use reqwest::StatusCode;
 use serde::Deserialize;
 use serde_json::Value;
 use std::fmt;
@@ -23,6 +24,8 @@ const DEVICE_GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:device_code";
 /// The standard's polling interval, used if the provider gives none.
 const POLL_INTERVAL_S: u64 = 5;
 const SLOW_DOWN_STEP: Duration = Duration::from_secs(5);
+/// The pause doubles after each failed poll, up to this long.
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub struct Provider {
@@ -70,18 +73,39 @@ impl fmt::Debug for Tokens {
     }
 }
 
-/// An error response from the provider.
-struct ErrorResponse {
-    code: String,
-    text: String,
+/// Why a request to the provider did not succeed.
+#[derive(Debug)]
+enum RequestError {
+    /// The provider could not be reached or is out of order. A retry may succeed.
+    Unavailable(String),
+    /// The provider refused the request, or its response is invalid. `code` is OAuth's error code, or empty.
+    Refused { code: String, text: String },
 }
 
-impl ErrorResponse {
-    fn parse(answer: &Value) -> Self {
+impl RequestError {
+    fn from_response(status: StatusCode, answer: &Value) -> Self {
         let member = |name: &str| answer.get(name).and_then(Value::as_str);
-        let code = member("error").unwrap_or("an answer that is none").to_owned();
-        let text = member("error_description").map_or_else(|| code.clone(), |why| format!("{code}: {why}"));
-        Self { code, text }
+        let code = member("error").unwrap_or_default().to_owned();
+        let text = match member("error_description") {
+            _ if code.is_empty() => format!("it sent an unexpected response with status {status}"),
+            Some(why) => format!("{code}: {why}"),
+            None => code.clone(),
+        };
+        let is_temporary = match code.as_str() {
+            // Some providers send these with status 429.
+            "authorization_pending" | "slow_down" => false,
+            "server_error" | "temporarily_unavailable" => true,
+            _ => {
+                status.is_server_error()
+                    || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status)
+            }
+        };
+        if is_temporary { Self::Unavailable(text) } else { Self::Refused { code, text } }
+    }
+
+    fn text(&self) -> &str {
+        let (Self::Unavailable(text) | Self::Refused { text, .. }) = self;
+        text
     }
 }
 
@@ -120,33 +144,21 @@ impl Provider {
         let offered =
             |scope: &&str| *scope == "openid" || self.discovery.scopes_supported.iter().any(|has| has == scope);
         let scopes: Vec<&str> = SCOPES.into_iter().filter(|scope| offered(scope)).collect();
-        let answer = self.post_form(url, &[("client_id", &self.client_id), ("scope", &scopes.join(" "))]).await?;
-        serde_json::from_value(answer.clone())
-            .map_err(|_| provider_error(&self.issuer, &ErrorResponse::parse(&answer).text))
+        let answer = self.post_form(url, &[("client_id", &self.client_id), ("scope", &scopes.join(" "))]).await;
+        let device = answer.and_then(|(status, answer)| {
+            Device::deserialize(&answer).map_err(|_| RequestError::from_response(status, &answer))
+        });
+        device.map_err(|error| provider_error(&self.issuer, error.text()))
     }
 
-    /// Polls until the user has confirmed the code.
+    /// Polls until the user has confirmed the code. While the provider is unavailable, it polls less and less often.
     ///
     /// # Errors
     /// The login was denied, or the code expired.
     pub async fn wait_for_confirmation(&self, device: &Device) -> Result<Tokens, Error> {
-        let mut pause = Duration::from_secs(device.interval.unwrap_or(POLL_INTERVAL_S));
-        let asking = async {
-            loop {
-                tokio::time::sleep(pause).await;
-                match self
-                    .request_tokens(&[("grant_type", DEVICE_GRANT_TYPE), ("device_code", &device.device_code)])
-                    .await?
-                {
-                    Ok(tokens) => return Ok(tokens),
-                    Err(ErrorResponse { code, .. }) if code == "authorization_pending" => {}
-                    Err(ErrorResponse { code, .. }) if code == "slow_down" => pause += SLOW_DOWN_STEP,
-                    Err(ErrorResponse { text, .. }) => return Err(provider_error(&self.issuer, &text)),
-                }
-            }
-        };
-        let in_time = tokio::time::timeout(Duration::from_secs(device.expires_in), asking).await;
-        in_time.unwrap_or_else(|_| Err(provider_error(&self.issuer, "nobody confirmed the code in time")))
+        let form = [("grant_type", DEVICE_GRANT_TYPE), ("device_code", device.device_code.as_str())];
+        let tokens = poll_for_tokens(device, || self.request_tokens(&form)).await;
+        tokens.map_err(|problem| provider_error(&self.issuer, &problem))
     }
 
     /// Exchanges a refresh token for new tokens.
@@ -154,34 +166,70 @@ impl Provider {
     /// # Errors
     /// The provider requires the user to log in again.
     pub async fn refresh_tokens(&self, refresh_token: &str) -> Result<Tokens, Error> {
-        match self.request_tokens(&[("grant_type", "refresh_token"), ("refresh_token", refresh_token)]).await? {
-            Ok(tokens) => {
-                // Not every provider issues a new refresh token.
-                let refresh_token = tokens.refresh_token.or_else(|| Some(refresh_token.to_owned()));
-                Ok(Tokens { refresh_token, ..tokens })
-            }
-            Err(ErrorResponse { text, .. }) => Err(provider_error(&self.issuer, &text)),
-        }
+        let tokens = self.request_tokens(&[("grant_type", "refresh_token"), ("refresh_token", refresh_token)]).await;
+        let tokens = tokens.map_err(|error| provider_error(&self.issuer, error.text()))?;
+        // Not every provider issues a new refresh token.
+        let refresh_token = tokens.refresh_token.or_else(|| Some(refresh_token.to_owned()));
+        Ok(Tokens { refresh_token, ..tokens })
     }
 
-    async fn request_tokens(&self, form: &[(&str, &str)]) -> Result<Result<Tokens, ErrorResponse>, Error> {
+    async fn request_tokens(&self, form: &[(&str, &str)]) -> Result<Tokens, RequestError> {
         let form: Vec<_> = form.iter().copied().chain([("client_id", self.client_id.as_str())]).collect();
-        let answer = self.post_form(&self.discovery.token_endpoint, &form).await?;
+        let (status, answer) = self.post_form(&self.discovery.token_endpoint, &form).await?;
         if answer.get("access_token").is_some() && answer.get("id_token").is_none() {
-            return Err(provider_error(&self.issuer, "it gave no `id_token`, which says who somebody is"));
+            let text = "it gave no `id_token`, which says who somebody is".to_owned();
+            return Err(RequestError::Refused { code: String::new(), text });
         }
-        Ok(serde_json::from_value(answer.clone()).map_err(|_| ErrorResponse::parse(&answer)))
+        Tokens::deserialize(&answer).map_err(|_| RequestError::from_response(status, &answer))
     }
 
-    async fn post_form(&self, url: &str, form: &[(&str, &str)]) -> Result<Value, Error> {
+    /// Returns the response's status and body. A body that is not JSON, such as a proxy's error page, becomes null.
+    async fn post_form(&self, url: &str, form: &[(&str, &str)]) -> Result<(StatusCode, Value), RequestError> {
         let pair = |(name, value): &(&str, &str)| format!("{name}={}", encode_component(value.as_bytes()));
         let body = form.iter().map(pair).collect::<Vec<_>>().join("&");
         let request = self.http.post(url).header("content-type", "application/x-www-form-urlencoded").body(body);
-        let failed = |error: reqwest::Error| provider_error(&self.issuer, &root_cause(&error));
+        let failed = |error: reqwest::Error| RequestError::Unavailable(root_cause(&error));
         let answer = request.send().await.map_err(failed)?;
-        // Error responses are JSON too.
-        answer.json().await.map_err(failed)
+        let status = answer.status();
+        let body = answer.bytes().await.map_err(failed)?;
+        Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
     }
+}
+
+/// Calls `poll` at the pace that RFC 8628 asks for, until it gets tokens or a refusal, or the code expires.
+async fn poll_for_tokens<F>(device: &Device, mut poll: impl FnMut() -> F) -> Result<Tokens, String>
+where
+    F: Future<Output = Result<Tokens, RequestError>>,
+{
+    let mut interval = Duration::from_secs(device.interval.unwrap_or(POLL_INTERVAL_S).max(1));
+    let mut pause = interval;
+    let mut last_failure = None;
+    let polling = async {
+        loop {
+            tokio::time::sleep(pause).await;
+            match poll().await {
+                Ok(tokens) => return Ok(tokens),
+                Err(RequestError::Unavailable(text)) => {
+                    pause = pause.saturating_mul(2).min(BACKOFF_MAX).max(interval);
+                    last_failure = Some(text);
+                }
+                Err(RequestError::Refused { code, text }) => {
+                    match code.as_str() {
+                        "authorization_pending" => {}
+                        "slow_down" => interval = interval.saturating_add(SLOW_DOWN_STEP),
+                        _ => return Err(text),
+                    }
+                    pause = interval;
+                    last_failure = None;
+                }
+            }
+        }
+    };
+    let in_time = tokio::time::timeout(Duration::from_secs(device.expires_in), polling).await;
+    in_time.unwrap_or_else(|_| match last_failure {
+        Some(text) => Err(format!("the code expired while the provider was unavailable: {text}")),
+        None => Err("nobody confirmed the code in time".to_owned()),
+    })
 }
 
 fn provider_error(issuer: &str, problem: &str) -> Error {
@@ -193,4 +241,50 @@ fn provider_error(issuer: &str, problem: &str) -> Error {
 pub fn parse_token_expiry(token: &str) -> Option<u64> {
     let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     serde_json::from_slice::<Value>(&claims).ok()?.get("exp")?.as_u64()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    /// Answers each poll with the next status and error code, and with tokens once they run out. Returns the outcome
+    /// and the second of each poll.
+    async fn run_polls(responses: &[(u16, &str)]) -> (Result<Tokens, String>, Vec<u64>) {
+        let device = json!({"device_code": "d", "user_code": "u", "verification_uri": "v", "expires_in": 300});
+        let device = Device::deserialize(&device).unwrap();
+        let (start, mut seconds) = (tokio::time::Instant::now(), Vec::new());
+        let mut responses = responses.iter();
+        let poll = || {
+            seconds.push(start.elapsed().as_secs());
+            std::future::ready(match responses.next() {
+                Some((status, code)) => {
+                    Err(RequestError::from_response(StatusCode::from_u16(*status).unwrap(), &json!({"error": code})))
+                }
+                None => Ok(Tokens { id_token: "t".to_owned(), refresh_token: None }),
+            })
+        };
+        let outcome = poll_for_tokens(&device, poll).await;
+        (outcome, seconds)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn polling_backs_off_after_failures_and_keeps_a_slower_pace_when_asked() {
+        let pending = (400, "authorization_pending");
+        let responses = [(502, ""), (400, "temporarily_unavailable"), pending, (429, "slow_down"), pending];
+        let (outcome, seconds) = run_polls(&responses).await;
+        assert!(outcome.is_ok());
+        assert_eq!(seconds, [5, 15, 35, 40, 50, 60]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn polling_ends_at_a_refusal_or_when_the_code_expires() {
+        assert_eq!(run_polls(&[(400, "access_denied")]).await, (Err("access_denied".to_owned()), vec![5]));
+        assert!(run_polls(&[(404, "")]).await.0.unwrap_err().contains("404"));
+        let (outcome, seconds) = run_polls(&[(503, ""); 20]).await;
+        assert!(outcome.unwrap_err().contains("503"));
+        assert_eq!(seconds, [5, 15, 35, 75, 135, 195, 255]);
+        let (outcome, _) = run_polls(&[(400, "authorization_pending"); 99]).await;
+        assert_eq!(outcome.unwrap_err(), "nobody confirmed the code in time");
+    }
 }
