@@ -1,6 +1,6 @@
 // What changes, as it changes.
 import { useEffect, useRef, useState } from "./vendor/hooks.js";
-import { target } from "./api.js";
+import { watch } from "./api.js";
 import { diff } from "./diff.js";
 import { count, time } from "./format.js";
 import { html } from "./html.js";
@@ -18,24 +18,29 @@ export function Live() {
   const [filter, setFilter] = useState("");
   const [changes, setChanges] = useState(/** @type {Change[]} */ ([]));
   const [state, setState] = useState("connecting");
+  const [notice, setNotice] = useState("");
   const [isPaused, setPaused] = useState(false);
   const [open, setOpen] = useState(0);
   const held = useRef(/** @type {Change[]} */ ([]));
   const times = useRef(/** @type {number[]} */ ([]));
   const query = { prefix: followed, prev: true };
   useEffect(() => {
-    const source = new EventSource(target("/v1/watch", query));
-    /** @param {MessageEvent} event */
-    const take = (event) => {
-      held.current.unshift(JSON.parse(event.data));
+    const stop = new AbortController();
+    /** @param {Change} change */
+    const onChange = (change) => {
+      held.current.unshift(change);
       held.current.length = Math.min(held.current.length, ROWS);
       times.current.push(Date.now());
     };
-    source.addEventListener("put", take);
-    source.addEventListener("delete", take);
-    source.onopen = () => setState("live");
-    source.onerror = () => setState(source.readyState === EventSource.CLOSED ? "ended" : "connecting");
-    return () => source.close();
+    const onGap = () => setNotice("Some changes are missing here: they were compacted while this page was disconnected.");
+    setState("connecting");
+    setNotice("");
+    watch(query, { onChange, onState: setState, onGap }, stop.signal).catch((error) => {
+      if (stop.signal.aborted) return;
+      setState("ended");
+      setNotice(error.message);
+    });
+    return () => stop.abort();
   }, [followed]);
   useEffect(() => {
     // A busy store has more changes than can be drawn.
@@ -57,6 +62,7 @@ export function Live() {
       <span class="dim">${rate} a second</span>
       <${Curl} path="/v1/watch" options=${{ query }} />
     </form>
+    ${notice && html`<p class="dim" role="alert">${notice}</p>`}
     ${shown.length === 0 && html`<${Empty}>Nothing has changed since this page was opened<//>`}
     <ul class="plain changes">
       ${shown.map((change) => {

@@ -1,0 +1,38 @@
+// How the live view follows a watch through breaks, with scripted responses instead of a member.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { watch } from "../api.js";
+
+/** @param {number} revision @param {string} text */
+const stream = (revision, text) => new Response(text, { headers: { "tenure-revision": String(revision) } });
+/** @param {number} status */
+const problem = (status) => Response.json({ status, title: `status ${status}` }, { status });
+/** @param {number} revision @param {string} key */
+const put = (revision, key, partial = false) => `${JSON.stringify({ type: "put", revision, key, partial })}\n`;
+
+test("a watch resumes after breaks, reports a gap, and ends when it is refused", async (t) => {
+  const responses = [
+    stream(7, ""),
+    new Response("<h1>Bad Gateway</h1>", { status: 502 }),
+    stream(9, `${put(8, "a")}${put(9, "b", true)}{"type":"pu`),
+    problem(503),
+    stream(9, `${put(9, "b", true)}${put(9, "c")}{"type":"bookmark","revision":12}\n{"type":"problem","revision":50}\n`),
+    problem(410),
+    stream(50, put(51, "d")),
+    problem(403),
+  ];
+  /** @type {(string | null)[]} */
+  const resumedAfter = [];
+  t.mock.method(globalThis, "fetch", async (/** @type {string} */ url) => {
+    resumedAfter.push(new URLSearchParams(url.split("?")[1]).get("after"));
+    return responses.shift();
+  });
+  const realTimeout = setTimeout;
+  t.mock.method(globalThis, "setTimeout", (/** @type {() => void} */ run, /** @type {number} */ ms) => realTimeout(run, ms > 10_000 ? ms : 0));
+  /** @type {string[]} */
+  const seen = [];
+  const listener = { onChange: (/** @type {any} */ { key }) => seen.push(key), onGap: () => seen.push("gap"), onState: () => {} };
+  await assert.rejects(watch({ prefix: "" }, listener, new AbortController().signal), /status 403/);
+  assert.deepEqual(seen, ["a", "b", "c", "gap", "d"]);
+  assert.deepEqual(resumedAfter, [null, "7", "7", "8", "8", "12", null, "51"]);
+});
