@@ -283,6 +283,7 @@ impl<'a> Reader<'a> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
 
     fn parse_error_message(text: &str) -> String {
         parse(text.as_bytes()).unwrap_err().what.into_owned()
@@ -378,6 +379,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
         #[test]
         fn agrees_with_serde_json(text in arbitrary_json_text()) {
             match (parse(text.as_bytes()), serde_json::from_str::<serde_json::Value>(&text)) {

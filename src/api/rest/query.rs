@@ -327,6 +327,7 @@ mod tests {
     use super::*;
     use crate::api::problem::ProblemContext;
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
 
     #[test]
     fn whole_numbers_are_read_exactly_in_every_notation() {
@@ -453,10 +454,27 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
         #[test]
         fn any_bytes_survive_percent_encoding(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
             let encoded: String = bytes.iter().map(|byte| format!("%{byte:02x}")).collect();
             prop_assert_eq!(percent_decode(&encoded), Some(bytes));
+        }
+
+        /// The guard reads `ns` before the handler reads the whole query, so the two must agree.
+        #[test]
+        fn namespace_is_the_same_in_both_readings(raw in "((ns|n%73|wait)(=(%[0-9a-g]{2}|[a-z+=]){0,3})?&&?){0,3}") {
+            if let Ok(query) = Query::parse_with_extra_names(Some(&raw), &NAMES, &["ns"], &[]) {
+                let early = parse_namespace_param(Some(&raw)).ok();
+                let late = query.get_string("ns").ok().filter(|name| *name != Some(""));
+                prop_assert_eq!(early.as_ref().map(Option::as_deref), late);
+            }
+        }
+
+        #[test]
+        fn integers_are_exact_in_scientific_notation(number in any::<i64>()) {
+            prop_assert_eq!(parse_integer::<i64>(&format!("{number:e}")), Some(number));
         }
 
         #[test]
