@@ -89,11 +89,25 @@ impl HoldPlan {
 pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args: HoldArgs) -> Result<(), CliError> {
     let plan = HoldPlan::from_args(asking, args)?;
     session.mode.require_one_of(Mode::WITH_VALUE)?;
+    // With a command to run, the name is meant as a name.
+    if plan.claim.name == "list" && plan.command_line.is_empty() {
+        print_listing_hint(session, plan.claim.kind);
+    }
     if session.print_if_curl(&plan.claim.to_post_request())? {
         return Ok(());
     }
     let outcome = acquire_and_hold(session, &plan).await;
     if plan.command_line.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
+}
+
+fn print_listing_hint(session: &Session, kind: ClaimKind) {
+    let (command, noun) = match kind {
+        ClaimKind::Lock => ("lock", "lock"),
+        ClaimKind::Semaphore => ("sem", "semaphore"),
+        ClaimKind::Election => ("elect", "election"),
+    };
+    let program = session.command_prefix();
+    print_note(&format!("hint: this claims the {noun} named \"list\"; `{program} {command} ls` lists {noun}s"));
 }
 
 async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), CliError> {
