@@ -30,6 +30,7 @@ use args::{
     AuthCommand, BackupCommand, Cli, Command, ConfigCommand, Global, RestoreTarget, SnapshotCommand, SnapshotRestore,
 };
 use clap::FromArgMatches as _;
+use commands::copy::Action;
 use exit::CliError;
 use output::Printer;
 use runtime::block_on;
@@ -43,20 +44,15 @@ pub fn run() -> ExitCode {
         return guard::run(&arguments);
     }
     completion::complete_if_requested(Cli::build_command);
-    let parsed = Cli::build_command()
-        .try_get_matches_from(server_flags::normalize_single_dash_flags(std::env::args_os()))
-        .and_then(|matches| {
-            let mut cli = Cli::from_arg_matches(&matches)?;
-            cli.apply_precedence_rules(&matches);
-            Ok(cli)
-        });
+    let arguments = server_flags::normalize_single_dash_flags(std::env::args_os());
+    let parsed = Cli::build_command().try_get_matches_from(&arguments).and_then(|matches| {
+        let mut cli = Cli::from_arg_matches(&matches)?;
+        cli.apply_precedence_rules(&matches);
+        Ok(cli)
+    });
     let cli = match parsed {
         Ok(cli) => cli,
-        Err(error) => {
-            // If printing fails, there is nowhere to report that.
-            error.print().ok();
-            return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(exit::USAGE));
-        }
+        Err(error) => return ExitCode::from(args::print_parse_error(error, &arguments)),
     };
     let reporter = reporter::Reporter::new(cli.global.output, cli.global.color);
     match dispatch(cli) {
@@ -113,6 +109,9 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         Command::Ls(ls) => commands::read::ls(&mut session, &ls).await,
         Command::Put(put) => commands::write::put(&mut session, &put).await,
         Command::Del(del) => commands::write::del(&mut session, &del).await,
+        Command::Cp(cp) => Box::pin(commands::copy::copy_or_move(&mut session, &cp, Action::Copy)).await,
+        Command::Mv(mv) => Box::pin(commands::copy::copy_or_move(&mut session, &mv, Action::Move)).await,
+        Command::Run(run) => Box::pin(commands::run::run(&mut session, &run)).await,
         Command::Incr(incr) => commands::write::incr(&mut session, &incr).await,
         Command::Watch(watch) => Box::pin(commands::watch::watch(&mut session, &watch)).await,
         Command::Ttl(ttl) => commands::lease::run_ttl_command(&mut session, &ttl).await,

@@ -97,6 +97,11 @@ fn render_lines(
     Ok(text)
 }
 
+/// Returns the name that `render_env` gives a key, or `None` if the key makes no name.
+pub(super) fn env_name(key: &[u8], prefix: &[u8]) -> Option<String> {
+    std::str::from_utf8(relative_key(key, prefix)).ok().and_then(key_to_env_name)
+}
+
 fn key_to_env_name(key: &str) -> Option<String> {
     let name: String = key
         .trim_matches('/')

@@ -8,14 +8,17 @@ mod bench;
 mod certificates;
 mod claims;
 mod cluster;
+mod copy;
 mod global;
 mod keys;
 mod leases;
 mod namespaces;
 mod past;
+mod run;
 mod services;
 mod shared;
 mod transfer;
+mod usage;
 mod watch;
 
 pub(super) use accounts::*;
@@ -24,14 +27,17 @@ pub(super) use bench::*;
 pub(super) use certificates::*;
 pub(super) use claims::*;
 pub(super) use cluster::*;
+pub(super) use copy::*;
 pub(super) use global::*;
 pub(super) use keys::*;
 pub(super) use leases::*;
 pub(super) use namespaces::*;
 pub(super) use past::*;
+pub(super) use run::*;
 pub(super) use services::*;
 pub(super) use shared::*;
 pub(super) use transfer::*;
+pub(super) use usage::*;
 pub(super) use watch::*;
 
 use super::server_flags::ServerFlags;
@@ -65,7 +71,10 @@ impl Cli {
         let mut definition = Self::command();
         // Clap propagates global options to subcommands only when the definition is built.
         definition.build();
-        definition = ignore_empty_env_vars(definition);
+        // Empty variables count as unset, because Compose files pass missing variables on as empty ones.
+        definition = detach_env_vars(definition, |arg| {
+            arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty())
+        });
         OFFLINE_COMMANDS.into_iter().fold(definition, |definition, name| {
             definition.mut_subcommand(name, |command| {
                 command
@@ -75,12 +84,11 @@ impl Cli {
     }
 }
 
-/// Treats empty environment variables as unset, because Compose files pass missing variables on as empty ones.
-fn ignore_empty_env_vars(command: clap::Command) -> clap::Command {
-    let is_empty = |arg: &clap::Arg| arg.get_env().and_then(std::env::var_os).is_some_and(|text| text.is_empty());
+/// Makes the selected arguments ignore their environment variables, in all subcommands.
+fn detach_env_vars(command: clap::Command, is_selected: fn(&clap::Arg) -> bool) -> clap::Command {
     // No variable has an empty name, so this detaches the argument from the environment.
-    let command = command.mut_args(|arg| if is_empty(&arg) { arg.env("").hide_env(true) } else { arg });
-    command.mut_subcommands(ignore_empty_env_vars)
+    let command = command.mut_args(|arg| if is_selected(&arg) { arg.env("").hide_env(true) } else { arg });
+    command.mut_subcommands(|command| detach_env_vars(command, is_selected))
 }
 
 const EXIT_CODES_HELP: &str = "\
@@ -102,11 +110,17 @@ pub(super) enum Command {
     /// Delete a key, or everything under a prefix
     #[command(visible_aliases = ["rm", "delete"])]
     Del(Del),
+    /// Copy a key or a tree, in one transaction
+    Cp(CopyArgs),
+    /// Rename a key or a tree, in one transaction
+    Mv(CopyArgs),
     /// List keys, one level at a time
     #[command(visible_alias = "list")]
     Ls(Ls),
     /// Follow changes, and run a command on them
     Watch(Box<Watch>),
+    /// Run a command with a prefix as its environment, and restart it on changes
+    Run(RunArgs),
     /// Show the former versions of a key
     History(History),
     /// List what has changed, newest first
@@ -278,6 +292,10 @@ mod tests {
             &["del"],
             &["del", "k", "--all"],
             &["incr", "k", "one"],
+            &["cp", "a"],
+            &["run", "--", "true"],
+            &["run", "--prefix", "p/"],
+            &["run", "--prefix", "p/", "--debounce", "1s", "--", "true"],
             &["compact"],
             &["compact", "3", "--keep", "1h"],
             &["txn", "-i", "-f", "x"],

@@ -1,0 +1,331 @@
+//! `cp` and `mv`: read the source, then write the destination in one transaction.
+//!
+//! Invariant: the transaction succeeds only if the source still has exactly the keys and values that were read. So a
+//! move never deletes a key that it has not copied. This module must not know about guards or rights; the member checks
+//! them.
+
+use super::pages::{Page, Pager};
+use super::write::print_dry_run;
+use crate::cli::args::CopyArgs;
+use crate::cli::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
+use crate::cli::output::{Mode, escape_bytes};
+use crate::cli::session::Session;
+use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
+use crate::model::KeyRange;
+use crate::model::limits::{REQUEST_BYTES_CEILING, TXN_OPS_MAX};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+/// Each key takes one compare. Two more check the destination and the source's leases.
+const KEYS_MAX: usize = TXN_OPS_MAX - 2;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::cli) enum Action {
+    Copy,
+    Move,
+}
+
+#[derive(Debug, Deserialize)]
+struct Committed {
+    revision: i64,
+}
+
+pub(in crate::cli) async fn copy_or_move(
+    session: &mut Session,
+    args: &CopyArgs,
+    action: Action,
+) -> Result<(), CliError> {
+    let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
+    session.reject_curl(if action == Action::Copy { "cp" } else { "mv" })?;
+    let plan = Plan::new(args, action, session.command_prefix())?;
+    let entries = if plan.is_tree() { read_tree(session, &plan).await? } else { read_key(session, &plan).await? };
+    plan.check_leases(&entries)?;
+    let request = Request::new(Method::Post, "/v1/txn").flag("strict", true).flag("dry_run", args.trial.dry_run);
+    let request = args.fence.add_to_request(request.with_json_body(&plan.build_txn(&entries)));
+    let answer = session.client.send(&request).await.map_err(|error| plan.explain_txn_error(error))?;
+    if args.trial.dry_run {
+        return print_dry_run(session, mode, &answer);
+    }
+    let Committed { revision } = answer.json()?;
+    let (verb, count) = (if action == Action::Copy { "copied" } else { "moved" }, entries.len());
+    let document = json!({ verb: count, "revision": revision });
+    match mode {
+        Mode::Json => session.out.print_json(&document),
+        Mode::Ndjson => session.out.print_json_line(&document),
+        Mode::Value => session.out.print_line(revision.to_string()),
+        _ => {
+            let keys = if count == 1 { "key" } else { "keys" };
+            session.out.print_line(format!("{verb} {count} {keys}, revision {revision}"))
+        }
+    }
+}
+
+async fn read_key(session: &mut Session, plan: &Plan<'_>) -> Result<Vec<Entry>, CliError> {
+    let request = Request::for_key(Method::Get, "/v1/kv/", plan.source).with("format", "json");
+    match session.client.send(&request).await {
+        Ok(answer) => Ok(vec![answer.json()?]),
+        Err(error) if error.has_code("key-not-found") => {
+            let tree = quote(&[plan.source, b"/"].concat());
+            Err(CliError::from(error).with_hint(format!("for everything below it, end the name with a slash: {tree}")))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Reads the source's entries in key order, at one revision. Stops as soon as they cannot fit into a transaction.
+async fn read_tree(session: &mut Session, plan: &Plan<'_>) -> Result<Vec<Entry>, CliError> {
+    let listing = Request::new(Method::Get, "/v1/kv").with("prefix", plan.source);
+    let mut pager = Pager::new(listing.clone().with("limit", (KEYS_MAX + 1).to_string()));
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    while let Some(page) = pager.next_page(session).await? {
+        bytes += page.items.iter().map(Entry::value_len).sum::<u64>();
+        entries.extend(page.items);
+        if entries.len() > KEYS_MAX {
+            let request = listing.flag("count_only", true).with("revision", page.revision.to_string());
+            let count = session.send(&request).await?.json::<Page>()?.count.unwrap_or_default();
+            return Err(plan.too_large_error(&format!("it has {count} keys, and the limit is {KEYS_MAX}")));
+        }
+        if bytes > REQUEST_BYTES_CEILING as u64 {
+            return Err(plan.too_large_error(&format!("it has more than {REQUEST_BYTES_CEILING} bytes")));
+        }
+    }
+    if entries.is_empty() {
+        return Err(CliError::new(NOT_FOUND, format!("no key begins with {}", escape_bytes(plan.source))));
+    }
+    Ok(entries)
+}
+
+#[derive(Debug)]
+struct Plan<'a> {
+    args: &'a CopyArgs,
+    action: Action,
+    source: &'a [u8],
+    /// What replaces `source` in each key.
+    destination: Vec<u8>,
+    /// The first key after the source tree. `None` if the source is a single key.
+    tree_end: Option<Vec<u8>>,
+    /// How the command lines in hints begin.
+    program: String,
+}
+
+impl<'a> Plan<'a> {
+    fn new(args: &'a CopyArgs, action: Action, program: String) -> Result<Self, CliError> {
+        let (source, mut destination) = (args.source.0.as_slice(), args.destination.0.clone());
+        let refuse = |problem: String| Err(CliError::Usage(problem));
+        if source.is_empty() || destination.is_empty() {
+            return refuse("SOURCE and DESTINATION cannot be empty: name a key, or a tree such as app/".to_owned());
+        }
+        let is_tree = args.prefix || source.ends_with(b"/");
+        if !is_tree && destination.ends_with(b"/") {
+            destination.extend(source.rsplit(|byte| *byte == b'/').next().unwrap_or(source));
+        }
+        let (from, to) = (escape_bytes(source), escape_bytes(&destination));
+        if is_tree && !args.prefix && !destination.ends_with(b"/") {
+            return refuse(format!("{from} is a tree, so end DESTINATION with a slash too ({to}/), or add --prefix"));
+        }
+        if source == destination {
+            return refuse(format!("SOURCE and DESTINATION are both {from}"));
+        }
+        if is_tree && (source.starts_with(&destination) || destination.starts_with(source)) {
+            return refuse(format!("{from} and {to} overlap: go through a third prefix that is outside both"));
+        }
+        let tree_end = match KeyRange::prefix(source.to_vec()).end {
+            _ if !is_tree => None,
+            Some(end) => Some(end.to_vec()),
+            None => return refuse(format!("{from} has only bytes 0xff: give a longer prefix")),
+        };
+        Ok(Self { args, action, source, destination, tree_end, program })
+    }
+
+    fn is_tree(&self) -> bool {
+        self.tree_end.is_some()
+    }
+
+    fn check_leases(&self, entries: &[Entry]) -> Result<(), CliError> {
+        match entries.iter().find(|entry| entry.lease.is_some()) {
+            Some(entry) if !self.args.drop_leases => Err(CliError::Failed {
+                message: format!(
+                    "{} has a TTL or a lease, which the new key would lose",
+                    escape_bytes(&entry.key_bytes())
+                ),
+                hint: Some("add --drop-leases if the new keys should never expire".to_owned()),
+                code: OTHER,
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Builds the transaction. Without `--overwrite`, its first compare checks the destination.
+    fn build_txn(&self, entries: &[Entry]) -> Value {
+        let scope = if self.is_tree() { "prefix" } else { "key" };
+        let (mut compares, mut operations) = (Vec::new(), Vec::new());
+        if !self.args.overwrite {
+            compares.push(with_bytes(json!({ "exists": false }), scope, &self.destination));
+        }
+        if !self.args.drop_leases {
+            // Setting a TTL does not change a key's revision.
+            compares.push(with_bytes(json!({ "lease": "0" }), scope, self.source));
+        }
+        let keys: Vec<Vec<u8>> = entries.iter().map(Entry::key_bytes).collect();
+        for (at, (entry, key)) in entries.iter().zip(&keys).enumerate() {
+            let unchanged = json!({ "revision": entry.mod_revision });
+            compares.push(match &self.tree_end {
+                // The ranges cover the whole tree, with one key each. A changed or added key has a higher revision,
+                // and an empty range has revision 0, so one compare per key detects all three.
+                Some(tree_end) => {
+                    let start = if at == 0 { self.source } else { key };
+                    with_bytes(with_bytes(unchanged, "start", start), "end", keys.get(at + 1).unwrap_or(tree_end))
+                }
+                None => with_bytes(unchanged, "key", key),
+            });
+            let new_key = [&self.destination, key.strip_prefix(self.source).unwrap_or_default()].concat();
+            operations.push(build_put(&new_key, entry));
+        }
+        if self.action == Action::Move {
+            operations.push(json!({ "delete": with_bytes(json!({}), scope, self.source) }));
+        }
+        json!({ "if": compares, "then": operations })
+    }
+
+    fn explain_txn_error(&self, error: Error) -> CliError {
+        let (from, to) = (escape_bytes(self.source), escape_bytes(&self.destination));
+        match error.problem() {
+            Some(problem) if problem.code == "txn-not-succeeded" => {
+                let is_first = problem.more.get("failed_if").is_some_and(|failed| failed[0] == 0);
+                let (message, hint) = match (is_first && !self.args.overwrite, self.is_tree()) {
+                    (true, true) => (
+                        format!("there are keys that begin with {to} already"),
+                        "add --overwrite to replace keys of the same name; the others stay",
+                    ),
+                    (true, false) => (format!("{to} exists already"), "add --overwrite to replace it"),
+                    (false, _) => (format!("somebody changed {from} meanwhile, so nothing was written"), "try again"),
+                };
+                CliError::Failed { message, hint: Some(hint.to_owned()), code: CONDITION_FAILED }
+            }
+            Some(problem) if problem.status == 413 && self.is_tree() => self.too_large_error(&problem.summary()),
+            _ => match CliError::from(error) {
+                error if error.exit_code() == OUTCOME_UNKNOWN => {
+                    let look = format!("{} ls {}", self.program, quote(&self.destination));
+                    error.with_hint(format!("either all keys were written or none: `{look}` shows which"))
+                }
+                error => error,
+            },
+        }
+    }
+
+    fn too_large_error(&self, reason: &str) -> CliError {
+        let (program, source) = (&self.program, quote(self.source));
+        let [from, to] = [self.source, &self.destination].map(|name| Value::from(String::from_utf8_lossy(name)));
+        let rename = quote(format!(".key |= {to} + ltrimstr({from})").as_bytes());
+        let conflict = if self.args.overwrite { "" } else { " --on-conflict fail" };
+        let mut hint = format!(
+            "take one subtree at a time. If it need not be atomic, run `{program} export {source} | jq -c {rename} | \
+             {program} import{conflict}`"
+        );
+        if self.action == Action::Move {
+            hint.push_str(&format!(", then `{program} del --prefix {source}`"));
+        }
+        let message = format!("{} does not fit into one transaction: {reason}", escape_bytes(self.source));
+        CliError::Failed { message, hint: Some(hint), code: OTHER }
+    }
+}
+
+fn with_bytes(mut object: Value, name: &str, bytes: &[u8]) -> Value {
+    let (name, text) = bytes_to_json_field(name, bytes);
+    object[name] = text.into();
+    object
+}
+
+fn build_put(key: &[u8], entry: &Entry) -> Value {
+    let value = entry.value_bytes();
+    let encoded = STANDARD.encode(&value);
+    // JSON's escapes can make text six times as long, so the shorter form is sent.
+    let mut put = match entry.value.as_deref().map(Value::from) {
+        Some(text) if text.to_string().len() <= encoded.len() + "_base64\"\"".len() => json!({ "value": text }),
+        _ => json!({ "value_base64": encoded }),
+    };
+    if let Some(content_type) = &entry.content_type {
+        put["content_type"] = content_type.as_str().into();
+    }
+    json!({ "put": with_bytes(put, "key", key) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::{Cli, Command};
+    use clap::Parser as _;
+
+    fn parse_args(words: &[&str]) -> CopyArgs {
+        let cli = Cli::try_parse_from([&["tenure", "mv"], words].concat()).unwrap();
+        let Command::Mv(args) = cli.command else { unreachable!() };
+        args
+    }
+
+    fn plan_move(args: &CopyArgs) -> Result<Plan<'_>, CliError> {
+        Plan::new(args, Action::Move, "tenure".to_owned())
+    }
+
+    fn entry(key: &str, value: &str, mod_revision: i64) -> Entry {
+        Entry { key: Some(key.to_owned()), value: Some(value.to_owned()), mod_revision, ..Entry::default() }
+    }
+
+    #[test]
+    fn destination_follows_the_final_slashes() {
+        for (words, destination, is_tree) in [
+            (&["a", "ab"][..], "ab", false),
+            (&["app/db/host", "old/"], "old/host", false),
+            (&["app/", "app2/"], "app2/", true),
+            (&["user:", "person:", "--prefix"], "person:", true),
+        ] {
+            let args = parse_args(words);
+            let plan = plan_move(&args).unwrap();
+            assert_eq!((plan.destination.as_slice(), plan.is_tree()), (destination.as_bytes(), is_tree));
+        }
+    }
+
+    #[test]
+    fn overlapping_or_unclear_names_are_usage_errors() {
+        for words in [
+            &["a", "a"][..],
+            &["a/b", "a/"],
+            &["a/", "a/b/"],
+            &["a/b/", "a/"],
+            &["a", "ab", "--prefix"],
+            &["a/", "b"],
+            &["", "b"],
+            &["a/", ""],
+        ] {
+            assert_eq!(plan_move(&parse_args(words)).unwrap_err().exit_code(), 2, "{words:?}");
+        }
+    }
+
+    #[test]
+    fn compares_cover_the_whole_source_tree() {
+        let typed = Entry { content_type: Some("text/plain".to_owned()), ..entry("a/x", "1", 7) };
+        let txn = plan_move(&parse_args(&["a/", "b/"])).unwrap().build_txn(&[typed, entry("a/y", "\0\0\0", 3)]);
+        let expected = json!({
+            "if": [
+                { "prefix": "b/", "exists": false },
+                { "prefix": "a/", "lease": "0" },
+                { "start": "a/", "end": "a/y", "revision": 7 },
+                { "start": "a/y", "end": "a0", "revision": 3 },
+            ],
+            "then": [
+                { "put": { "key": "b/x", "value": "1", "content_type": "text/plain" } },
+                { "put": { "key": "b/y", "value_base64": "AAAA" } },
+                { "delete": { "prefix": "a/" } },
+            ],
+        });
+        assert_eq!(txn, expected);
+    }
+
+    #[test]
+    fn the_largest_tree_fits_into_a_transaction() {
+        let entries: Vec<Entry> = (0..KEYS_MAX).map(|at| entry(&format!("a/{at:03}"), "", 1)).collect();
+        let txn = plan_move(&parse_args(&["a/", "b/"])).unwrap().build_txn(&entries);
+        assert!(["if", "then"].iter().all(|list| txn[list].as_array().unwrap().len() <= TXN_OPS_MAX));
+    }
+}
