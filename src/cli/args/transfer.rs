@@ -3,7 +3,7 @@
 use super::shared::{RawBytes, ReadFrom, Secret, raw_bytes_parser};
 use crate::cli::completion::key_completer;
 use crate::cli::fence::Fence;
-use crate::cli::forms::Form;
+use crate::cli::forms::{Documents, Form};
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 
@@ -31,6 +31,16 @@ pub(in crate::cli) struct Import {
     /// What stands in a key between the names of a tree
     #[arg(long, value_name = "TEXT", default_value = "/")]
     pub(in crate::cli) separator: String,
+    /// For YAML with several documents: the Spring profiles whose documents you want [default: those that the file
+    /// makes active]
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    pub(in crate::cli) profile: Vec<String>,
+    /// For YAML with several documents: how to combine them [default: by their profiles, or merged if they agree]
+    #[arg(long, value_name = "HOW", conflicts_with = "profile")]
+    pub(in crate::cli) documents: Option<Documents>,
+    /// Only show which keys would be created or changed
+    #[arg(long)]
+    pub(in crate::cli) dry_run: bool,
     /// What to do with a key that exists
     #[arg(long, value_name = "WHAT", default_value = "overwrite")]
     pub(in crate::cli) on_conflict: OnConflict,
@@ -40,7 +50,7 @@ pub(in crate::cli) struct Import {
     #[command(flatten)]
     pub(in crate::cli) fence: Fence,
     /// Copy a running etcd, and follow its changes until Ctrl-C or SIGTERM cuts over
-    #[arg(long, value_name = "URL,…", value_delimiter = ',', conflicts_with_all = ["file", "from", "separator", "on_conflict", "prefix"])]
+    #[arg(long, value_name = "URL,…", value_delimiter = ',', conflicts_with_all = ["file", "from", "separator", "profile", "documents", "dry_run", "on_conflict", "prefix"])]
     pub(in crate::cli) from_etcd: Option<Vec<String>>,
     /// With --from-etcd: end as soon as the copy has caught up
     #[arg(long, requires = "from_etcd")]

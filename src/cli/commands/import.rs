@@ -1,12 +1,15 @@
 //! `import`: streams NDJSON as `export` writes it, or converts other file formats first.
 
+mod dry_run;
+
 use super::transfer::{NDJSON, ProgressReader, open_with_length};
 use crate::cli::args::{Import, OnConflict};
 use crate::cli::exit::CliError;
-use crate::cli::forms::{self, FILE_BYTES_MAX, Form, Pair};
+use crate::cli::forms::{self, FILE_BYTES_MAX, Form, Layout, Pair};
 use crate::cli::output::Mode;
 use crate::cli::session::{Session, print_note};
 use crate::client::{Body, Error, Method, Request, Upload};
+use bytes::Bytes;
 use clap::ValueEnum as _;
 use serde_json::Value;
 use std::io::Cursor;
@@ -25,6 +28,15 @@ struct PreparedUpload {
     upload: Upload,
     /// If the input was converted, the original entry for each line that is sent.
     pairs: Vec<Pair>,
+    /// The lines that are sent. Empty if they are streamed, which a dry run never does.
+    ndjson: Bytes,
+}
+
+impl PreparedUpload {
+    fn from_lines(form: Form, lines: impl Into<Bytes>, pairs: Vec<Pair>) -> Self {
+        let ndjson: Bytes = lines.into();
+        Self { form, upload: Upload::from_reader(Cursor::new(ndjson.clone())), pairs, ndjson }
+    }
 }
 
 pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Result<(), CliError> {
@@ -43,10 +55,14 @@ pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Resu
     if let Some(prefix) = &args.prefix {
         request = request.with("prefix", &prefix.0);
     }
-    let request = args.fence.add_to_request(request);
+    let request = args.fence.add_to_request(request).flag("dry_run", args.dry_run);
     let from_stdin = args.file == Path::new("-");
     let shown = if from_stdin { "standard input".to_owned() } else { args.file.display().to_string() };
     let named = args.from.or_else(|| forms::detect_by_file_name(&args.file));
+    if (args.documents.is_some() || !args.profile.is_empty()) && named != Some(Form::Yaml) {
+        let problem = "--profile and --documents apply only to YAML; if the file is YAML, add --from yaml";
+        return Err(CliError::Usage(problem.to_owned()));
+    }
     let read_input = async || {
         if from_stdin {
             return prepare_upload(args, named, &shown, tokio::io::stdin(), None).await;
@@ -62,13 +78,19 @@ pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Resu
         let body = if from_stdin { Body::Stdin } else { Body::File(args.file.clone()) };
         return session.print_if_curl(&request.body(body)).map(drop);
     }
-    let PreparedUpload { form, upload, pairs } = read_input().await?;
+    let PreparedUpload { form, upload, pairs, ndjson } = read_input().await?;
     // The upload stream can be sent only once, so first find a member that responds.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
-    let answer =
-        session.client.upload(&request, upload).await.map_err(|error| explain_partial_import(error, &pairs))?;
+    let answer = session
+        .client
+        .upload(&request, upload)
+        .await
+        .map_err(|error| explain_partial_import(error, &pairs, args.dry_run))?;
     if args.from.is_none() {
         print_note(&format!("{shown} was read as {}", form_name(form)));
+    }
+    if args.dry_run {
+        return Box::pin(dry_run::print_changes(session, mode, args, &ndjson)).await;
     }
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
@@ -94,7 +116,6 @@ async fn prepare_upload(
     let (mut reader, mut bytes) = (BufReader::new(reader), Vec::new());
     let unreadable = |error| CliError::io(shown, &error);
     let refused = |why: String| CliError::other(format!("{shown}: {why}"));
-    let unconverted = |upload| Ok(PreparedUpload { form: Form::Ndjson, upload, pairs: Vec::new() });
     (&mut reader).take(HEAD_BYTES).read_to_end(&mut bytes).await.map_err(unreadable)?;
     if named.is_none() && bytes.len() as u64 == HEAD_BYTES {
         (&mut reader).take(FIRST_LINE_BYTES_MAX).read_until(b'\n', &mut bytes).await.map_err(unreadable)?;
@@ -103,11 +124,13 @@ async fn prepare_upload(
     let is_utf16 = matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
     let is_ndjson =
         named.map_or_else(|| forms::is_ndjson(&String::from_utf8_lossy(&bytes)), |form| form == Form::Ndjson);
-    if is_ndjson && !is_utf16 {
-        return unconverted(Upload::from_reader(ProgressReader::new(Cursor::new(bytes).chain(reader), length)));
+    let is_streamable = is_ndjson && !is_utf16;
+    if is_streamable && !args.dry_run {
+        let upload = Upload::from_reader(ProgressReader::new(Cursor::new(bytes).chain(reader), length));
+        return Ok(PreparedUpload { form: Form::Ndjson, upload, pairs: Vec::new(), ndjson: Bytes::new() });
     }
-    let limit =
-        format!("the limit is {} MiB; split it, or use --from ndjson if `export` wrote it", FILE_BYTES_MAX >> 20);
+    let remedy = if args.dry_run { " for --dry-run" } else { ", or use --from ndjson if `export` wrote it" };
+    let limit = format!("the limit is {} MiB; split it{remedy}", FILE_BYTES_MAX >> 20);
     if let Some(length) = length.filter(|length| *length > FILE_BYTES_MAX) {
         return Err(refused(format!("it is {length} bytes long, {limit}")));
     }
@@ -115,23 +138,31 @@ async fn prepare_upload(
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(refused(format!("it is too long, {limit}")));
     }
+    if is_streamable {
+        return Ok(PreparedUpload::from_lines(Form::Ndjson, bytes, Vec::new()));
+    }
     let text = forms::decode_text(bytes, named).map_err(refused)?;
     let form = named.map_or_else(|| forms::detect_by_content(&text), Ok).map_err(refused)?;
     if form == Form::Ndjson {
-        return unconverted(Upload::from_reader(Cursor::new(text)));
+        return Ok(PreparedUpload::from_lines(form, text, Vec::new()));
     }
-    let converted = forms::convert(&text, form, &args.separator).map_err(|why| {
+    let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: args.documents };
+    let converted = forms::convert(&text, form, layout).map_err(|why| {
         let error = CliError::other(format!("{shown}, read as {}: {why}", form_name(form)));
         if args.from.is_some() { error } else { error.with_hint("--from names another form".to_owned()) }
     })?;
+    // The member would refuse this only after it has stored the entries before it.
+    if let Some(pair) = converted.pairs.iter().find(|pair| pair.key.is_empty()) {
+        return Err(refused(format!("line {}: the name is empty; write one, or remove the entry", pair.line)));
+    }
     converted.format_notes().for_each(|text| print_note(&format!("{shown}, {text}")));
     let lines: String = converted.pairs.iter().map(Pair::to_ndjson).collect();
-    Ok(PreparedUpload { form, upload: Upload::from_reader(Cursor::new(lines)), pairs: converted.pairs })
+    Ok(PreparedUpload::from_lines(form, lines, converted.pairs))
 }
 
 /// Adds to the error where the import failed and how many entries were stored before, since an import is not atomic.
 /// The member counts the lines that were sent, so for a converted file these are mapped back to the original lines.
-fn explain_partial_import(error: Error, pairs: &[Pair]) -> CliError {
+fn explain_partial_import(error: Error, pairs: &[Pair], is_dry_run: bool) -> CliError {
     let Some(problem) = error.problem().cloned() else { return error.into() };
     let count = |name| problem.more.get(name)?.as_u64().filter(|count| *count > 0);
     let (mut error, mut hints) = (CliError::from(error), Vec::new());
@@ -146,7 +177,8 @@ fn explain_partial_import(error: Error, pairs: &[Pair]) -> CliError {
             ));
         }
     }
-    hints.extend(count("imported").map(|count| format!("{count} entries were imported before that, and stay")));
+    let stored = count("imported").filter(|_| !is_dry_run);
+    hints.extend(stored.map(|count| format!("{count} entries were imported before that, and stay")));
     hints.extend(crate::cli::advice::hint_for_problem(&problem));
     if hints.is_empty() { error } else { error.with_hint(hints.join(". ")) }
 }

@@ -30,6 +30,16 @@ impl Pair {
         self
     }
 
+    /// Fails if the file has set this key before, on `earlier_line`.
+    pub(super) fn check_is_new(&self, earlier_line: Option<usize>) -> Result<(), String> {
+        let Some(earlier) = earlier_line else { return Ok(()) };
+        Err(format!(
+            "line {}: {} is given twice, also in line {earlier}",
+            self.line,
+            String::from_utf8_lossy(&self.key)
+        ))
+    }
+
     /// Returns the NDJSON line to send to the import API.
     pub(in crate::cli) fn to_ndjson(&self) -> String {
         let mut members = self.fields.clone();
@@ -53,6 +63,12 @@ impl Converted {
         let lines = self.notes.entry(text).or_default();
         if lines.last() != Some(&line) {
             lines.push(line);
+        }
+    }
+
+    pub(super) fn add_notes_of(&mut self, other: &Self) {
+        for (text, lines) in &other.notes {
+            self.notes.entry(text).or_default().extend(lines);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Reads JSON: arbitrary trees, and the key listings that Tenure, Consul and etcd write.
 
 use super::converted::{Converted, Pair};
-use super::source::LineIndex;
+use super::source::{LineIndex, first_content_line};
 use super::tree::{Member, Tree, check_depth};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -39,15 +39,25 @@ impl<'de> Visitor<'de> for MembersVisitor {
 
 /// Parses a part of the file that starts on `line`. Errors name the line in the file, not in the part.
 fn parse_part<'t, T: Deserialize<'t>>(line: usize, part: &'t RawValue) -> Result<T, String> {
-    serde_json::from_str(part.get()).map_err(|error| {
-        let text = error.to_string();
-        let problem = text.rsplit_once(" at line ").map_or(&*text, |(problem, _)| problem);
-        format!("line {}: {problem}", line + error.line().saturating_sub(1))
+    serde_json::from_str(part.get())
+        .map_err(|error| format!("line {}: {}", line + error.line().saturating_sub(1), describe_error(&error)))
+}
+
+/// Parses the whole file. Errors name the column too, because JSON often has a single line.
+pub(super) fn parse_whole<'t, T: Deserialize<'t>>(text: &'t str) -> Result<T, String> {
+    serde_json::from_str(text).map_err(|error| {
+        format!("line {}: {} (column {})", error.line().max(1), describe_error(&error), error.column().max(1))
     })
 }
 
+/// Returns the error's message without its position.
+fn describe_error(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    text.rsplit_once(" at line ").map_or(&*text, |(problem, _)| problem).to_owned()
+}
+
 pub(super) fn parse_tree(text: &str) -> Result<Tree, String> {
-    read_tree(&LineIndex::new(text), serde_json::from_str(text).map_err(|error| error.to_string())?, 0)
+    read_tree(&LineIndex::new(text), parse_whole(text)?, 0)
 }
 
 fn read_tree(source: &LineIndex<'_>, value: &RawValue, depth: usize) -> Result<Tree, String> {
@@ -90,9 +100,9 @@ struct ConsulPair {
 }
 
 pub(super) fn parse_consul_export(text: &str) -> Result<Converted, String> {
-    let foreign = |error: String| format!("this is not what `consul kv export` writes: {error}");
+    let foreign = |error: String| format!("{error}; this is not what `consul kv export` writes");
     let (source, mut converted) = (LineIndex::new(text), Converted::default());
-    for item in serde_json::from_str::<Vec<&RawValue>>(text).map_err(|error| foreign(error.to_string()))? {
+    for item in parse_whole::<Vec<&RawValue>>(text).map_err(foreign)? {
         let line = source.line_of_slice(item.get());
         let pair: ConsulPair = parse_part(line, item).map_err(foreign)?;
         if pair.flags != 0 {
@@ -126,10 +136,10 @@ struct EtcdPair {
 }
 
 pub(super) fn parse_etcdctl_output(text: &str) -> Result<Converted, String> {
-    let foreign = |error: String| format!("this is not what `etcdctl get -w json` writes: {error}");
-    let answer: EtcdAnswer<'_> = serde_json::from_str(text).map_err(|error| foreign(error.to_string()))?;
+    let foreign = |error: String| format!("{error}; this is not what `etcdctl get -w json` writes");
+    let answer: EtcdAnswer<'_> = parse_whole(text).map_err(foreign)?;
     if answer.header.is_none() && answer.kvs.is_none() {
-        return Err(foreign("it has neither `header` nor `kvs`".to_owned()));
+        return Err(foreign(format!("line {}: the object has neither `header` nor `kvs`", first_content_line(text))));
     }
     let (source, mut converted) = (LineIndex::new(text), Converted::default());
     for item in answer.kvs.unwrap_or_default() {
@@ -171,7 +181,7 @@ struct Entry {
 
 /// Reads one entry, an array of entries, or a listing that has them as its `items`.
 pub(super) fn parse_entries(text: &str) -> Result<Converted, String> {
-    let whole: &RawValue = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let whole: &RawValue = parse_whole(text)?;
     let (source, mut converted) = (LineIndex::new(text), Converted::default());
     let first_line = source.line_of_slice(whole.get());
     let items = if whole.get().starts_with('[') {

@@ -4,8 +4,10 @@
 //! is sent from a file with an error in it.
 
 mod converted;
+mod documents;
 mod json;
 mod lines;
+mod profiles;
 mod shape;
 mod source;
 mod toml;
@@ -13,21 +15,22 @@ mod tree;
 mod yaml;
 
 pub(super) use converted::{Converted, FILE_BYTES_MAX, Pair};
+pub(super) use documents::{Documents, Layout};
 pub(super) use shape::{Form, detect_by_content, detect_by_file_name, is_ndjson};
 
 use std::collections::BTreeMap;
 
 /// Decodes a file's text, using its byte-order mark to detect the encoding.
 pub(super) fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
-    let units = |of: fn([u8; 2]) -> u16| {
-        let units = bytes[2..].chunks(2).map(move |pair| of([pair[0], pair.get(1).copied().unwrap_or_default()]));
-        char::decode_utf16(units)
-            .collect::<Result<String, _>>()
-            .map_err(|_| "it begins as UTF-16 and is none".to_owned())
-    };
     match bytes[..] {
-        [0xff, 0xfe, ..] => return units(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => return units(u16::from_be_bytes),
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
+            return Err("line 1: the file is in UTF-32; save it as UTF-8".to_owned());
+        }
+        [0xff, 0xfe, ..] => return decode_utf16(&bytes[2..], u16::from_le_bytes),
+        [0xfe, 0xff, ..] => return decode_utf16(&bytes[2..], u16::from_be_bytes),
+        // Without a byte-order mark, UTF-16 shows in the zero bytes of its first two characters.
+        [1..=0xff, 0, 1..=0xff, 0, ..] => return decode_utf16(&bytes, u16::from_le_bytes),
+        [0, 1..=0xff, 0, 1..=0xff, ..] => return decode_utf16(&bytes, u16::from_be_bytes),
         _ => {}
     }
     match String::from_utf8(bytes) {
@@ -39,18 +42,32 @@ pub(super) fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, 
         Err(error) => {
             let upto = &error.as_bytes()[..error.utf8_error().valid_up_to()];
             let line = source::count_newlines(upto) + 1;
-            Err(format!("line {line} is not UTF-8: save the file in that encoding"))
+            Err(format!("line {line}: this is not UTF-8; save the file in that encoding"))
         }
     }
 }
 
+fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Result<String, String> {
+    let units = bytes.chunks(2).map(|pair| to_unit([pair[0], pair.get(1).copied().unwrap_or_default()]));
+    let mut text = String::new();
+    for c in char::decode_utf16(units) {
+        let Ok(c) = c else {
+            let line = source::count_newlines(text.as_bytes()) + 1;
+            return Err(format!("line {line}: the file begins as UTF-16, but this is not; save it as UTF-8"));
+        };
+        text.push(c);
+    }
+    Ok(text)
+}
+
 /// Converts a whole text in any format except NDJSON, and rejects duplicate or overlong keys.
-pub(super) fn convert(text: &str, form: Form, separator: &str) -> Result<Converted, String> {
+pub(super) fn convert(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
+    let (separator, first_line) = (layout.separator, source::first_content_line(text));
     let converted = match form {
         Form::Ndjson => return Err("this is sent as it is".to_owned()),
-        Form::Json => json::parse_tree(text)?.flatten(separator)?,
-        Form::Yaml => yaml::convert(text, separator)?,
-        Form::Toml => toml::parse_tree(text)?.flatten(separator)?,
+        Form::Json => json::parse_tree(text)?.flatten(first_line, separator)?,
+        Form::Yaml => yaml::convert(text, layout)?,
+        Form::Toml => toml::parse_tree(text)?.flatten(first_line, separator)?,
         Form::Env => lines::parse_env(text)?,
         Form::Properties => lines::parse_properties(text, separator)?,
         Form::Consul => json::parse_consul_export(text)?,
@@ -58,11 +75,9 @@ pub(super) fn convert(text: &str, form: Form, separator: &str) -> Result<Convert
         Form::Entries => json::parse_entries(text)?,
     };
     let mut seen = BTreeMap::new();
-    for Pair { key, line, .. } in &converted.pairs {
-        tree::check_key_length(*line, key)?;
-        if let Some(first) = seen.insert(key, line) {
-            return Err(format!("line {line}: {} is given twice, also in line {first}", String::from_utf8_lossy(key)));
-        }
+    for pair in &converted.pairs {
+        tree::check_key_length(pair.line, &pair.key)?;
+        pair.check_is_new(seen.insert(&pair.key, pair.line))?;
     }
     Ok(converted)
 }
@@ -74,12 +89,15 @@ mod tests {
     use crate::env::{Clock as _, SystemClock};
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
     use std::path::Path;
     use std::time::Duration;
 
+    pub(super) const SLASHES: Layout<'static> = Layout { separator: "/", profiles: &[], documents: None };
+
     pub(super) fn convert_to_strings(text: &str, form: Form) -> Vec<(String, String)> {
         let text_of = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-        let pairs = convert(text, form, "/").unwrap().pairs;
+        let pairs = convert(text, form, SLASHES).unwrap().pairs;
         pairs.into_iter().map(|pair| (text_of(pair.key), text_of(pair.value))).collect()
     }
 
@@ -133,12 +151,69 @@ mod tests {
     }
 
     #[test]
+    fn line_ends_encodings_and_empty_rows_change_neither_values_nor_lines() {
+        let encoders: [fn(&str) -> Vec<u8>; 6] = [
+            |text| text.as_bytes().to_vec(),
+            |text| format!("\u{feff}{text}").into_bytes(),
+            |text| text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            |text| text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        ];
+        let expected = to_string_pairs(&[("a", "it's"), ("b", "gr\u{fc}n\\")]);
+        for (form, rows, wrong_row) in [
+            (Form::Env, &[r"a='it\'s'", "# don't", "b: 'gr\u{fc}n\\'"][..], "c d"),
+            (Form::Properties, &["a=it's", "! no", "b: gr\u{fc}n\\\\"], r"c=\u12"),
+            (Form::Yaml, &["a: it's", "---", "spring.profiles: x", "a: 1", "---", "b: gr\u{fc}n\\"], "b: 2"),
+        ] {
+            for (end, encode) in ["\n", "\r\n", "\r"].into_iter().flat_map(|end| encoders.map(|encode| (end, encode))) {
+                for (gap, lines_per_row) in [(end.to_owned(), 1), (format!("{end}{end}  {end}"), 3)] {
+                    let decode = |text: &str| decode_text(encode(text), Some(form)).unwrap();
+                    let text = rows.join(&gap);
+                    assert_eq!(convert_to_strings(&decode(&text), form), expected, "{text:?}");
+                    assert_eq!(convert_to_strings(&decode(&format!("{gap}{text}{gap}")), form), expected, "{text:?}");
+                    let refusal = convert(&decode(&format!("{text}{gap}{wrong_row}")), form, SLASHES).unwrap_err();
+                    let line = rows.len() * lines_per_row + 1;
+                    assert!(refusal.starts_with(&format!("line {line}: ")), "{text:?}: {refusal}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn syntax_errors_start_with_their_line_in_every_form() {
+        for (form, text) in [
+            (Form::Json, "{\n\"a\" 1}"),
+            (Form::Json, "\n[1]"),
+            (Form::Yaml, "a: 1\nb: c: d"),
+            (Form::Yaml, "a: 1\nb: *nowhere"),
+            (Form::Yaml, "a: 1\n<<: 2\nb: 3"),
+            (Form::Yaml, "# a list\n- a"),
+            (Form::Toml, "a = 1\nb = ="),
+            (Form::Toml, "a = 1\na = 2"),
+            (Form::Consul, "\n{}"),
+            (Form::Consul, "[\n{}]"),
+            (Form::Etcdctl, "\n{}"),
+            (Form::Etcdctl, "{\n,}"),
+            (Form::Entries, "[\n,]"),
+        ] {
+            let refusal = convert(text, form, SLASHES).unwrap_err();
+            assert!(refusal.starts_with("line 2: "), "{text}: {refusal}");
+        }
+        for text in ["{\n,}", "[\n1]", "\n[{\"key\":\"a\",\"value\":\"5432\"}]", "\n{\"key\":\"a\",\"vaule\":\"1\"}"] {
+            assert!(detect_by_content(text).unwrap_err().starts_with("line 2: "), "{text}");
+        }
+        assert!(decode_text(b"\xff\xfe\n\0\0\xd8a\0".to_vec(), None).unwrap_err().starts_with("line 2: "));
+        assert!(decode_text(b"\xff\xfe\0\0a\0\0\0".to_vec(), None).unwrap_err().contains("UTF-32"));
+    }
+
+    #[test]
     fn wide_objects_are_parsed_quickly() {
         let names: Vec<String> = (0..200_000).map(|at| format!("\"k{at:06}\": \"v\"")).collect();
         let text = format!("{{\n{}\n}}", names.join(",\n"));
         let clock = SystemClock::new();
         for form in [Form::Json, Form::Yaml] {
-            assert_eq!(convert(&text, form, "/").unwrap().pairs.len(), names.len(), "{form:?}");
+            assert_eq!(convert(&text, form, SLASHES).unwrap().pairs.len(), names.len(), "{form:?}");
         }
         // Comparing each name with all others would take minutes.
         assert!(clock.monotonic() < Duration::from_secs(60), "{:?}", clock.monotonic());
@@ -146,9 +221,9 @@ mod tests {
 
     #[test]
     fn paths_that_flatten_to_the_same_key_are_rejected() {
-        let refusal = convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, "/").unwrap_err();
+        let refusal = convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, SLASHES).unwrap_err();
         assert_eq!(refusal, "line 1: a/b is given twice, also in line 1");
-        assert!(convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, ".").is_ok());
+        assert!(convert("{\"a/b\": 1, \"a\": {\"b\": 2}}", Form::Json, Layout { separator: ".", ..SLASHES }).is_ok());
     }
 
     #[test]
@@ -173,7 +248,8 @@ mod tests {
             (Form::Entries, "{\"items\":[],\n\"more\":true}", "incomplete"),
             (Form::Entries, "{\"items\":[],\n\"prefixes\":[\"a/\"]}", "incomplete"),
         ] {
-            let notes: Vec<String> = convert(&(padding.clone() + text), form, "/").unwrap().format_notes().collect();
+            let notes: Vec<String> =
+                convert(&(padding.clone() + text), form, SLASHES).unwrap().format_notes().collect();
             assert!(
                 matches!(&notes[..], [only] if only.starts_with("line 302: ") && only.contains(note)),
                 "{text}: {notes:?}"
@@ -193,7 +269,7 @@ mod tests {
             (Form::Entries, "[\n{\"key\":\"a\",\"size\":5}]"),
             (Form::Entries, "[\n{\"key\":\"a\",\"value\":\"\",\"ttl\":5}]"),
         ] {
-            let refusal = convert(&(padding.clone() + text), form, "/").unwrap_err();
+            let refusal = convert(&(padding.clone() + text), form, SLASHES).unwrap_err();
             assert!(refusal.starts_with("line 302: "), "{text}: {refusal}");
         }
     }
@@ -214,14 +290,61 @@ mod tests {
             _ => render::render_yaml(&entries, b""),
         };
         let text = decode_text(printed.unwrap().into_bytes(), Some(form)).unwrap();
-        let converted = convert(&text, form, "/").unwrap();
+        let converted = convert(&text, form, SLASHES).unwrap();
         assert_eq!(converted.format_notes().next(), None);
         let back: Vec<_> = converted.pairs.into_iter().map(|pair| (pair.key, pair.value)).collect();
         assert_eq!(back, entries, "{text:?}");
     }
 
+    /// Every run tries the same cases, unless `PROPTEST_RNG_SEED` chooses others.
+    fn seeded_config() -> ProptestConfig {
+        let config = ProptestConfig::default();
+        let rng_seed = if config.rng_seed == RngSeed::Random { RngSeed::Fixed(1) } else { config.rng_seed };
+        ProptestConfig { rng_seed, failure_persistence: None, ..config }
+    }
+
+    /// Returns text made of the pieces that the readers of env and properties files look for.
+    fn any_lines() -> impl Strategy<Value = String> {
+        let pieces = "\nA=|\nB: |\nC='|\nD=\"|export |\n|\r\n|\r| |\t|'|\"|\\|\\'|#|!|=|:|$|${|.|a|\\u|d83d|00e9|\u{fc}|\u{a0}|\0";
+        vec(proptest::sample::select(pieces.split('|').collect::<Vec<_>>()), 0..16).prop_map(|pieces| pieces.concat())
+    }
+
+    fn assert_lines_exist(text: &str, form: Form) {
+        let line_count = text.replace("\r\n", "\n").replace('\r', "\n").lines().count();
+        let lines: Vec<usize> = match convert(text, form, SLASHES) {
+            Ok(Converted { pairs, notes }) => {
+                pairs.iter().map(|pair| pair.line).chain(notes.into_values().flatten()).collect()
+            }
+            Err(why) => vec![why.strip_prefix("line ").unwrap().split_once(": ").unwrap().0.parse().unwrap()],
+        };
+        assert!(lines.iter().all(|line| (1..=line_count).contains(line)), "{text:?}: {lines:?}");
+    }
+
     // The JSON formats are written by members, so `tests/it/cli/round_trips.rs` covers them.
     proptest! {
+        #![proptest_config(seeded_config())]
+
+        #[test]
+        fn env_reader_never_panics_and_names_lines_that_exist(text in any_lines()) {
+            assert_lines_exist(&text, Form::Env);
+        }
+
+        #[test]
+        fn properties_reader_never_panics_and_names_lines_that_exist(text in any_lines()) {
+            assert_lines_exist(&text, Form::Properties);
+        }
+
+        #[test]
+        fn printed_env_with_quotes_and_backslashes_comes_back(entries in btree_map("[A-C]", "['\\\\\n #a]{0,8}", 0..4)) {
+            assert_round_trip(Form::Env, entries);
+        }
+
+        #[test]
+        fn escaped_quotes_come_back(entries in btree_map("[A-C]", "a['a-c =]{0,8}", 0..4)) {
+            let text: String = entries.iter().map(|(name, value)| format!("{name}='{}'\n", value.replace('\'', "\\'"))).collect();
+            assert_eq!(convert_to_strings(&text, Form::Env), Vec::from_iter(entries), "{text}");
+        }
+
         #[test]
         fn printed_yaml_comes_back(entries in btree_map(any_bytes(), any_bytes(), 0..8)) {
             assert_round_trip(Form::Yaml, entries);

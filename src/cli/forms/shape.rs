@@ -2,6 +2,8 @@
 //!
 //! Invariant: a text that two formats would read differently is refused, not guessed. It must not convert anything.
 
+use super::json::parse_whole;
+use super::source::{LineIndex, first_content_line};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::ValueEnum;
@@ -74,11 +76,12 @@ pub(in crate::cli) fn detect_by_content(text: &str) -> Result<Form, String> {
     if is_ndjson(text) {
         return Ok(Form::Ndjson);
     }
-    let whole: &RawValue = serde_json::from_str(text)
-        .map_err(|error| format!("this is not valid JSON: {error}; if it has another format, name that with --from"))?;
+    let whole: &RawValue = parse_whole(text)
+        .map_err(|error| format!("{error}; this is not valid JSON. If it has another format, name that with --from"))?;
     match parse_object(whole.get()) {
-        Some(object) => detect_object_format(&object, whole.get().contains('\n')),
-        None => detect_array_format(whole.get()),
+        Some(object) => detect_object_format(&object, whole.get().contains('\n'))
+            .map_err(|why| format!("line {}: {why}", first_content_line(text))),
+        None => detect_array_format(text),
     }
 }
 
@@ -109,9 +112,12 @@ fn detect_object_format(object: &Object<'_>, has_several_lines: bool) -> Result<
 
 fn detect_array_format(text: &str) -> Result<Form, String> {
     let (mut is_consul, mut could_be_consul) = (true, true);
-    for item in serde_json::from_str::<Vec<&RawValue>>(text).map_err(|error| error.to_string())? {
+    for item in parse_whole::<Vec<&RawValue>>(text)? {
         let Some(item) = parse_object(item.get()).filter(has_key_field) else {
-            return Err("an array must hold objects with `key` and `value`; to store it as one value, use `tenure put KEY @FILE`".to_owned());
+            let line = LineIndex::new(text).line_of_slice(item.get());
+            return Err(format!(
+                "line {line}: an array must hold objects with `key` and `value`; to store it as one value, use `tenure put KEY @FILE`"
+            ));
         };
         let has_consul_fields = has_only_fields(&item, &["key", "flags", "value", "namespace", "partition"]);
         is_consul &= has_consul_fields && item.contains_key("flags");
@@ -122,9 +128,10 @@ fn detect_array_format(text: &str) -> Result<Form, String> {
     }
     match (is_consul, could_be_consul) {
         (true, _) => Ok(Form::Consul),
-        (false, true) => {
-            Err("the values could be plain text (--from entries) or base64 (--from consul); say which".to_owned())
-        }
+        (false, true) => Err(format!(
+            "line {}: the values could be plain text (--from entries) or base64 (--from consul); say which",
+            first_content_line(text)
+        )),
         (false, false) => Ok(Form::Entries),
     }
 }

@@ -29,6 +29,11 @@ impl<'t> LineIndex<'t> {
     }
 }
 
+/// Returns the line of the first character that is not white space, or 1 if there is none.
+pub(super) fn first_content_line(text: &str) -> usize {
+    text.find(|c: char| !c.is_whitespace()).map_or(0, |at| count_newlines(&text.as_bytes()[..at])) + 1
+}
+
 pub(super) fn count_newlines(bytes: &[u8]) -> usize {
     bytes.iter().filter(|byte| **byte == b'\n').count()
 }

@@ -5,8 +5,12 @@ use super::tree::{Member, Tree, is_json_literal};
 use toml::de::{DeTable, DeValue};
 
 pub(super) fn parse_tree(text: &str) -> Result<Tree, String> {
-    let table = DeTable::parse(text).map_err(|error| error.to_string().trim_end().to_owned())?;
-    Ok(table_to_tree(&LineIndex::new(text), table.get_ref()))
+    let source = LineIndex::new(text);
+    let table = DeTable::parse(text).map_err(|error| {
+        let line = error.span().map_or(1, |span| source.line_at_offset(span.start.min(text.len())));
+        format!("line {line}: {}", error.message().trim_end())
+    })?;
+    Ok(table_to_tree(&source, table.get_ref()))
 }
 
 fn table_to_tree(source: &LineIndex<'_>, table: &DeTable<'_>) -> Tree {
@@ -46,7 +50,7 @@ mod tests {
     #[test]
     fn every_toml_value_type_is_converted() {
         let text = "a = 0x1F\nb = inf\nc = 1979-05-27T07:32:00Z\nd = 1_000\n[[e]]\nx = 1\n[[e]]\nx = 2\n";
-        let pairs = parse_tree(text).unwrap().flatten("/").unwrap().pairs;
+        let pairs = parse_tree(text).unwrap().flatten(1, "/").unwrap().pairs;
         let found: Vec<(&[u8], &[u8])> = pairs.iter().map(|pair| (&pair.key[..], &pair.value[..])).collect();
         let expected: [(&[u8], &[u8]); 5] = [
             (b"a", b"31"),

@@ -28,10 +28,10 @@ impl Tree {
         Self::Text(text.as_bytes().to_vec())
     }
 
-    /// Flattens the tree into one key per value, by joining the names on its path.
-    pub(super) fn flatten(self, separator: &str) -> Result<Converted, String> {
+    /// Flattens the tree into one key per value, by joining the names on its path. The tree starts on `line`.
+    pub(super) fn flatten(self, line: usize, separator: &str) -> Result<Converted, String> {
         let Self::Map(members) = self else {
-            return Err("there must be names at the top, each with a value".to_owned());
+            return Err(format!("line {line}: there must be names at the top, each with a value"));
         };
         let mut flattener = Flattener { separator, converted: Converted::default(), key_bytes: 0 };
         flattener.add_members(b"", members)?;
@@ -79,12 +79,7 @@ impl Flattener<'_> {
             let key = [prefix, &name].concat();
             check_key_length(line, &key)?;
             self.key_bytes += key.len() as u64;
-            if self.key_bytes > FILE_BYTES_MAX {
-                return Err(format!(
-                    "line {line}: the keys pass the limit of {} MiB; split the file",
-                    FILE_BYTES_MAX >> 20
-                ));
-            }
+            check_total_key_bytes(line, self.key_bytes)?;
             let pair = match value {
                 Tree::Text(value) => Pair::new(line, key, value),
                 Tree::Literal(null) if null == "null" => {
@@ -116,6 +111,13 @@ pub(super) fn check_key_length(line: usize, key: &[u8]) -> Result<(), String> {
             "line {line}: the key is {} bytes long, the limit is {KEY_BYTES_MAX}; shorten it",
             key.len()
         ));
+    }
+    Ok(())
+}
+
+pub(super) fn check_total_key_bytes(line: usize, bytes: u64) -> Result<(), String> {
+    if bytes > FILE_BYTES_MAX {
+        return Err(format!("line {line}: the keys pass the limit of {} MiB; split the file", FILE_BYTES_MAX >> 20));
     }
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Reads YAML, keeping scalars as they were written: `1.10` stays `1.10`, and `no` is a string.
 
 use super::converted::Converted;
-use super::tree::{Member, Tree, check_depth, is_json_literal};
+use super::documents::{Document, Layout, combine};
+use super::tree::{Member, Tree, check_depth, check_total_key_bytes, is_json_literal};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use granit_parser::{Event, Parser, ScalarStyle, ScanError};
@@ -13,27 +14,20 @@ const COPIED_BYTES_MAX: usize = 32 << 20;
 const NODE_BYTES: usize = 32;
 const KNOWN_TAGS: [&str; 10] = ["str", "binary", "int", "float", "bool", "null", "timestamp", "seq", "map", "merge"];
 
-pub(super) fn convert(text: &str, separator: &str) -> Result<Converted, String> {
+pub(super) fn convert(text: &str, layout: Layout<'_>) -> Result<Converted, String> {
     let parser = Parser::new_from_str(text);
     let mut reader = Reader { parser, anchors: BTreeMap::new(), copied_bytes: 0, line: 1, unknown_tags: Vec::new() };
-    let mut converted = read_document(&mut reader)?.flatten(separator)?;
-    for line in reader.unknown_tags {
-        converted.add_note(line, "the tag is left out, and the value is stored as it is written");
-    }
-    Ok(converted)
-}
-
-fn read_document(reader: &mut Reader<'_>) -> Result<Tree, String> {
-    let mut found = None;
+    let (mut documents, mut key_bytes) = (Vec::new(), 0);
     loop {
         match reader.next_event()? {
-            Event::StreamEnd => return found.ok_or_else(|| "there is nothing in it".to_owned()),
-            Event::DocumentStart(..) if found.is_some() => {
-                return Err(format!("line {}: a second document begins; import them one by one", reader.line));
-            }
+            Event::StreamEnd if documents.is_empty() => return Err("line 1: there is nothing in it".to_owned()),
+            Event::StreamEnd => return combine(documents, layout),
             Event::DocumentStart(..) => {
-                let first = reader.next_event()?;
-                found = Some(reader.read_node(first, 0)?);
+                let line = reader.line;
+                let Some(converted) = reader.read_document(layout.separator)? else { continue };
+                key_bytes += converted.pairs.iter().map(|pair| pair.key.len() as u64).sum::<u64>();
+                check_total_key_bytes(line, key_bytes)?;
+                documents.push(Document::new(line, converted, layout));
             }
             _ => {}
         }
@@ -51,14 +45,31 @@ struct Reader<'t> {
 
 impl<'t> Reader<'t> {
     fn next_event(&mut self) -> Result<Event<'t>, String> {
-        let told = |error: ScanError| error.to_string();
-        let (event, span) = self.parser.next_event().ok_or("it ends too early")?.map_err(told)?;
+        let Some(next) = self.parser.next_event() else { return self.fail_at_line("it ends too early") };
+        let (event, span) = next.map_err(|error: ScanError| {
+            format!("line {}: {} (column {})", error.marker().line(), error.info(), error.marker().col() + 1)
+        })?;
         self.line = span.start.line();
         Ok(event)
     }
 
     fn fail_at_line<T>(&self, why: &str) -> Result<T, String> {
         Err(format!("line {}: {why}", self.line))
+    }
+
+    /// Reads the document that has just started. Returns `None` if it is empty, as after a final `---`.
+    fn read_document(&mut self, separator: &str) -> Result<Option<Converted>, String> {
+        let (first, line) = (self.next_event()?, self.line);
+        let tree = self.read_node(first, 0)?;
+        let unknown_tags = std::mem::take(&mut self.unknown_tags);
+        if matches!(&tree, Tree::Literal(text) if text == "null") {
+            return Ok(None);
+        }
+        let mut converted = tree.flatten(line, separator)?;
+        for line in unknown_tags {
+            converted.add_note(line, "the tag is left out, and the value is stored as it is written");
+        }
+        Ok(Some(converted))
     }
 
     fn read_node(&mut self, event: Event<'t>, depth: usize) -> Result<Tree, String> {
@@ -142,18 +153,18 @@ impl<'t> Reader<'t> {
             let value = self.next_event()?;
             let value = self.read_node(value, depth + 1)?;
             if is_merge {
-                merged.push(value);
+                merged.push((line, value));
             } else if !names.insert(name.clone()) {
-                return self.fail_at_line(&format!("{} is given twice", String::from_utf8_lossy(&name)));
+                return Err(format!("line {line}: {} is given twice", String::from_utf8_lossy(&name)));
             } else {
                 members.push(Member { name, line, value });
             }
         }
         // A map's own members override merged ones, and earlier merges override later ones.
-        for source in merged {
+        for (line, source) in merged {
             let sources = if let Tree::List(sources) = source { sources } else { vec![source] };
             for source in sources {
-                let Tree::Map(others) = source else { return self.fail_at_line("`<<` takes a map") };
+                let Tree::Map(others) = source else { return Err(format!("line {line}: `<<` takes a map")) };
                 members.extend(others.into_iter().filter(|member| names.insert(member.name.clone())));
             }
         }
@@ -183,7 +194,7 @@ mod tests {
 
     fn flatten_yaml(text: &str) -> Result<Vec<(String, String)>, String> {
         let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let pairs = convert(text, "/")?.pairs;
+        let pairs = convert(text, super::super::tests::SLASHES)?.pairs;
         Ok(pairs.iter().map(|pair| (lossy(&pair.key), lossy(&pair.value))).collect())
     }
 
@@ -226,7 +237,8 @@ mod tests {
 
     #[test]
     fn errors_name_their_line() {
-        for (text, line) in [("a: 1\na: 2\n", "line 2"), ("a: [1\nb: 2\n", "line 2"), ("a: 1\n---\nb: 2\n", "line 2")] {
+        for (text, line) in [("a: 1\na: 2\n", "line 2"), ("a: [1\nb: 2\n", "line 2"), ("a: 1\na:\n  b: 2\n", "line 2")]
+        {
             let refusal = flatten_yaml(text).unwrap_err();
             assert!(refusal.contains(line), "{text}: {refusal}");
         }

@@ -62,6 +62,27 @@ fn import_detects_and_round_trips_every_json_output_format() {
 }
 
 #[test]
+fn dry_run_of_an_import_shows_the_changes_and_writes_nothing() {
+    let node = start_server();
+    let shell = Shell::new(&node.url());
+    let yaml = "host: db1\nport: 1\n---\nspring.profiles: prod\nport: 2\nuser: app\n";
+    std::fs::write(shell.file_path("app.yml"), yaml).unwrap();
+    let import = |options: &[&str]| shell.run(&[&["import", "app.yml", "--prefix", "a/"][..], options].concat());
+    assert!(import(&[]).assert_success().stderr.contains("line 3: the document is left out"));
+    let before = export_key_values(&shell, "");
+    import(&["--dry-run", "--profile", "prod"])
+        .assert_success()
+        .assert_stdout("would create 1, change 1, skip 0; 1 unchanged\n  changed  a/port\n  created  a/user\n");
+    let skipped = import(&["--dry-run", "--on-conflict", "skip", "-o", "json"]).assert_success().stdout_json();
+    assert_eq!(json!([skipped["skipped"], skipped["keys"]]), json!([2, []]));
+    import(&["--dry-run", "--on-conflict", "fail"]).assert_exit_code(4);
+    shell
+        .run_script("$TENURE export | $TENURE import --dry-run")
+        .assert_stdout("would create 0, change 0, skip 0; 2 unchanged\n");
+    assert_eq!(export_key_values(&shell, ""), before);
+}
+
+#[test]
 fn printed_curl_lines_store_special_bytes_unchanged() {
     if is_skipped_without("curl", "printed curl lines") || is_skipped_without("bash", "printed curl lines") {
         return;
