@@ -6,10 +6,12 @@ use super::status::Code;
 use crate::model::limits::{BODY_GRACE_S, BODY_RATE_BYTES_PER_S};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
+use hyper::Version;
 use hyper::body::Body as _;
 use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_LENGTH, EXPECT};
 use std::time::Duration;
 use sync_wrapper::SyncWrapper;
+use tokio::sync::Semaphore;
 
 pub(super) const SMALLER_VALUE_HINT: &str = "send less, or raise `max-request-bytes` on all members";
 /// A body of unknown length is admitted in steps of this size, as it arrives.
@@ -19,6 +21,9 @@ const REQUEST_OVERHEAD_BYTES: usize = 512;
 /// A refused body is read to its end and discarded if at most this many bytes remain.
 const DISCARD_BYTES_MAX: u64 = 8 << 20;
 const DISCARD_TIME: Duration = Duration::from_secs(2);
+/// How long a refused HTTP/2 body is discarded after the response, and how many at once.
+const BACKGROUND_DISCARD_TIME: Duration = Duration::from_secs(30);
+static BACKGROUND_DISCARDS: Semaphore = Semaphore::const_new(1_024);
 
 /// Reads the whole body. An oversized body is refused before reading if it declares its length, and otherwise as soon
 /// as it exceeds the limit.
@@ -92,9 +97,25 @@ impl BodyReader {
         self.body.as_ref().map_or(Some(0), |body| body.size_hint().exact())
     }
 
-    /// Drains the body, within limits. A client that is still writing when the connection closes gets a write error and
-    /// never reads the response. A client that sent `Expect` is waiting, so there is nothing to drain.
+    /// Discards the rest of a refused body, because a client that is cut off while it sends never reads the response.
+    ///
+    /// A short rest is read here, so that the request ends cleanly. A longer one is discarded after the response: by
+    /// `net` when an HTTP/1 connection closes, and by a task for an HTTP/2 stream.
     pub(crate) async fn discard_remaining(&mut self, call: &Call) {
+        self.discard_short_remainder(call).await;
+        if call.parts.version == Version::HTTP_2
+            && let Some(body) = self.body.take().filter(|body| !body.is_end_stream())
+            && let Ok(permit) = BACKGROUND_DISCARDS.try_acquire()
+        {
+            call.state.tasks.spawn_until_stop("discard a body", async move {
+                discard_stream(body).await;
+                drop(permit);
+            });
+        }
+    }
+
+    async fn discard_short_remainder(&mut self, call: &Call) {
+        // A client that sent `Expect` is waiting, so there is nothing to read.
         if call.parts.headers.contains_key(EXPECT)
             || self.declared_length().is_some_and(|bytes| bytes > DISCARD_BYTES_MAX)
         {
@@ -145,6 +166,13 @@ impl BodyReader {
         call.admission = Some(reserve_byte_budget(&call.state.service, STEP_BYTES)?);
         Ok(())
     }
+}
+
+/// Keeps an HTTP/2 stream open until the client stops sending. Dropping the body resets the stream, which some clients,
+/// such as curl 7.88, report as an error in place of the response.
+async fn discard_stream(mut body: axum::body::Body) {
+    let rest = async { while let Some(Ok(_)) = body.frame().await {} };
+    drop(tokio::time::timeout(BACKGROUND_DISCARD_TIME, rest).await);
 }
 
 /// Returns how long the sender has left to deliver its next bytes.

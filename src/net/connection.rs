@@ -5,8 +5,10 @@
 //! for a request head that did not arrive in one piece.
 
 use super::authority::AuthorityRewriter;
+use super::drain::Drain;
 use super::ping::{ClientProbe, PingWriter, Pings};
 use super::share::Counters;
+use hyper::StatusCode;
 use hyper::body::{Body, Frame, SizeHint};
 use std::io;
 use std::net::IpAddr;
@@ -103,9 +105,10 @@ impl Activity {
         self.is_closing.store(true, Relaxed);
     }
 
-    /// Whether the response must carry `Connection: close`. HTTP/2 has a frame for that instead.
-    pub(super) fn needs_close_header(&self) -> bool {
-        self.is_closing.load(Relaxed) && self.is_http1()
+    /// Whether the response must carry `Connection: close`. HTTP/2 has a frame for that instead. After a 413 the rest
+    /// of the body may never be read, so the client must not send its next request on this connection.
+    pub(super) fn needs_close_header(&self, status: StatusCode) -> bool {
+        (self.is_closing.load(Relaxed) || status == StatusCode::PAYLOAD_TOO_LARGE) && self.is_http1()
     }
 
     /// Whether this is an idle HTTP/1 connection. Its next request may be on the way, and HTTP/1 cannot refuse it
@@ -203,6 +206,8 @@ pub(super) struct Socket<S> {
     authority: Option<AuthorityRewriter>,
     has_written: bool,
     ping: PingWriter,
+    /// Set once an HTTP/1 connection is closed for writing.
+    drain: Option<Drain>,
 }
 
 impl<S> Socket<S> {
@@ -214,6 +219,7 @@ impl<S> Socket<S> {
             authority: Some(AuthorityRewriter::new()),
             has_written: false,
             ping: PingWriter::default(),
+            drain: None,
         }
     }
 
@@ -284,7 +290,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Socket<S> {
     }
 }
 
-impl<S: AsyncWrite + SetAckTimeout + Unpin> AsyncWrite for Socket<S> {
+impl<S: AsyncRead + AsyncWrite + SetAckTimeout + Unpin> AsyncWrite for Socket<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_finish_ping(cx))?;
         self.apply_ack_timeout()?;
@@ -323,8 +329,19 @@ impl<S: AsyncWrite + SetAckTimeout + Unpin> AsyncWrite for Socket<S> {
         Pin::new(&mut self.inner).poll_flush(cx)
     }
 
+    /// Closes the connection for writing, then drains it so that an HTTP/1 client receives its last response. A
+    /// connection that is evicted, or whose port is closing, is not kept open for that.
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_shutdown(cx)
+        let Self { inner, activity, drain, .. } = &mut *self;
+        if drain.is_none() {
+            ready!(Pin::new(&mut *inner).poll_shutdown(cx))?;
+            // The last bytes belonged to the refused request, so the timeout for request heads does not apply.
+            activity.is_reading_head.store(false, Relaxed);
+        }
+        if !activity.is_http1() || activity.is_closing.load(Relaxed) {
+            return Poll::Ready(Ok(()));
+        }
+        drain.get_or_insert_with(Drain::new).poll(inner, cx).map(Ok)
     }
 }
 

@@ -365,7 +365,7 @@ async fn serve_connection<H, F, B>(
         let activity = Arc::clone(activity);
         async move {
             let mut answer = answer.await;
-            if activity.needs_close_header() {
+            if activity.needs_close_header(answer.status()) {
                 answer.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
             if let Some(timeout) = answer.extensions().get::<AckTimeout>() {
@@ -534,6 +534,19 @@ mod tests {
         assert!(busy.stop(LONG).await);
         assert_eq!(silent.read(&mut [0]).await.unwrap(), 0, "who asks nothing is not waited for");
         assert!(served.tasks.stop(LONG).await);
+    }
+
+    #[tokio::test]
+    async fn client_that_sends_an_unread_body_still_gets_the_response() {
+        let served = start_server().await;
+        let mut client = TcpStream::connect(served.address).await.unwrap();
+        client.write_all(b"PUT / HTTP/1.1\r\nhost: h\r\ncontent-length: 30000000\r\n\r\n").await.unwrap();
+        client.write_all(&vec![0; 30_000_000]).await.unwrap();
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.ends_with("answered"), "{answer}");
+        served.stop.cancel();
+        assert!(served.tasks.stop(Duration::from_secs(3)).await, "draining does not delay the shutdown");
     }
 
     #[tokio::test]

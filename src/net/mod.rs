@@ -7,6 +7,7 @@
 
 mod authority;
 mod connection;
+mod drain;
 mod greeting;
 mod limits;
 mod listen;
