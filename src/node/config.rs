@@ -5,6 +5,7 @@
 //! keys are rejected with a suggestion. This module must not know the command-line library, and must not read the
 //! environment or a terminal itself.
 
+mod address;
 mod doubts;
 mod etcd;
 mod keys;
@@ -435,29 +436,30 @@ struct SettingsParser<'a> {
 
 impl SettingsParser<'_> {
     fn parse_all(&mut self) -> Checked {
-        let mut listen = self.parse_setting("listen-client", parse::addresses, Vec::new()).into_iter();
-        let listen_client = listen.next().unwrap_or(SocketAddr::from(([127, 0, 0, 1], 0)));
+        let mut listen = self.parse_setting("listen-client", address::listen_client, Vec::new()).into_iter();
+        let listen_client = listen.next().unwrap_or(SocketAddr::from(([127, 0, 0, 1], address::CLIENT_PORT)));
         let tls = self.parse_client_tls();
-        let advertised = self.setting_text("advertise-client").to_owned();
-        let advertise_client_set = !advertised.is_empty();
-        let advertise_client = match advertised.as_str() {
-            "" => format!("{}://{listen_client}", Tls::url_scheme(tls.as_ref())),
-            _ => advertised,
-        };
-        self.record_if_invalid("advertise-client", parse::client_url(&advertise_client).map(drop));
+        let scheme = Tls::url_scheme(tls.as_ref());
+        let advertised = self
+            .parse_advertised_url("advertise-client", |text| address::client_url(text, scheme, listen_client.port()));
+        let advertise_client_set = advertised.is_some();
+        let advertise_client = advertised.unwrap_or_else(|| format!("{scheme}://{listen_client}"));
         let name = self.parse_setting("name", parse::name, String::new());
-        let advertise_peer = self.setting_text("advertise-peer").to_owned();
-        if !advertise_peer.is_empty() {
-            self.record_if_invalid("advertise-peer", parse::peer_url(&advertise_peer).map(drop));
-        }
-        let checked = Checked {
-            listen_peer: self.parse_setting("listen-peer", parse::address, SocketAddr::from(([127, 0, 0, 1], 0))),
+        let listen_peer = self.parse_setting(
+            "listen-peer",
+            address::listen_peer,
+            SocketAddr::from(([127, 0, 0, 1], address::PEER_PORT)),
+        );
+        let advertise_peer =
+            self.parse_advertised_url("advertise-peer", |text| address::peer_url(text, listen_peer.port()));
+        let mut checked = Checked {
+            listen_peer,
             listen_peer_set: self.is_set("listen-peer"),
             forming: self.parse_forming(&name),
             peer_tls: self.parse_peer_tls(),
             join_token: self.parse_setting("join-token", parse::join_token, None),
             cluster_secret_file: self.optional_path("cluster-secret-file"),
-            advertise_peer,
+            advertise_peer: advertise_peer.unwrap_or_default(),
             name,
             data_dir: self.parse_setting("data-dir", parse::path, PathBuf::new()),
             listen_client,
@@ -466,7 +468,7 @@ impl SettingsParser<'_> {
             namespace_domain: self.parse_setting("namespace-domain", parse::domain, None),
             streams_max: self.parse_setting("max-concurrent-streams", parse::stream_limit, 0),
             proxies: self.parse_setting("proxy-protocol", Proxies::parse, Proxies::default()),
-            listen_metrics: self.parse_setting("listen-metrics", parse::metrics_address, None),
+            listen_metrics: self.parse_setting("listen-metrics", address::listen_metrics, None),
             client_naming: self.parse_setting("tls-client-user", tls::parse_user_naming, Naming::CommonName),
             tls,
             quota_bytes: self.parse_size("quota-bytes", 4096, u64::MAX),
@@ -506,7 +508,19 @@ impl SettingsParser<'_> {
         if self.problems.is_empty() {
             self.check_constraints(&checked);
         }
+        let unusable = address::find_unusable_urls(&checked);
+        checked.warnings.extend(unusable);
         checked
+    }
+
+    /// Returns `None` if the setting is empty or invalid.
+    fn parse_advertised_url(
+        &mut self,
+        name: &'static str,
+        parse: impl FnOnce(&str) -> Result<String, String>,
+    ) -> Option<String> {
+        let parsed = parse(Some(self.setting_text(name)).filter(|text| !text.is_empty())?);
+        parsed.map_err(|problem| self.record_if_invalid(name, Err(problem))).ok()
     }
 
     fn check_password_policy(&mut self) {
@@ -548,7 +562,7 @@ impl SettingsParser<'_> {
     fn parse_forming(&mut self, name: &str) -> Forming {
         let members = self.parse_setting("initial-cluster", parse::initial_cluster, Vec::new());
         let expect = self.parse_setting("bootstrap-expect", parse::count, 0);
-        let join = self.parse_setting("join", parse::peer_urls, Vec::new());
+        let join = self.parse_setting("join", address::join_urls, Vec::new());
         // The command that `member add` prints must work on a host whose settings were written to found the cluster.
         let source = |name| self.config.settings.get(name).map(|setting| setting.source);
         let overrides_list = !members.is_empty() && expect == 0 && source("join") > source("initial-cluster");
@@ -584,6 +598,16 @@ impl SettingsParser<'_> {
             self.record_if_invalid("listen-metrics", Err("https:// needs tls-cert".to_owned()));
         }
         let needs_tls = checked.tls.as_ref().is_some_and(|tls| tls.mode == TlsMode::Require);
+        // A scheme in a listen address does not turn TLS on or off, so it must agree with the settings that do.
+        for name in ["listen-client", "listen-namespace"] {
+            let schemes = address::list_schemes(self.setting_text(name));
+            if checked.tls.is_none() && schemes.contains(&"https") {
+                self.record_if_invalid(name, Err("https:// needs tls-cert".to_owned()));
+            } else if needs_tls && schemes.contains(&"http") {
+                let problem = "this member accepts only TLS: write https://, or set tls-mode to allow";
+                self.record_if_invalid(name, Err(problem.to_owned()));
+            }
+        }
         let says_tls = checked.advertise_client.starts_with("https://");
         if says_tls && checked.tls.is_none() {
             self.record_if_invalid(

@@ -232,7 +232,9 @@ pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliErro
         let own = plan.initial_cluster.iter().find(|(member, _)| member == name);
         let (_, url) =
             own.ok_or_else(|| wrong(format!("it has no member {name}; say with --name which one this is")))?;
-        if let Some(advertised) = flags.initial_advertise_peer_urls.as_ref().filter(|advertised| *advertised != url) {
+        let advertised = flags.initial_advertise_peer_urls.as_deref().map(parse::peer_url).transpose();
+        let advertised = advertised.map_err(|why| CliError::Usage(format!("--initial-advertise-peer-urls: {why}")))?;
+        if let Some(advertised) = advertised.filter(|advertised| advertised != url) {
             return Err(wrong(format!(
                 "{name} has the URL {url}, but --initial-advertise-peer-urls says {advertised}"
             )));

@@ -10,14 +10,20 @@ use crate::cli::session::{Session, print_note};
 use crate::client::{Method, Request, format_api_duration, quote};
 use replace::{MEMBER_CHANGE_TIMEOUT, MEMBERS, SYSTEMD_HINT};
 use serde_json::Value;
+use tenure_dial::Address;
+
+const CLIENT_PORT: u16 = 2379;
+const PEER_PORT: u16 = 2380;
 
 pub(in crate::cli) async fn run_member_command(session: &mut Session, command: &MemberCommand) -> Result<(), CliError> {
     match command {
         MemberCommand::List => list_members(session).await,
         MemberCommand::Add(MemberAdd { name, peer_url, client_url }) => {
+            let peer_url = parse_peer_url(peer_url)?;
+            let client_url = client_url.as_deref().map(|text| parse_client_url(session, text)).transpose()?;
             let request = Request::new(Method::Post, MEMBERS)
                 .with("name", name)
-                .with("peer_url", peer_url)
+                .with("peer_url", &peer_url)
                 .with_optional_param("client_url", client_url.as_ref());
             let Some(added) = session.fetch_or_print_json::<Value>(&request).await? else { return Ok(()) };
             session.out.print_line(format!("added {name} as a learner; on its host run"))?;
@@ -46,6 +52,19 @@ pub(in crate::cli) async fn run_member_command(session: &mut Session, command: &
         }
         MemberCommand::Replace(args) => replace::replace_member(session, args).await,
     }
+}
+
+fn parse_peer_url(text: &str) -> Result<String, CliError> {
+    let url = Address::parse(text).and_then(|address| address.to_url("http", PEER_PORT));
+    url.map_err(|why| CliError::other(format!("PEER_URL: {why}")))
+}
+
+/// Without a scheme, the new member is assumed to use TLS if this command does.
+fn parse_client_url(session: &Session, text: &str) -> Result<String, CliError> {
+    let has_tls = session.client.endpoints().iter().any(|endpoint| endpoint.tls().is_some());
+    let scheme = if has_tls { "https" } else { "http" };
+    let url = Address::parse(text).and_then(|address| address.to_url(scheme, CLIENT_PORT));
+    url.map_err(|why| CliError::other(format!("--client-url: {why}")))
 }
 
 pub(in crate::cli) async fn show_or_move_leader(

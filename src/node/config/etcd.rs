@@ -6,7 +6,9 @@
 mod tls;
 
 use super::Source;
+use super::address::{CLIENT_PORT, PEER_PORT};
 use std::collections::BTreeMap;
+use tenure_dial::Address;
 
 /// How an etcd flag is handled.
 #[derive(Debug, Clone, Copy)]
@@ -357,18 +359,17 @@ fn first_url(text: &str) -> Result<String, String> {
     Ok(text.split(',').next().unwrap_or_default().trim().to_owned())
 }
 
-/// Converts listen URLs to addresses without duplicates. `0.0.0.0` replaces other addresses with the same port.
 fn convert_listen_urls(text: &str) -> Result<String, String> {
-    let urls = text.split(',').map(str::trim).filter(|url| !url.is_empty());
+    merge_listen_urls(text, CLIENT_PORT)
+}
+
+/// Converts listen URLs to addresses without duplicates. `0.0.0.0` replaces other addresses with the same port.
+fn merge_listen_urls(text: &str, default_port: u16) -> Result<String, String> {
     let mut addresses = Vec::new();
-    for url in urls {
-        let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
-        let expected = || match url.starts_with("unix") {
-            true => "there are no Unix sockets; give http://HOST:PORT".to_owned(),
-            false => "expected http://HOST:PORT or https://HOST:PORT".to_owned(),
-        };
-        let address = address.ok_or_else(expected)?;
-        addresses.push(address.trim_end_matches('/').replace("localhost:", "127.0.0.1:"));
+    for url in text.split(',').filter(|url| !url.trim().is_empty()) {
+        let address = Address::parse(url)?;
+        let host = if address.host() == "localhost" { "127.0.0.1" } else { address.host() };
+        addresses.push(format!("{host}:{}", address.port().unwrap_or(default_port)));
     }
     let everywhere: Vec<String> =
         addresses.iter().filter_map(|address| address.strip_prefix("0.0.0.0:").map(str::to_owned)).collect();
@@ -383,7 +384,7 @@ fn convert_listen_urls(text: &str) -> Result<String, String> {
 }
 
 fn convert_single_listen_url(text: &str) -> Result<String, String> {
-    let addresses = convert_listen_urls(text)?;
+    let addresses = merge_listen_urls(text, PEER_PORT)?;
     if addresses.contains(',') {
         return Err("members meet at one address; give one URL, or http://0.0.0.0:PORT for all".to_owned());
     }

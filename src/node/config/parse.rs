@@ -1,16 +1,17 @@
 //! Parsers for setting values: durations, sizes, addresses, origins. Each error says what was expected.
 
-use super::{AutoCompact, ElectionTimeout, LogFormat, MetricsAddress};
+use super::address::{self, PEER_PORT};
+use super::{AutoCompact, ElectionTimeout, LogFormat};
 use crate::model::KeyRange;
 use crate::model::namespace::{check_hosts, check_name};
 use crate::service::Invitation;
 use crate::service::audit::AuditedReads;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+use tenure_dial::Address;
 
 const NAME_BYTES_MAX: usize = 256;
-const PEER_PORT: u16 = 2380;
 
 /// `500ms`, `30s`, `5m`, `24h`, or a bare number of seconds.
 pub fn duration(text: &str) -> Result<Duration, String> {
@@ -49,22 +50,6 @@ fn invalid_size_message() -> String {
     "expected a size such as 4096, 64MiB or 2GiB".to_owned()
 }
 
-pub(super) fn address(text: &str) -> Result<SocketAddr, String> {
-    if let Ok(address) = text.parse() {
-        return Ok(address);
-    }
-    // `::1:2379` could be an address without a port.
-    if text.matches(':').count() > 1 && !text.starts_with('[') {
-        return Err("an IPv6 address stands in brackets, such as [::1]:2379".to_owned());
-    }
-    let mut found = text.to_socket_addrs().map_err(|_| "expected HOST:PORT such as 127.0.0.1:2379".to_owned())?;
-    found.next().ok_or_else(|| "the host has no address".to_owned())
-}
-
-pub(super) fn addresses(text: &str) -> Result<Vec<SocketAddr>, String> {
-    text.split(',').map(|one| address(one.trim())).collect()
-}
-
 /// Parses a stream limit. Values above the maximum are clamped to it.
 pub(super) fn stream_limit(text: &str) -> Result<u32, String> {
     match text.trim().parse::<u64>() {
@@ -73,54 +58,9 @@ pub(super) fn stream_limit(text: &str) -> Result<u32, String> {
     }
 }
 
-/// `[http://]HOST:PORT`, or `https://HOST:PORT`.
-pub(super) fn metrics_address(text: &str) -> Result<Option<MetricsAddress>, String> {
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let (is_secure, rest) = match text.split_once("://") {
-        None | Some(("http", _)) => (false, text.trim_start_matches("http://")),
-        Some(("https", rest)) => (true, rest),
-        Some(_) => return Err("expected http://HOST:PORT or https://HOST:PORT".to_owned()),
-    };
-    Ok(Some(MetricsAddress { address: address(rest.trim_end_matches('/'))?, is_secure }))
-}
-
-/// `http://HOST[:PORT]`, without path or credentials.
-pub(super) fn url(text: &str) -> Result<String, String> {
-    let rest = text.strip_prefix("http://").ok_or("expected a URL such as http://10.0.0.1:2379")?;
-    let odd = |c: char| c.is_whitespace() || c.is_control() || matches!(c, '/' | '?' | '#' | '@');
-    if rest.is_empty() || rest.contains(odd) {
-        return Err("expected a URL such as http://10.0.0.1:2379, without path or user".to_owned());
-    }
-    Ok(text.to_owned())
-}
-
-/// Parses a URL like `url`, but also accepts `https`.
-pub(super) fn client_url(text: &str) -> Result<String, String> {
-    let plain = text.strip_prefix("https://").map_or_else(|| text.to_owned(), |rest| format!("http://{rest}"));
-    url(&plain).map(|_| text.to_owned())
-}
-
-/// Parses a peer URL, which must have a port. Members use TLS whether it says `http` or `https`.
-pub(super) fn peer_url(text: &str) -> Result<String, String> {
-    let parsed = client_url(text)?;
-    let port = parsed.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
-    match port {
-        Some(Ok(port)) if port > 0 => Ok(parsed),
-        _ => Err("expected a URL with a port such as http://10.0.0.1:2380".to_owned()),
-    }
-}
-
-/// Parses a list of peer URLs or hosts. The port defaults to `PEER_PORT`.
-pub(super) fn peer_urls(text: &str) -> Result<Vec<String>, String> {
-    let hosts = text.split(',').map(str::trim).filter(|host| !host.is_empty());
-    let whole = |host: &str| {
-        let host = if host.contains("://") { host.to_owned() } else { format!("http://{host}") };
-        let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        peer_url(&if has_port { host } else { format!("{host}:{PEER_PORT}") })
-    };
-    hosts.map(whole).collect()
+/// Parses another member's peer URL, as `initial_cluster` does. The defaults are `http` and port 2380.
+pub fn peer_url(text: &str) -> Result<String, String> {
+    address::peer_url(text, PEER_PORT)
 }
 
 /// Parses `n1=http://10.0.0.1:2380,n2=…`. Names and URLs must be unique.
@@ -129,7 +69,7 @@ pub fn initial_cluster(text: &str) -> Result<Vec<(String, String)>, String> {
     for member in text.split(',').map(str::trim).filter(|member| !member.is_empty()) {
         let expected = || format!("{member:?} is not NAME=URL such as n1=http://10.0.0.1:2380");
         let (member_name, member_url) = member.split_once('=').ok_or_else(expected)?;
-        let found = (name(member_name)?, peer_url(member_url)?);
+        let found = (name(member_name)?, peer_url(member_url).map_err(|why| format!("{member_name}: {why}"))?);
         if members.iter().any(|(name, url)| *name == found.0 || *url == found.1) {
             return Err(format!("{member:?} has a name or a URL that another one has too"));
         }
@@ -155,7 +95,7 @@ pub(super) fn namespace_addresses(text: &str) -> Result<Vec<(String, SocketAddr)
         let (name, at) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=HOST:PORT"))?;
         let name = name.trim();
         check_name(name).map_err(|wrong| format!("{name:?} names no namespace: {wrong}"))?;
-        Ok((name.to_owned(), address(at.trim())?))
+        Ok((name.to_owned(), address::resolve(&Address::parse(at)?, None)?))
     };
     text.split(',').map(str::trim).filter(|text| !text.is_empty()).map(one).collect()
 }
@@ -241,16 +181,8 @@ pub(super) fn log_level(text: &str) -> Result<String, String> {
 }
 
 pub(super) fn cors_origins(text: &str) -> Result<Vec<String>, String> {
-    let origins: Vec<String> =
-        text.split(',').map(str::trim).filter(|origin| !origin.is_empty()).map(str::to_owned).collect();
-    for origin in &origins {
-        let host = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
-        let odd = |c: char| c.is_whitespace() || c.is_control() || matches!(c, '/' | '?' | '#' | '@' | '*');
-        if !host.is_some_and(|host| !host.is_empty() && !host.contains(odd)) {
-            return Err(format!("{origin:?} is not an origin; expected SCHEME://HOST[:PORT] without a path"));
-        }
-    }
-    Ok(origins)
+    let parse_one = |text: &str| address::origin(text).map_err(|why| format!("{text:?} is not an origin: {why}"));
+    text.split(',').map(str::trim).filter(|origin| !origin.is_empty()).map(parse_one).collect()
 }
 
 pub(super) fn audited_reads(text: &str) -> Result<AuditedReads, String> {

@@ -112,8 +112,13 @@ fn invalid_values_are_rejected() {
         ("name", "a\nb"),
         ("data-dir", ""),
         ("listen-client", "2379"),
-        ("listen-client", "127.0.0.1"),
-        ("advertise-client", "10.0.0.1:2379"),
+        ("listen-client", "https://127.0.0.1:2379"),
+        ("listen-peer", "::1:2380"),
+        ("listen-namespace", "a=127.0.0.1"),
+        ("listen-namespace", "a=https://127.0.0.1:1"),
+        ("advertise-client", "10.0.0.1:2379/v1"),
+        ("advertise-peer", ":2380"),
+        ("initial-cluster", "n1=a,n2=http://a:2380/"),
         ("advertise-client", "http://user:pw@host"),
         ("quota-bytes", "12"),
         ("quota-bytes", "99999999999TiB"),
@@ -194,6 +199,29 @@ fn advertise_follows_listen_unless_set() {
     assert_eq!(value_and_source(&followed, "advertise-client"), ("http://10.1.1.1:99".to_owned(), Source::Default));
     let set = check_config(&[("advertise-client", "http://n1.example:2379")], &[], None).unwrap();
     assert_eq!(value_and_source(&set, "advertise-client"), ("http://n1.example:2379".to_owned(), Source::Flag));
+}
+
+#[test]
+fn advertised_hosts_take_scheme_and_port_from_the_listener() {
+    let flags = [
+        ("listen-client", "https://0.0.0.0:1/"),
+        ("listen-peer", "0.0.0.0:2"),
+        ("advertise-client", "db"),
+        ("advertise-peer", "db/"),
+        ("tls-auto", "true"),
+    ];
+    let checked = check_config(&flags, &[], None).unwrap();
+    assert_eq!((&*checked.advertise_client, &*checked.advertise_peer), ("https://db:1", "http://db:2"));
+    assert!(checked.warnings.is_empty(), "{:?}", checked.warnings);
+    let found = collect_problems(&[("listen-client", "http://0.0.0.0"), ("tls-auto", "true")], &[], None);
+    assert!(found[0].contains("write https://"), "{found:?}");
+}
+
+#[test]
+fn unusable_url_that_earlier_releases_accepted_gets_a_warning() {
+    let checked = check_config(&[("advertise-peer", "http://::1:2380")], &[], None).unwrap();
+    assert_eq!(checked.advertise_peer, "http://::1:2380");
+    assert!(checked.warnings[0].contains("write http://[::1]:2380"), "{:?}", checked.warnings);
 }
 
 #[test]

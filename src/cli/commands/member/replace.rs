@@ -30,9 +30,10 @@ pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) 
         session.reject_curl("replacing a member under its own name")?;
     }
     let wait = args.wait.unwrap_or(if is_in_place { DEFAULT_WAIT } else { WAIT_WITH_NAME });
+    let peer_url = args.peer_url.as_deref().map(super::parse_peer_url).transpose()?;
     let request = replace_request(&args.old)
         .with_optional_param("name", args.name.as_ref())
-        .with_optional_param("peer_url", args.peer_url.as_ref());
+        .with_optional_param("peer_url", peer_url.as_ref());
     if session.print_if_curl(&with_wait(&request, wait))? {
         return Ok(());
     }

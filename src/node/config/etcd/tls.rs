@@ -9,7 +9,7 @@ const TLS_ONLY_SETTINGS: &[&str] =
 impl TranslatedFlags {
     pub(super) fn translate_client_tls(&mut self) {
         let urls = self.raw_values.get("listen-client-urls").map(|(urls, source)| (urls.clone(), *source));
-        let says = |scheme: &str| urls.as_ref().is_some_and(|(urls, _)| urls.contains(scheme));
+        let says = |scheme: &str| urls.as_ref().is_some_and(|(urls, _)| urls.to_ascii_lowercase().contains(scheme));
         let (secure, plain) = (says("https://"), says("http://"));
         let has =
             |name: &str| self.raw_values.get(name).is_some_and(|(text, _)| !matches!(text.as_str(), "" | "false"));

@@ -2,7 +2,7 @@
 
 use super::Error;
 use std::fmt::{self, Display};
-use tenure_dial::{ClientFiles, ClientTls};
+use tenure_dial::{Address, ClientFiles, ClientTls};
 
 const DEFAULT_PORT: u16 = 2379;
 
@@ -47,24 +47,13 @@ impl Endpoint {
         if text.contains('@') {
             return Err(wrong("a user is not named in an endpoint, but by --user"));
         }
-        let (scheme, rest) = match text.split_once("://") {
-            None => (scheme, text),
-            Some((scheme @ ("http" | "https"), rest)) => (scheme, rest),
-            Some(_) => return Err(wrong("expected http://HOST:PORT or https://HOST:PORT")),
-        };
-        let rest = rest.trim_end_matches('/');
-        if rest.is_empty() || rest.contains(['/', '?', '#']) || rest.contains(char::is_whitespace) {
-            return Err(wrong("expected HOST:PORT, http://HOST:PORT or https://HOST:PORT"));
-        }
-        if rest.matches(':').count() > 1 && !rest.starts_with('[') {
-            return Err(wrong("an IPv6 address stands in brackets, such as [::1]:2379"));
-        }
-        let url = reqwest::Url::parse(&format!("http://{rest}")).map_err(|error| wrong(&error.to_string()))?;
+        let address = Address::parse(text).or_else(|why| parse_released_spelling(text).ok_or_else(|| wrong(&why)))?;
+        // Normalise the host as the HTTP client will, so that equal endpoints compare equal.
+        let url = reqwest::Url::parse(&format!("http://{}", address.host()));
+        let url = url.map_err(|error| wrong(&error.to_string()))?;
         let host = url.host_str().ok_or_else(|| wrong("there is no host"))?;
-        // The URL parser drops `:80` as the scheme's default, so ask the text whether a port was given.
-        let named_port = rest.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        let port = if named_port { url.port_or_known_default().unwrap_or(DEFAULT_PORT) } else { DEFAULT_PORT };
-        let authority = format!("{host}:{port}");
+        let scheme = address.scheme().unwrap_or(scheme);
+        let authority = format!("{host}:{}", address.port().unwrap_or(DEFAULT_PORT));
         Ok(Self { base: format!("{scheme}://{authority}"), authority, tls: None })
     }
 
@@ -85,6 +74,15 @@ impl Endpoint {
     }
 }
 
+/// Parses the spellings that only endpoints accept, because earlier releases read them as a URL does: `HOST:` has the
+/// default port, and a bare number is an IPv4 address.
+fn parse_released_spelling(text: &str) -> Option<Address> {
+    let (scheme, rest) = text.split_at(text.find("://").map_or(0, |at| at + "://".len()));
+    let rest = rest.trim_end_matches('/');
+    let host = if rest.parse::<u16>().is_ok() { rest } else { rest.strip_suffix(':')? };
+    Address::parse(&format!("{scheme}{host}:{DEFAULT_PORT}")).ok()
+}
+
 impl Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.base)
@@ -103,10 +101,16 @@ mod tests {
             ("http://db1:80/", "http://db1:80"),
             ("[::1]:2479", "http://[::1]:2479"),
             ("[::1]", "http://[::1]:2379"),
+            ("::1", "http://[::1]:2379"),
+            (" HTTP://DB1/ ", "http://db1:2379"),
+            ("db1:", "http://db1:2379"),
+            ("0", "http://0.0.0.0:2379"),
         ] {
             assert_eq!(Endpoint::parse(text).unwrap().base_url(), base);
         }
-        for text in ["", "https://x", "ftp://x", "http://u@h", "h/path", "h:99999", "a b"] {
+        for text in
+            ["", "https://x", "ftp://x", "http://u@h", "h/path", "h:99999", "a b", "::1:2379", ":2379", "http://"]
+        {
             assert!(Endpoint::parse(text).is_err(), "{text}");
         }
         let files = ClientFiles { authorities: Some("none".into()), ..ClientFiles::default() };
