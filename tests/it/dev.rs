@@ -105,10 +105,13 @@ async fn prompt_kills_restarts_partitions_and_heals_members() {
     dev.send_command("pause 2");
     dev.send_command("boom");
     dev.send_command("leader");
+    dev.send_command("kill 3");
     dev.send_command("status");
     dev.send_command("quit");
     let ended = dev.child.wait().unwrap();
     assert!(ended.success(), "{ended}");
+    let rest = std::io::read_to_string(said).unwrap();
+    assert!(rest.contains("n2    paused") && rest.contains("n3    down"), "{rest}");
     for n in 0..3 {
         assert!(TcpStream::connect(("127.0.0.1", dev.base_port + 100 * n)).is_err(), "n{} still runs", n + 1);
     }

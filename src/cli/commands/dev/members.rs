@@ -31,6 +31,7 @@ pub(super) struct Members {
 #[derive(Debug)]
 struct Member {
     child: Option<Child>,
+    is_paused: bool,
     client_address: SocketAddr,
     /// The proxy address that peers connect to. `peer_address` is where the member really listens.
     proxy_address: SocketAddr,
@@ -54,7 +55,13 @@ impl Members {
                 port.map(loopback_address).ok_or_else(|| CliError::Usage("the ports go beyond 65535".to_owned()))
             };
             let (client, link, peer) = (port(args.client_port, 0)?, port(args.peer_port, 0)?, port(args.peer_port, 1)?);
-            members.push(Member { child: None, client_address: client, proxy_address: link, peer_address: peer });
+            members.push(Member {
+                child: None,
+                is_paused: false,
+                client_address: client,
+                proxy_address: link,
+                peer_address: peer,
+            });
         }
         Ok(Self { binary, root, is_temporary: temporary, proxy: links.clone(), members })
     }
@@ -111,6 +118,7 @@ impl Members {
             .map_err(|error| CliError::io("start a member", &error))?;
         self.proxy.register_process(child.id(), n);
         member.child = Some(child);
+        member.is_paused = false;
         Ok(())
     }
 
@@ -134,7 +142,15 @@ impl Members {
 
     /// Runs a `tenure` command against all members and returns its output.
     pub(super) fn run_cli_command(&self, arguments: &[&str]) -> Result<String, String> {
-        let endpoints: Vec<String> = self.members.iter().map(|member| member.client_address.to_string()).collect();
+        self.run_cli_command_on(self.members.iter(), arguments)
+    }
+
+    fn run_cli_command_on<'a>(
+        &self,
+        members: impl Iterator<Item = &'a Member>,
+        arguments: &[&str],
+    ) -> Result<String, String> {
+        let endpoints: Vec<String> = members.map(|member| member.client_address.to_string()).collect();
         let output = Command::new(&self.binary).args(["--endpoints", &endpoints.join(",")]).args(arguments).output();
         let output = output.map_err(|error| error.to_string())?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
@@ -143,6 +159,34 @@ impl Members {
             true => Ok(text(&output.stdout)),
             false => Err(text(&output.stderr)),
         }
+    }
+
+    /// Returns the table of `tenure status`, followed by a line for each member that is not in it.
+    pub(super) fn describe_status(&mut self) -> String {
+        for member in &mut self.members {
+            member.child.take_if(|child| matches!(child.try_wait(), Ok(Some(_))));
+        }
+        // Asking a paused member would only wait for the timeout.
+        let running: Vec<&Member> =
+            self.members.iter().filter(|member| member.child.is_some() && !member.is_paused).collect();
+        let table = match running.is_empty() {
+            true => String::new(),
+            false => self.run_cli_command_on(running.into_iter(), &["status"]).unwrap_or_default(),
+        };
+        let mut lines: Vec<String> = table.lines().map(str::to_owned).collect();
+        for (member, number) in self.members.iter().zip(1_usize..) {
+            let state = if member.child.is_none() {
+                format!("down; `restart {number}` starts it")
+            } else if member.is_paused {
+                format!("paused; `resume {number}` resumes it")
+            } else if !table.contains(&member.client_address.to_string()) {
+                format!("not responding; its log is {}", self.root.join(format!("n{number}/log")).display())
+            } else {
+                continue;
+            };
+            lines.push(format!("{}  n{number}    {state}", member.client_address));
+        }
+        lines.join("\n")
     }
 
     fn running_child(&mut self, n: usize) -> Result<&mut Child, String> {
@@ -166,7 +210,9 @@ impl Members {
     pub(super) fn set_paused(&mut self, n: usize, pause: bool) -> Result<(), String> {
         let child = Pid::from_child(self.running_child(n)?);
         let signal = if pause { Signal::STOP } else { Signal::CONT };
-        kill_process(child, signal).map_err(|error| error.to_string())
+        kill_process(child, signal).map_err(|error| error.to_string())?;
+        self.members[n].is_paused = pause;
+        Ok(())
     }
 
     /// Stops all members, gracefully where possible, and deletes a temporary directory.

@@ -6,6 +6,7 @@
 
 mod links;
 mod members;
+mod sockets;
 
 use crate::cli::args::Dev;
 use crate::cli::exit::CliError;
@@ -149,7 +150,7 @@ fn execute_prompt_command(order: &PromptCommand, members: &mut Members, links: &
             Ok(format!("{} reaches the others again", name(n)))
         }
         PromptCommand::Leader => members.run_cli_command(&["leader"]),
-        PromptCommand::Status => members.run_cli_command(&["status"]),
+        PromptCommand::Status => Ok(members.describe_status()),
         PromptCommand::Help => Ok(HELP.to_owned()),
         PromptCommand::Quit | PromptCommand::Empty => Ok(String::new()),
     }
