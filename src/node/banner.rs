@@ -29,6 +29,7 @@ pub(super) fn print_banner(config: &Checked, listener: &Listener, service: &Serv
     };
     let role = if status.is_leader { "leader" } else { "follower" };
     let rest = format!("{scheme}://{address}/v1");
+    let console = format!("{scheme}://{address}/ui/");
     let greeting = if is_json {
         // Use the same format as the log lines that follow, but ignore the log level.
         json!({
@@ -41,6 +42,7 @@ pub(super) fn print_banner(config: &Checked, listener: &Listener, service: &Serv
             "revision": status.revision,
             "data_dir": config.data_dir,
             "rest": rest,
+            "console": console,
             "tls": tls,
             "auth": guard,
             "target": module_path!(),
@@ -48,7 +50,7 @@ pub(super) fn print_banner(config: &Checked, listener: &Listener, service: &Serv
         .to_string()
     } else {
         format!(
-            "tenure {}  node {}  {role}  revision {}   data {} (kept)   {tls}, {guard}{place}\n  REST   {rest}       API  {scheme}://{address}/openapi.yaml\n  try    curl{option} -X PUT {url}/v1/kv/hello -d world",
+            "tenure {}  node {}  {role}  revision {}   data {} (kept)   {tls}, {guard}{place}\n  REST   {rest}       API  {scheme}://{address}/openapi.yaml\n  try    curl{option} -X PUT {url}/v1/kv/hello -d world\n  open   {console} in a browser for the console",
             env!("CARGO_PKG_VERSION"),
             status.name,
             status.revision,

@@ -56,11 +56,7 @@ pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, sett
             Ok(space) => {
                 let mark = choose_reserve_bytes(space, settings.borrow().disk_reserve_bytes);
                 if told.replace(mark) != Some(mark) {
-                    tracing::info!(
-                        reserve = mark,
-                        free = space.free,
-                        "writes that add data are rejected when free disk space falls below the reserve"
-                    );
+                    tracing::info!(reserve = mark, free = space.free, "monitoring free disk space");
                 }
                 // Set here instead of during a scrape, which a hung disk would block.
                 metrics.disk_free.set(i64::try_from(space.free).unwrap_or(i64::MAX));
