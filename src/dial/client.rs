@@ -1,10 +1,11 @@
 //! TLS for outgoing connections: which CAs to trust, and which certificate to present.
 
-use super::files::{read_certificates, read_key};
-use super::{TlsError, crypto_provider};
-use rustls::client::Resumption;
+use super::files::{read_certificates, read_certified_key};
+use super::{TlsError, TrustStore, client_crypto_provider};
+use rustls::client::{Resumption, WantsClientCert};
+use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// The files of a client's TLS configuration.
@@ -18,8 +19,12 @@ pub struct ClientFiles {
 }
 
 fn new_config_builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, TlsError> {
-    let builder = ClientConfig::builder_with_provider(crypto_provider()).with_safe_default_protocol_versions();
+    let builder = ClientConfig::builder_with_provider(client_crypto_provider()).with_safe_default_protocol_versions();
     builder.map_err(|error| TlsError(format!("TLS cannot be spoken: {error}")))
+}
+
+fn new_trusting_builder(trusted: TrustStore) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, TlsError> {
+    Ok(new_config_builder()?.dangerous().with_custom_certificate_verifier(Arc::new(trusted)))
 }
 
 /// A client's loaded TLS configuration.
@@ -44,29 +49,32 @@ impl ClientTls {
     /// # Errors
     /// A file cannot be read or has the wrong content, or two files do not match.
     pub fn load(files: &ClientFiles) -> Result<Self, TlsError> {
-        let mut roots = RootCertStore::empty();
-        if let Some(path) = &files.authorities {
-            for certificate in read_certificates(path)? {
-                roots.add(certificate).map_err(|error| TlsError::for_file(path, error))?;
-            }
-        } else {
-            // Some system trust stores contain certificates that cannot be parsed.
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        }
-        let builder = new_config_builder()?.with_root_certificates(roots);
+        let builder = new_trusting_builder(match &files.authorities {
+            Some(path) => TrustStore::load(path)?,
+            None => TrustStore::from_system_and(Vec::new()),
+        })?;
         let mut config = match (&files.certificate, &files.key) {
             (None, None) => builder.with_no_client_auth(),
             (Some(certificate), key) => {
                 // One file may hold both.
                 let key = key.as_ref().unwrap_or(certificate);
-                let shown = builder.with_client_auth_cert(read_certificates(certificate)?, read_key(key)?);
-                shown.map_err(|error| TlsError::for_file(key, format!("with {}: {error}", certificate.display())))?
+                builder
+                    .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(read_certified_key(certificate, key)?)))
             }
             (None, Some(key)) => return Err(TlsError::for_file(key, "a key takes its certificate, too")),
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
         config.resumption = Resumption::disabled();
         Ok(Self(Arc::new(config)))
+    }
+
+    /// Trusts the certificates in this file in addition to the system's. It negotiates no application protocol.
+    ///
+    /// # Errors
+    /// The file cannot be read, or has no certificate.
+    pub fn load_bundle(path: &Path) -> Result<Self, TlsError> {
+        let trusted = TrustStore::from_system_and(read_certificates(path)?);
+        Ok(Self::from_config(new_trusting_builder(trusted)?.with_no_client_auth()))
     }
 
     /// Returns a copy that negotiates HTTP/1.1 instead of HTTP/2.

@@ -1,6 +1,8 @@
 //! Turns TLS handshake errors into messages that say what to do.
 
-use rustls::{AlertDescription, CertificateError, Error};
+use super::algorithms::{SUPPORTED_KEYS, name_algorithm};
+use rustls::pki_types::ServerName;
+use rustls::{AlertDescription, CertRevocationListError, CertificateError, Error, PeerIncompatible};
 use std::error::Error as StdError;
 use std::io;
 
@@ -29,6 +31,7 @@ pub fn find_rejection_reason(error: &(dyn StdError + 'static)) -> Option<String>
                 | AlertDescription::CertificateExpired
                 | AlertDescription::CertificateUnknown
                 | AlertDescription::UnknownCA
+                | AlertDescription::DecryptError
                 | AlertDescription::ProtocolVersion
                 | AlertDescription::HandshakeFailure
         )
@@ -56,12 +59,22 @@ fn find_rustls_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Erro
     }
 }
 
-fn describe_tls_error(error: &Error) -> String {
+pub(crate) fn describe_tls_error(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(why) => describe_certificate_error(why),
         Error::AlertReceived(alert) => format!("the other end refuses: {}", describe_alert(*alert)),
         Error::NoCertificatesPresented => "no certificate was shown, and one is required".to_owned(),
         Error::InvalidMessage(_) => "this is not TLS".to_owned(),
+        Error::InvalidCertRevocationList(CertRevocationListError::UnsupportedSignatureAlgorithmContext {
+            signature_algorithm_id,
+            ..
+        }) => format!(
+            "the revocation list is signed with {}, which is not supported",
+            name_algorithm(signature_algorithm_id)
+        ),
+        Error::PeerIncompatible(PeerIncompatible::NoSignatureSchemesInCommon) => {
+            "the other end does not support the type of the key that is used here".to_owned()
+        }
         other => other.to_string(),
     }
 }
@@ -82,16 +95,43 @@ fn describe_certificate_error(error: &CertificateError) -> String {
         }
         CertificateError::Revoked => "the certificate was revoked".to_owned(),
         CertificateError::UnknownIssuer => "the certificate is from an authority that is not trusted here".to_owned(),
+        CertificateError::NotValidForNameContext { expected, presented } if presented.is_empty() => {
+            let (kind, host) =
+                (if matches!(expected, ServerName::IpAddress(_)) { "IP" } else { "DNS" }, expected.to_str());
+            format!(
+                "the certificate is not for {host}, but for no host: a common name does not count. Make it again with \
+                 `openssl req … -addext subjectAltName={kind}:{host}`"
+            )
+        }
         CertificateError::NotValidForNameContext { expected, presented } => {
-            let presented = if presented.is_empty() { "no host".to_owned() } else { presented.join(", ") };
+            let presented = presented.join(", ");
             format!("the certificate is not for {}, but for {presented}", expected.to_str())
         }
-        CertificateError::InvalidPurposeContext { .. } => {
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             "the certificate is not meant for this (see its extended key usage)".to_owned()
         }
         CertificateError::Other(why) if why.to_string().contains("CaUsedAsEndEntity") => {
             "the certificate is self-signed or an authority's own, and is not trusted here".to_owned()
         }
+        CertificateError::Other(why) if why.to_string().contains("UnsupportedCertVersion") => {
+            "the certificate is X.509 version 1, which is not supported. Issue it again with an extension, as in \
+             `openssl x509 -req … -extfile <(echo basicConstraints=CA:false)`"
+                .to_owned()
+        }
+        CertificateError::Other(why) => format!("the certificate is refused: {why}"),
+        CertificateError::UnsupportedSignatureAlgorithmContext { signature_algorithm_id, .. } => format!(
+            "the certificate is signed with {}, which is not supported. Have it signed with SHA-256, by a key that is \
+             {SUPPORTED_KEYS}",
+            name_algorithm(signature_algorithm_id)
+        ),
+        CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext {
+            signature_algorithm_id,
+            public_key_algorithm_id,
+        } => format!(
+            "the certificate needs {} on a key of type {}, which is not supported. Use {SUPPORTED_KEYS}",
+            name_algorithm(signature_algorithm_id),
+            name_algorithm(public_key_algorithm_id)
+        ),
         other => format!("the certificate is refused: {other}"),
     }
 }
@@ -107,7 +147,21 @@ fn describe_alert(alert: AlertDescription) -> String {
         AlertDescription::CertificateRevoked => "the certificate shown to it was revoked".to_owned(),
         AlertDescription::BadCertificate => "it does not accept the certificate shown to it".to_owned(),
         AlertDescription::ProtocolVersion => "there is no version of TLS that both speak".to_owned(),
-        AlertDescription::HandshakeFailure => "there is nothing that both accept".to_owned(),
+        AlertDescription::CertificateUnknown => {
+            "it does not accept the certificate shown to it, which may be self-signed \
+             and not trusted there, or have an RSA key of less than 2048 bits"
+                .to_owned()
+        }
+        AlertDescription::DecryptError => {
+            "it cannot verify the signature of the certificate shown to it, which may use \
+             an algorithm that it does not support, such as SHA-1"
+                .to_owned()
+        }
+        AlertDescription::HandshakeFailure => {
+            "there is nothing that both accept. It may require a certificate, or have \
+             a key of a type that is not supported here, such as Ed448 or DSA"
+                .to_owned()
+        }
         other => format!("{other:?}"),
     }
 }

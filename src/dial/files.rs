@@ -1,11 +1,16 @@
 //! Reads certificates, keys and revocation lists as people save them: PEM with any surrounding text, or DER.
 
-use super::TlsError;
+use super::algorithms::{SUPPORTED_KEYS, name_key_type};
+use super::explain::describe_tls_error;
+use super::{TlsError, crypto_provider};
 use rustls::pki_types::pem::{PemObject, SectionKind};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use rustls::{Error, InconsistentKeys};
 use std::borrow::Cow;
 use std::io::Read;
 use std::path::Path;
+use std::sync::Arc;
 
 /// The revocation list of a large CA has millions of entries.
 const FILE_BYTES_MAX: u64 = 64 << 20;
@@ -47,6 +52,59 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
         .ok_or_else(|| missing_section_error(path, &bytes, "private key"))
 }
 
+/// Reads a certificate chain and the private key of its first certificate. Both paths may name the same file.
+///
+/// # Errors
+/// A file cannot be read, the key's type is not supported, or the key is not that of the first certificate.
+pub fn read_certified_key(certificate: &Path, key: &Path) -> Result<CertifiedKey, TlsError> {
+    let chain = read_certificates(certificate)?;
+    let key_type = name_key_type(&chain[0]);
+    let signer = crypto_provider().key_provider.load_private_key(read_key(key)?).map_err(|_| {
+        let why = format!(
+            "the key is damaged or its type is not supported. Its certificate is for {key_type}; use {SUPPORTED_KEYS}"
+        );
+        TlsError::for_file(key, why)
+    })?;
+    let certified = CertifiedKey::new(chain, Arc::clone(&signer));
+    let Err(error) = certified.keys_match() else { return Ok(certified) };
+    let has_key =
+        |der: &CertificateDer<'static>| CertifiedKey::new(vec![der.clone()], Arc::clone(&signer)).keys_match().is_ok();
+    Err(match (certified.cert.iter().position(has_key), error) {
+        (Some(index), _) => wrong_order_error(certificate, key, index),
+        (None, Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
+            let why =
+                format!("this is not the key of the certificate in {}, which is for {key_type}", certificate.display());
+            TlsError::for_file(key, why)
+        }
+        (None, error) => TlsError::for_file(certificate, describe_tls_error(&error)),
+    })
+}
+
+fn wrong_order_error(certificate: &Path, key: &Path, index: usize) -> TlsError {
+    // OpenSSL has no command that sorts a chain, but it puts the key's certificate first in a PKCS#12 file.
+    let keys = if certificate == key { "-nodes" } else { "-nokeys" };
+    let why = format!(
+        "the chain is in the wrong order: the key's certificate must come first, but is number {}. Reorder it with \
+         `openssl pkcs12 -export -in {} -inkey {} -passout pass: | openssl pkcs12 {keys} -passin pass: -out NEW.pem`",
+        index + 1,
+        quote_for_shell(certificate),
+        quote_for_shell(key),
+    );
+    TlsError::for_file(certificate, why)
+}
+
+fn quote_for_shell(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+}
+
+/// Whether this is a PKCS#12 file: a sequence that starts with the version 3. Its length may be indefinite.
+fn is_pkcs12(bytes: &[u8]) -> bool {
+    let [DER_FIRST_BYTE, length @ 0x80..=0x84, rest @ ..] = bytes else { return false };
+    rest.get(usize::from(length & 0x7f)..).is_some_and(|content| content.starts_with(&[2, 1, 3, DER_FIRST_BYTE]))
+}
+
 /// Reads all certificate revocation lists in a file.
 ///
 /// # Errors
@@ -67,6 +125,14 @@ fn read_limited(path: &Path) -> Result<Vec<u8>, TlsError> {
     read.map_err(|error| TlsError::for_file(path, error))?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > FILE_BYTES_MAX {
         return Err(TlsError::for_file(path, format!("it has more than {FILE_BYTES_MAX} bytes")));
+    }
+    if is_pkcs12(&bytes) {
+        let why = format!(
+            "this is a PKCS#12 file, and PEM is needed. Convert it with `openssl pkcs12 -in {} -nodes -out NEW.pem` (add \
+             -legacy if OpenSSL says \"unsupported\"). The new file has both the certificates and the key",
+            quote_for_shell(path)
+        );
+        return Err(TlsError::for_file(path, why));
     }
     Ok(bytes)
 }

@@ -1,28 +1,37 @@
 //! TLS settings and outgoing connections, shared by the server and the client library. It is not meant to be used
 //! directly: the server re-exports it in `net` and `net::tls`.
 //!
-//! Invariants: one crypto provider (ring) is used for everything; an unusable file is reported with its path and the
-//! cause; every handshake verifies certificates, because sessions are never resumed. It must not know HTTP, or anything
-//! about the product.
+//! Invariants: one crypto provider (ring, extended by `curves`) is used for everything; an unusable file is reported with
+//! its path and the cause; every handshake verifies certificates, because sessions are never resumed. It must not know
+//! HTTP, or anything about the product.
 
 #[cfg(feature = "program")]
 mod about;
+mod address;
+mod algorithms;
 mod cause;
 mod client;
 #[cfg(feature = "program")]
 mod compat;
+#[cfg(feature = "p521")]
+mod curves;
+mod der;
 mod explain;
 mod files;
 mod renamed_methods;
+mod trust;
 #[cfg(feature = "program")]
 mod wire;
 
 #[cfg(feature = "program")]
 pub use about::{CertificateInfo, hash_public_key, key_hash, parse_certificate};
+pub use address::Address;
+pub use algorithms::name_key_type;
 pub use cause::root_cause;
 pub use client::{ClientFiles, ClientTls};
 pub use explain::{explain, find_rejection_reason, format_unix_seconds, is_plaintext_peer};
-pub use files::{read_certificates, read_key, read_revocations};
+pub use files::{read_certificates, read_certified_key, read_key, read_revocations};
+pub use trust::{TrustStore, check_key_size};
 #[cfg(feature = "program")]
 pub use wire::{DialTimeouts, Security, SetAckTimeout, TLS_HANDSHAKE_BYTE, Wire};
 
@@ -56,7 +65,21 @@ pub fn crypto_provider() -> Arc<CryptoProvider> {
     static PROVIDER: OnceLock<Arc<CryptoProvider>> = OnceLock::new();
     // A rustls server picks P-384 whenever it can, which triples the cost of the handshake and adds a round trip. Every
     // TLS 1.3 implementation must support P-256.
-    let quick =
-        || CryptoProvider { kx_groups: vec![kx_group::X25519, kx_group::SECP256R1], ..ring::default_provider() };
-    Arc::clone(PROVIDER.get_or_init(|| Arc::new(quick())))
+    Arc::clone(PROVIDER.get_or_init(|| {
+        let provider =
+            CryptoProvider { kx_groups: vec![kx_group::X25519, kx_group::SECP256R1], ..ring::default_provider() };
+        #[cfg(feature = "p521")]
+        let provider = curves::extend_provider(provider);
+        Arc::new(provider)
+    }))
+}
+
+/// Returns the crypto provider with the larger curves as its last choices for key exchange. In TLS 1.2, OpenSSL uses a
+/// certificate only if the client offers that certificate's curve.
+fn client_crypto_provider() -> Arc<CryptoProvider> {
+    let mut provider = CryptoProvider::clone(&crypto_provider());
+    provider.kx_groups.push(kx_group::SECP384R1);
+    #[cfg(feature = "p521")]
+    provider.kx_groups.push(&curves::Secp521r1);
+    Arc::new(provider)
 }

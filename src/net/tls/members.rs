@@ -6,8 +6,8 @@
 use super::keys::MemberKey;
 use super::server::{LoadedTls, OutgoingConfig, ServerFiles, ServerTls};
 use super::{ClientTls, TlsError, crypto_provider};
+use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::verify_tls13_signature;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::NoServerSessionStorage;
@@ -15,11 +15,10 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::TLS13;
 use rustls::{ALL_VERSIONS, CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error};
-use rustls::{PeerIncompatible, RootCertStore, ServerConfig, SignatureScheme};
+use rustls::{PeerIncompatible, ServerConfig, SignatureScheme};
 use std::path::Path;
 use std::sync::Arc;
-use tenure_dial::read_certificates;
-use tenure_dial::{CertificateInfo, key_hash};
+use tenure_dial::{CertificateInfo, TrustStore, key_hash};
 use tokio::sync::watch;
 
 /// A member's TLS configuration for its peers. It uses either the member's own key, or certificates from a CA that all
@@ -72,12 +71,7 @@ impl LoadedTls {
     pub fn load_for_members(files: &ServerFiles, key: &MemberKey) -> Result<Self, TlsError> {
         let served = Self::load(files)?;
         let path = files.client_authorities.as_deref().unwrap_or(Path::new(""));
-        let mut roots = RootCertStore::empty();
-        for authority in read_certificates(path)? {
-            roots.add(authority).map_err(|error| TlsError::for_file(path, error))?;
-        }
-        let authority = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), crypto_provider()).build();
-        let authority = authority.map_err(|error| TlsError::for_file(path, error))?;
+        let authority = Arc::new(TrustStore::load(path)?);
         let vouched = Some(key.sign_endorsement(served.own.key_hash)?);
         Ok(Self { outgoing: Some(OutgoingConfig { authority: Some(authority), endorsement: vouched }), ..served })
     }

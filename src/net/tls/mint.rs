@@ -8,7 +8,7 @@ use rcgen::{
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
-use tenure_dial::{read_certificates, read_key};
+use tenure_dial::{name_key_type, read_certificates, read_key};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
 /// Certificates are backdated by this much, so that they are valid at once despite clock skew.
@@ -72,7 +72,14 @@ impl Authority {
         if !about.is_authority {
             return Err(TlsError::for_file(certificate, "this is no authority's certificate"));
         }
-        let pair = KeyPair::try_from(&read_key(key)?).map_err(|error| TlsError::for_file(key, error))?;
+        let pair = KeyPair::try_from(&read_key(key)?).map_err(|_| {
+            let why = format!(
+                "cannot issue certificates with this key, whose certificate is for {}. It must be RSA with 2048 to 4096 \
+                 bits, P-256, P-384 or Ed25519, in PKCS#8 as `openssl pkey -in FILE -out NEW` writes it",
+                name_key_type(&own)
+            );
+            TlsError::for_file(key, why)
+        })?;
         let issuer = Issuer::from_ca_cert_der(&own, pair).map_err(|error| TlsError::for_file(certificate, error))?;
         Ok(Self { issuer, about })
     }

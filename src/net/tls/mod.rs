@@ -5,7 +5,6 @@
 //! Invariants: an unusable file replaces nothing. Only this module and that crate use rustls. It must not know who may do
 //! what.
 
-mod bundle;
 mod keys;
 mod members;
 mod mint;
@@ -14,7 +13,6 @@ mod suites;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::net_tls::*;
-pub(crate) use bundle::load_bundle;
 pub use keys::{MemberKey, PublicKey, Signature, verify_endorsement};
 pub use members::{MemberTls, OutgoingTls};
 pub use mint::{Authority, Holder, Issued, Validity, self_signed};

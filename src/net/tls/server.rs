@@ -6,18 +6,18 @@
 use super::suites::{Versions, restrict_cipher_suites};
 use super::{CertificateInfo, TlsError, crypto_provider, parse_certificate};
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::verify_server_name;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, InconsistentKeys};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error};
 use rustls::{RootCertStore, ServerConfig, SignatureScheme};
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use tenure_dial::{read_certificates, read_key, read_revocations};
+use tenure_dial::{TrustStore, check_key_size, read_certified_key, read_revocations};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
@@ -77,7 +77,7 @@ pub struct LoadedTls {
 #[derive(Debug)]
 pub(super) struct OutgoingConfig {
     /// Verifies the other member against the CA, if there is one.
-    pub(super) authority: Option<Arc<WebPkiServerVerifier>>,
+    pub(super) authority: Option<Arc<TrustStore>>,
     /// Sent with the certificate, to prove which member's key stands behind it.
     pub(super) endorsement: Option<String>,
 }
@@ -93,17 +93,8 @@ impl LoadedTls {
     /// A file cannot be read or has the wrong content, or two files do not match.
     pub fn load(files: &ServerFiles) -> Result<Self, TlsError> {
         let provider = restrict_cipher_suites(crypto_provider(), &files.suites).map_err(TlsError::new)?;
-        let chain = read_certificates(&files.certificate)?;
-        let own = parse_certificate(&chain[0]).map_err(|why| TlsError::for_file(&files.certificate, why))?;
-        let key = CertifiedKey::from_der(chain, read_key(&files.key)?, &provider).map_err(|error| match error {
-            Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
-                let certificate = files.certificate.display();
-                TlsError::for_file(&files.key, format!("this is not the key of the certificate in {certificate}"))
-            }
-            Error::InvalidCertificate(_) => TlsError::for_file(&files.certificate, error),
-            error => TlsError::for_file(&files.key, format!("a key of a kind that is not supported: {error}")),
-        })?;
-        let shown = Arc::new(key);
+        let shown = Arc::new(read_certified_key(&files.certificate, &files.key)?);
+        let own = parse_certificate(&shown.cert[0]).map_err(|why| TlsError::for_file(&files.certificate, why))?;
         let (verifier, client_authorities) = match files.client_auth {
             ClientAuth::None => (None, Vec::new()),
             ClientAuth::Optional | ClientAuth::Required => build_client_verifier(files).map(|(v, a)| (Some(v), a))?,
@@ -134,7 +125,8 @@ impl LoadedTls {
 fn build_client_verifier(files: &ServerFiles) -> Result<(Arc<dyn ClientCertVerifier>, Vec<CertificateInfo>), TlsError> {
     let path = files.client_authorities.as_deref().unwrap_or(Path::new(""));
     let lists = files.revocations.as_deref().map(read_revocations).transpose()?.unwrap_or_default();
-    let authorities = read_certificates(path)?;
+    let trusted = TrustStore::load(path)?;
+    let authorities = trusted.certificates();
     let verifier = |authority: &CertificateDer<'static>| {
         let mut roots = RootCertStore::empty();
         roots.add(authority.clone()).map_err(|error| TlsError::for_file(path, error))?;
@@ -155,7 +147,7 @@ fn build_client_verifier(files: &ServerFiles) -> Result<(Arc<dyn ClientCertVerif
     let about = |own: &CertificateDer<'_>| parse_certificate(own).map_err(|why| TlsError::for_file(path, why));
     let abouts = authorities.iter().map(about).collect::<Result<_, _>>()?;
     let names = files.client_names.clone();
-    Ok((Arc::new(ClientVerifier { verifiers, hosts, names, hints }), abouts))
+    Ok((Arc::new(ClientVerifier { verifiers, trusted, hosts, names, hints }), abouts))
 }
 
 /// Returns false if the list names this CA as its issuer but was not signed by it. A rotated CA often has a successor
@@ -164,7 +156,26 @@ fn is_crl_usable_for_ca(list: &CertificateRevocationListDer<'_>, authority: &Cer
     let (Ok((_, list)), Ok((_, authority))) = (parse_x509_crl(list), parse_x509_certificate(authority)) else {
         return true;
     };
-    list.issuer() != authority.subject() || list.verify_signature(authority.public_key()).is_ok()
+    if list.issuer() != authority.subject() {
+        return true;
+    }
+    let (key, oid) = (authority.public_key(), &list.signature_algorithm.algorithm);
+    // x509-parser knows RSA with SHA-1, which rustls will then refuse by name. Only the provider knows P-521 and SHA-512.
+    if list.verify_signature(key).is_ok() {
+        return true;
+    }
+    let all = crypto_provider().signature_verification_algorithms.all;
+    // An identifier starts with the tag and the length of its OID.
+    let has_oid = |identifier: &[u8]| identifier.get(2..).is_some_and(|rest| rest.starts_with(oid.as_bytes()));
+    let algorithms: Vec<_> = all.iter().filter(|algorithm| has_oid(&algorithm.signature_alg_id())).collect();
+    if algorithms.is_empty() {
+        let (issuer, algorithm) = (list.issuer(), oid.to_id_string());
+        tracing::error!(%issuer, algorithm, "ignoring a revocation list with an unsupported signature: sign it with SHA-256");
+    }
+    let (signed, signature) = (list.tbs_cert_list.as_ref(), &list.signature_value.data);
+    algorithms
+        .iter()
+        .any(|algorithm| algorithm.verify_signature(&key.subject_public_key.data, signed, signature).is_ok())
 }
 
 /// Verifies client certificates and checks their names. Each CA has its own verifier, so that one CA's revocation lists
@@ -173,6 +184,8 @@ fn is_crl_usable_for_ca(list: &CertificateRevocationListDer<'_>, authority: &Cer
 struct ClientVerifier {
     /// Never empty.
     verifiers: Vec<Arc<dyn ClientCertVerifier>>,
+    /// The same certificates, for clients that present one of them as their own.
+    trusted: TrustStore,
     /// The allowed hosts. Empty allows any.
     hosts: Vec<ServerName<'static>>,
     /// The allowed common names. Empty allows any.
@@ -204,6 +217,10 @@ impl ClientVerifier {
     }
 }
 
+fn is_from_revocation_list(error: &Error) -> bool {
+    matches!(error, Error::InvalidCertificate(CertificateError::Revoked) | Error::InvalidCertRevocationList(_))
+}
+
 impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.verifiers.iter().all(|verifier| verifier.client_auth_mandatory())
@@ -219,16 +236,27 @@ impl ClientCertVerifier for ClientVerifier {
         between: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let mut refusal = Error::InvalidCertificate(CertificateError::UnknownIssuer);
+        check_key_size(own)?;
+        let unknown_issuer = Error::InvalidCertificate(CertificateError::UnknownIssuer);
+        let bad_signature = Error::InvalidCertificate(CertificateError::BadSignature);
+        let mut refusal = unknown_issuer.clone();
         for verifier in &self.verifiers {
             match verifier.verify_client_cert(own, between, now) {
                 Ok(verified) => return self.require_allowed_client(own).map(|()| verified),
                 // Prefer the error from the CA that issued the certificate, which is more informative.
-                Err(Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {}
+                Err(error) if error == unknown_issuer || is_from_revocation_list(&refusal) => {}
+                Err(error) if error == bad_signature && refusal != unknown_issuer => {}
                 Err(error) => refusal = error,
             }
         }
-        Err(refusal)
+        // A revoked certificate stays revoked even if it is trusted itself.
+        if is_from_revocation_list(&refusal) {
+            return Err(refusal);
+        }
+        // A wrong signature means another CA of the same name.
+        let verified = self.trusted.verify_client_without_issuer(own, between, now, refusal);
+        verified.map_err(|error| if error == bad_signature { unknown_issuer } else { error })?;
+        self.require_allowed_client(own).map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

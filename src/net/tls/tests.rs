@@ -1,5 +1,7 @@
 //! Tests of loading certificate files and of verifying clients.
 
+mod openssl;
+
 use super::*;
 use crate::env::TaskSet;
 use crate::net::{DialTimeouts, Limits, Listener, Security, Unprotected, Wire, root_cause};
