@@ -32,6 +32,7 @@ helm lint --strict --quiet tenure -f "$made/all.yaml"
 helm template tenure tenure >"$made/default.yaml"
 helm template prod tenure -f "$made/all.yaml" >"$made/prod.yaml"
 helm template one tenure --set replicas=1,podDisruptionBudget.enabled=false,networkPolicy.enabled=false >"$made/one.yaml"
+helm template tls tenure --set tls.secretName=tenure-tls,networkPolicy.metrics=null >"$made/tls.yaml"
 for wrong in replicas=0 replica=3 persistence.size=much; do
     if helm template tenure tenure --set "$wrong" >/dev/null 2>&1; then
         echo "the chart takes $wrong"
@@ -46,7 +47,7 @@ done
 
 # The oldest and the newest that are looked after by anybody.
 for version in 1.29 1.37; do
-    kubernetes-validate --strict --quiet -k "$version" "$made"/{default,prod,one,tenure}.yaml
+    kubernetes-validate --strict --quiet -k "$version" "$made"/{default,prod,one,tls,tenure}.yaml
 done
 
 if ! cmp -s "$made/tenure.yaml" ../kubernetes/tenure.yaml; then

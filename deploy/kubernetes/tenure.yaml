@@ -23,6 +23,13 @@ spec:
         - podSelector: {}
       ports:
         - { protocol: TCP, port: 2379 }
+    - from:
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+      ports:
+        - { protocol: TCP, port: 2381 }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -127,6 +134,9 @@ spec:
               value: http://$(TENURE_NAME).tenure-peer:2379
             - name: TENURE_ADVERTISE_PEER
               value: http://$(TENURE_NAME).tenure-peer:2380
+            # Serves only health and metrics, so probes and Prometheus need no certificate and reach no data.
+            - name: TENURE_LISTEN_METRICS
+              value: http://0.0.0.0:2381
             # So many found the cluster; who comes later joins it.
             - name: TENURE_BOOTSTRAP_EXPECT
               value: "3"
@@ -135,6 +145,7 @@ spec:
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
+            - { name: metrics, containerPort: 2381 }
           # Both ask only whether the process answers, which it does while it waits for others: without a quorum a
           # restart helps nobody. Ten minutes are for a long log.
           startupProbe:

@@ -80,7 +80,8 @@ fn compose_file_defines_three_members_with_valid_settings() {
 fn dockerfile_uses_valid_settings_and_commands() {
     let dockerfile = include_str!("../../deploy/Dockerfile");
     let mut environment = Vec::new();
-    for word in dockerfile.split_whitespace().filter(|word| word.starts_with("TENURE_")) {
+    let instructions = dockerfile.lines().filter(|line| !line.starts_with('#'));
+    for word in instructions.flat_map(str::split_whitespace).filter(|word| word.starts_with("TENURE_")) {
         let (name, value) = word.split_once('=').unwrap();
         environment.push((name.to_owned(), value.to_owned()));
     }
@@ -126,7 +127,7 @@ fn kubernetes_manifest_has_valid_settings_probes_and_services() {
         .iter()
         .map(|port| (port["name"].as_str(), port["containerPort"].as_u64()))
         .collect();
-    assert_eq!(ports, [(Some("client"), Some(2379)), (Some("peer"), Some(2380))]);
+    assert_eq!(ports, [(Some("client"), Some(2379)), (Some("peer"), Some(2380)), (Some("metrics"), Some(2381))]);
     assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
     assert_eq!(container["securityContext"]["readOnlyRootFilesystem"], true);
     let labels = &set["spec"]["template"]["metadata"]["labels"];
@@ -143,6 +144,7 @@ fn kubernetes_manifest_has_valid_settings_probes_and_services() {
     let policy = find_kubernetes_object("NetworkPolicy");
     let peers = &policy["spec"]["ingress"][0];
     assert_eq!((&peers["from"][0]["podSelector"]["matchLabels"], &peers["ports"][0]["port"]), (labels, &2380.into()));
+    assert_eq!(policy["spec"]["ingress"][2]["ports"][0]["port"], 2381, "Prometheus must reach the metrics");
 }
 
 #[test]

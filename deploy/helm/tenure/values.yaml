@@ -26,7 +26,8 @@ extraArgs: []
 extraEnv: []
 
 tls:
-  # A secret with tls.crt and tls.key, as cert-manager makes them, for NAME, NAME.NAMESPACE, *.NAME-peer and localhost.
+  # A secret with tls.crt and tls.key, as cert-manager makes them, for NAME, NAME.NAMESPACE, localhost, and each member:
+  # NAME-0.NAME-peer, NAME-1.NAME-peer and so on. List the members: most clients refuse a wildcard before a single label.
   # Clients speak https then. To change a running cluster over, first add --tls-mode=allow to extraArgs.
   secretName: ""
   # They must show a certificate of an authority in the secret's ca.crt, too.
@@ -61,3 +62,8 @@ networkPolicy:
   # Who reaches the client port, in the form of a NetworkPolicy's `from`: the pods of this namespace.
   clients:
     - podSelector: {}
+  # Who reaches port 2381, which serves only health and metrics. Name the namespace of your Prometheus here.
+  metrics:
+    - podSelector: {}
+    - namespaceSelector:
+        matchLabels: { kubernetes.io/metadata.name: monitoring }

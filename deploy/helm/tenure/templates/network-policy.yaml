@@ -22,4 +22,10 @@ spec:
         {{- toYaml .Values.networkPolicy.clients | nindent 8 }}
       ports:
         - { protocol: TCP, port: 2379 }
+    {{- with .Values.networkPolicy.metrics }}
+    - from:
+        {{- toYaml . | nindent 8 }}
+      ports:
+        - { protocol: TCP, port: 2381 }
+    {{- end }}
 {{- end }}

@@ -108,10 +108,20 @@ spec:
             - name: TENURE_TLS_CLIENT_CA
               value: /etc/tenure/tls/ca.crt
             {{- end }}
-            # Probes have no certificate.
+            # For the image's health check and `kubectl exec`.
+            {{- if .Values.tls.clientCertificates }}
+            - name: TENURE_ENDPOINTS
+              value: http://127.0.0.1:2381
+            {{- else }}
+            - name: TENURE_ENDPOINTS
+              value: https://localhost:2379
+            {{- end }}
+            - name: TENURE_CA
+              value: /etc/tenure/tls/tls.crt
+            {{- end }}
+            # Serves only health and metrics, so probes and Prometheus need no certificate and reach no data.
             - name: TENURE_LISTEN_METRICS
               value: http://0.0.0.0:2381
-            {{- end }}
             {{- if eq (len $members) 1 }}
             # Names it, so that a second pod founds no cluster of its own.
             - name: TENURE_INITIAL_CLUSTER
@@ -133,9 +143,7 @@ spec:
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
-            {{- if $tls }}
             - { name: metrics, containerPort: 2381 }
-            {{- end }}
           # Both ask only whether the process answers, which it does while it waits for others: without a quorum a
           # restart helps nobody. Ten minutes are for a long log.
           startupProbe:
