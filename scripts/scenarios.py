@@ -1,0 +1,119 @@
+#!/usr/bin/env python3
+"""Runs the scenarios of tests/clients against a client library, each on three members of its own.
+
+tests/clients/README.md defines the steps and the driver's protocol. TENURE_BIN names the server. By default the Rust
+client is tested, whose driver and examples are in the directory `examples` beside it. After a failure, the logs are
+kept. It needs Linux.
+"""
+
+import argparse
+import asyncio
+import contextlib
+import os
+import shlex
+import shutil
+import signal
+import sys
+import tempfile
+import time
+import tomllib
+from pathlib import Path
+
+# The modules cannot be a package, because it would have the name of this file.
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(Path(__file__).resolve().with_suffix("")))
+
+from cluster import Cluster, ProcessGroup, ScenarioError
+from steps import Programs, Steps
+
+ROOT = Path(__file__).resolve().parent.parent
+SCENARIOS = ROOT / "tests/clients"
+BINARY = Path(os.environ.get("TENURE_BIN", ROOT / "target/debug/tenure")).resolve()
+# How many clusters may start at once. Starting takes most of the CPU time, which running scenarios need for renewals.
+STARTS_MAX = 2
+
+
+async def run_scenario(path: Path, programs: Programs, group: ProcessGroup, starts: asyncio.Semaphore) -> bool:
+    """Prints the outcome, and returns whether the scenario has passed."""
+    scenario = tomllib.loads(path.read_text())
+    can_isolate = any("isolate" in step for step in scenario["steps"])
+    began, failure = time.monotonic(), ""
+    directory = Path(tempfile.mkdtemp(prefix=f"tenure-{path.stem}-"))
+    try:
+        with contextlib.closing(Cluster(BINARY, group, directory, can_isolate)) as cluster:
+            async with starts:
+                await cluster.start(scenario.get("leader"))
+            await Steps(cluster, programs).run(scenario["steps"])
+    except (ScenarioError, OSError) as error:
+        failure = f"\n    {error}\n    The logs are in {directory}"
+    finally:
+        for unneeded in list(directory.glob("*.data")) if failure else [directory]:
+            await asyncio.to_thread(shutil.rmtree, unneeded)
+    print(f"{'FAILED' if failure else 'passed'} {time.monotonic() - began:3.0f} s  {path.stem}{failure}", flush=True)
+    return not failure
+
+
+async def run_all(paths: list[Path], programs: Programs, jobs: int) -> int:
+    """Returns how many scenarios have failed."""
+    slots, starts = asyncio.Semaphore(jobs), asyncio.Semaphore(STARTS_MAX)
+
+    async def run_in_turn(path: Path, group: ProcessGroup) -> bool:
+        async with slots:
+            return await run_scenario(path, programs, group, starts)
+
+    with contextlib.closing(ProcessGroup()) as group:
+        return (await asyncio.gather(*(run_in_turn(path, group) for path in paths))).count(False)
+
+
+def parse_command(text: str) -> list[str]:
+    """Makes relative paths absolute, because programs run in the scenario's directory."""
+    words = shlex.split(text)
+    return [os.path.abspath(word) if "/" in word and Path(word).parent.is_dir() else word for word in words]
+
+
+def main() -> int:
+    examples = shlex.quote(str(BINARY.parent / "examples"))
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("names", nargs="*", metavar="SCENARIO", help="run only these: names, patterns or files")
+    parser.add_argument(
+        "--driver",
+        type=parse_command,
+        default=f"{examples}/scenario-driver",
+        metavar="COMMAND",
+        help="starts the driver",
+    )
+    parser.add_argument(
+        "--example",
+        type=parse_command,
+        default=f"{examples}/{{}}",
+        metavar="COMMAND",
+        help="starts an example, with {} for its name",
+    )
+    parser.add_argument(
+        "--example-source",
+        default=str(ROOT / "src/clients/rust/examples/{}.rs"),
+        metavar="FILE",
+        help="an example's source, with {} for its name",
+    )
+    parser.add_argument("--jobs", type=int, default=6, help="how many scenarios run at once (default: 6)")
+    options = parser.parse_args()
+    paths: list[Path] = []
+    for name in options.names or ["*"]:
+        found = [Path(name)] if name.endswith(".toml") else sorted(SCENARIOS.glob(f"{name}.toml"))
+        if not found or not found[0].is_file():
+            parser.error(f"there is no scenario {name}: see {SCENARIOS}")
+        paths += found
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda *_: signal.raise_signal(signal.SIGINT))
+    began = time.monotonic()
+    programs = Programs(options.driver, options.example, options.example_source)
+    try:
+        failures = asyncio.run(run_all(paths, programs, max(options.jobs, 1)))
+    except KeyboardInterrupt:
+        return 130
+    print(f"{len(paths) - failures} of {len(paths)} scenarios passed in {time.monotonic() - began:.0f} s")
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

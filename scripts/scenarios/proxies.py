@@ -1,0 +1,245 @@
+"""TCP proxies in front of the members' ports, which inject network faults.
+
+Each client has proxies of its own, so a fault hits one client. Every fault counts its hits, because a fault that no
+traffic met proves nothing. This module must not know what a scenario is.
+"""
+
+import asyncio
+import contextlib
+import os
+import re
+import socket
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+HOST = "127.0.0.1"
+POLL_INTERVAL = 0.02
+PEER_HOLD_MAX = 5.0
+REQUEST_LINE = re.compile(rb"([A-Z]+ /\S*) HTTP/1\.1\r\n")
+STATUS_LINE = re.compile(rb"HTTP/1\.1 (\d{3})")
+CONNECTION_FAULTS = ("refuse", "stall")
+REQUEST_FAULTS = ("delay", "drop-answer", "withhold-answer")
+
+# Sees each chunk before it is forwarded, and an empty one at the end. It may wait, or raise `ConnectionError`.
+Filter = Callable[[bytes], Awaitable[None]]
+
+
+class Port:
+    """A port that stays reserved while nobody listens on it. Connections to it are then refused."""
+
+    def __init__(self) -> None:
+        self.reservation = socket.socket()
+        self.reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.reservation.bind((HOST, 0))
+        self.number: int = self.reservation.getsockname()[1]
+
+    def __str__(self) -> str:
+        return f"{HOST}:{self.number}"
+
+    def close(self) -> None:
+        self.reservation.close()
+
+
+async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, inspect: Filter) -> None:
+    with contextlib.suppress(OSError):
+        while chunk := await reader.read(1 << 16):
+            await inspect(chunk)
+            writer.write(chunk)
+            await writer.drain()
+    with contextlib.suppress(OSError):
+        await inspect(b"")
+
+
+class Proxy:
+    """Forwards connections to `target`. `make_filters` gets the caller's port, and returns a filter for each way."""
+
+    def __init__(self, target: Port, make_filters: Callable[[int], tuple[Filter, Filter]]) -> None:
+        self.port, self.target, self.make_filters = Port(), target, make_filters
+        self.server: asyncio.Server | None = None
+        self.connections: set[asyncio.Task[None]] = set()
+
+    async def listen(self) -> None:
+        self.server = self.server or await asyncio.start_server(self.accept, HOST, self.port.number)
+
+    def refuse(self) -> None:
+        """Stops listening, and breaks the open connections."""
+        if self.server:
+            self.server.close()
+        self.server = None
+        for connection in self.connections:
+            connection.cancel()
+
+    def close(self) -> None:
+        self.refuse()
+        self.port.close()
+
+    def accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        connection = asyncio.create_task(self.relay(reader, writer))
+        self.connections.add(connection)
+        connection.add_done_callback(self.connections.discard)
+        connection.add_done_callback(lambda _: writer.close())
+        if not self.server:
+            connection.cancel()
+
+    async def relay(self, caller_reader: asyncio.StreamReader, caller: asyncio.StreamWriter) -> None:
+        try:
+            member_reader, member = await asyncio.open_connection(HOST, self.target.number)
+        except OSError:
+            return
+        to_member, to_caller = self.make_filters((caller.get_extra_info("peername") or (HOST, 0))[1])
+        ways = [
+            asyncio.create_task(forward(caller_reader, member, to_member)),
+            asyncio.create_task(forward(member_reader, caller, to_caller)),
+        ]
+        try:
+            await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            member.close()
+            for way in ways:
+                way.cancel()
+
+
+@dataclass
+class Fault:
+    """A fault between one client and some members. `request` and `times` apply to `REQUEST_FAULTS` only."""
+
+    kind: str
+    members: list[str]
+    request: str = ""
+    times: float = float("inf")
+    hits: int = 0
+    is_healed: bool = False
+
+    async def wait_until_healed(self) -> None:
+        while not self.is_healed:
+            await asyncio.sleep(POLL_INTERVAL)
+
+
+@dataclass
+class Exchange:
+    """A request such as `GET /v1/status`, and the status with which the member answered. That is 0 until it has."""
+
+    member: str
+    request: str
+    fault: Fault | None = None
+    status: int = 0
+    was_held_back: bool = False
+
+
+class ClientNetwork:
+    """One client's proxies. It expects HTTP/1.1 without pipelining, where each request begins a chunk."""
+
+    def __init__(self, members: dict[str, Port]) -> None:
+        self.proxies = {name: self.make_proxy(name, port) for name, port in members.items()}
+        self.faults: list[Fault] = []
+        self.exchanges: list[Exchange] = []
+
+    def active_faults(self, member: str, *kinds: str) -> list[Fault]:
+        return [one for one in self.faults if one.kind in kinds and member in one.members and not one.is_healed]
+
+    async def update_listeners(self, dead_members: set[str]) -> None:
+        """Refuses connections to a dead member, as its own port would."""
+        for member, proxy in self.proxies.items():
+            if member in dead_members or self.active_faults(member, "refuse"):
+                proxy.refuse()
+            else:
+                await proxy.listen()
+
+    def record_request(self, member: str, request: str) -> Exchange:
+        faults = self.active_faults(member, *REQUEST_FAULTS)
+        fault = next((one for one in faults if request.startswith(one.request) and one.times > 0), None)
+        if fault:
+            fault.times -= 1
+        self.exchanges.append(Exchange(member, request, fault))
+        return self.exchanges[-1]
+
+    def make_proxy(self, member: str, target: Port) -> Proxy:
+        async def stall() -> None:
+            for fault in self.active_faults(member, "stall"):
+                fault.hits += 1
+                await fault.wait_until_healed()
+
+        def make_filters(_: int) -> tuple[Filter, Filter]:
+            exchange = Exchange(member, "")
+
+            async def to_member(chunk: bytes) -> None:
+                nonlocal exchange
+                if line := REQUEST_LINE.match(chunk):
+                    exchange = self.record_request(member, line[1].decode())
+                    if exchange.fault and exchange.fault.kind == "delay":
+                        exchange.fault.hits += 1
+                        exchange.was_held_back = True
+                        await exchange.fault.wait_until_healed()
+                if chunk and self.active_faults(member, "stall"):
+                    exchange.was_held_back = True
+                await stall()
+                # A member drops a request whose caller has gone. A late request has to take effect to test anything.
+                while not chunk and exchange.was_held_back and not exchange.status:
+                    await asyncio.sleep(POLL_INTERVAL)
+
+            async def to_client(chunk: bytes) -> None:
+                if not exchange.status and (line := STATUS_LINE.match(chunk)):
+                    exchange.status = int(line[1])
+                    if exchange.fault and exchange.fault.kind != "delay":
+                        exchange.fault.hits += 1
+                        if exchange.fault.kind == "drop-answer":
+                            raise ConnectionError
+                        await exchange.fault.wait_until_healed()
+                await stall()
+
+            return to_member, to_client
+
+        return Proxy(target, make_filters)
+
+
+def find_socket_name(local_port: int, remote_port: int) -> str | None:
+    """Returns what a link in `/proc/PID/fd` reads for this connection."""
+    row = re.search(rf":{local_port:04X} \w+:{remote_port:04X}(?: +\S+){{6}} +(\d+)", Path("/proc/net/tcp").read_text())
+    return f"socket:[{row[1]}]" if row else None
+
+
+def has_open_file(pid: int, name: str) -> bool:
+    for link in Path(f"/proc/{pid}/fd").glob("*"):
+        with contextlib.suppress(OSError):
+            if os.readlink(link) == name:
+                return True
+    return False
+
+
+class PeerNetwork:
+    """The proxies between members. Their traffic is encrypted, so the kernel's tables have to tell who is calling."""
+
+    def __init__(self, members: dict[str, Port]) -> None:
+        self.proxies = {name: self.make_proxy(name, port) for name, port in members.items()}
+        self.pids: dict[str, int] = {}
+        # While it is active, all bytes from and to its members are held back.
+        self.isolation = Fault("isolate", [], is_healed=True)
+
+    def find_caller(self, port: int, member: str) -> str | None:
+        name = find_socket_name(port, self.proxies[member].port.number)
+        return next((caller for caller, pid in list(self.pids.items()) if name and has_open_file(pid, name)), None)
+
+    def make_proxy(self, member: str, target: Port) -> Proxy:
+        def make_filters(port: int) -> tuple[Filter, Filter]:
+            caller: str | None = None
+
+            async def hold_back(_: bytes) -> None:
+                nonlocal caller
+                fault = self.isolation
+                if fault.is_healed:
+                    return
+                if member not in fault.members:
+                    # The lookup is slow. On the event loop it would time out the healthy members' connections.
+                    caller = caller or await asyncio.to_thread(self.find_caller, port, member)
+                    if not caller:
+                        raise ConnectionError
+                    if caller not in fault.members:
+                        return
+                fault.hits += 1
+                # The `TimeoutError` breaks the connection, so that abandoned ones do not pile up.
+                await asyncio.wait_for(fault.wait_until_healed(), PEER_HOLD_MAX)
+
+            return hold_back, hold_back
+
+        return Proxy(target, make_filters)
