@@ -47,6 +47,7 @@ pub(super) fn hint_for_problem(problem: &Problem) -> Option<String> {
         "outcome-unknown" => {
             "look before you repeat it, or repeat it with an --idempotency-key that it had from the start"
         }
+        "fence-required" => "run it under the claim, as in `tenure lock NAME -- tenure …`, or give --fence",
         "idempotency-key-reused" => "give each new command an --idempotency-key of its own",
         "would-lose-quorum" => "bring the unreachable voters back first; --force removes it all the same",
         "no-such-route" => "is the member older than this program? `tenure status` tells its version",

@@ -41,8 +41,7 @@ pub(super) struct Connector {
 impl Connector {
     /// Trusts the CA file that `bundle_variable` names, or `fallback` if the variable is not set.
     pub(super) fn new(bundle_variable: &'static str, fallback: Option<String>) -> Result<Self, String> {
-        let bundle =
-            read_env_var(bundle_variable).or(fallback).map(|file| ClientTls::load_bundle(Path::new(&file)));
+        let bundle = read_env_var(bundle_variable).or(fallback).map(|file| ClientTls::load_bundle(Path::new(&file)));
         let bundle = bundle.transpose().map_err(|error| format!("{bundle_variable}: {error}"))?;
         Ok(Self { bundle, bundle_variable })
     }

@@ -125,7 +125,7 @@ pub(super) enum Command {
     History(History),
     /// List what has changed, newest first
     Log(Log),
-    /// Show how keys differ from what they were
+    /// Show how keys differ from what they were, or from another namespace
     Diff(Diff),
     /// Make keys what they were, after showing what that changes
     Revert(Revert),
