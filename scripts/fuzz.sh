@@ -1,0 +1,44 @@
+#!/usr/bin/env bash
+# Fuzzes the hand-written parsers, one after the other. Needs `cargo install --locked cargo-fuzz`.
+#
+#   scripts/fuzz.sh [SECONDS [TARGET...]]    600 seconds each by default; targets: json, query, env, properties
+#
+# The corpus and any failing input are kept in target/fuzz. The manifest is written there too, because
+# `cargo install --git` refuses a repository in which two packages have programs.
+set -euo pipefail
+
+root=$(cd "$(dirname "$0")/.." && pwd)
+all=(json query env properties)
+seconds=${1:-600}
+targets=("${@:2}")
+((${#targets[@]})) || targets=("${all[@]}")
+package=${CARGO_TARGET_DIR:-$root/target}/fuzz
+
+mkdir -p "$package"
+package=$(cd "$package" && pwd)
+{
+    cat <<'TOML'
+[package]
+name = "tenure-fuzz"
+edition = "2024"
+metadata.cargo-fuzz = true
+
+[workspace]
+
+[dependencies]
+form_urlencoded = "1"
+libfuzzer-sys = "0.4"
+serde_json = { version = "1", features = ["raw_value"] }
+thiserror = "2"
+TOML
+    for target in "${all[@]}"; do
+        printf '\n[[bin]]\nname = "%s"\npath = "%s"\n' "$target" "$root/scripts/fuzz/$target.rs"
+    done
+} >"$package/Cargo.toml"
+
+cd "$root"
+for target in "${targets[@]}"; do
+    # The parsers have no unsafe code, and without a sanitizer stable Rust is enough.
+    cargo fuzz run --fuzz-dir "$package" --sanitizer none --debug-assertions --codegen-units 16 "$target" -- \
+        -max_total_time="$seconds" -timeout=10 -print_final_stats=1
+done

@@ -1,0 +1,20 @@
+//! Fuzzes the `.env` reader, with each input as a file and as a quoted value that must come back unchanged. It includes
+//! the reader's source file, so it must not depend on the program.
+
+#![no_main]
+
+mod converted;
+#[expect(dead_code, reason = "the file also has the properties reader")]
+#[path = "../../src/cli/forms/lines.rs"]
+mod lines;
+
+libfuzzer_sys::fuzz_target!(|text: &str| {
+    converted::check_lines(text, lines::parse_env);
+    let single = format!("'{}'", text.replace('\'', r"'\''"));
+    let double = format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""));
+    for quoted in [single, double] {
+        let file = format!("A={quoted}\nB={quoted}\n");
+        let pairs = lines::parse_env(&file).expect("a valid file").pairs;
+        assert_eq!(pairs.iter().map(|pair| &pair.value).collect::<Vec<_>>(), [text, text], "{file}");
+    }
+});

@@ -1,0 +1,27 @@
+//! Fuzzes the properties reader, with each input as a file and as an escaped name and value that must come back
+//! unchanged. It includes the reader's source file, so it must not depend on the program.
+
+#![no_main]
+
+mod converted;
+#[expect(dead_code, reason = "the file also has the `.env` reader")]
+#[path = "../../src/cli/forms/lines.rs"]
+mod lines;
+
+/// Escapes text as `java.util.Properties` does when it stores a name.
+fn escape(text: &str) -> String {
+    let escape_unit = |unit: u16| match u8::try_from(unit).map(char::from) {
+        Ok(c @ (' ' | '\\' | '=' | ':' | '#' | '!')) => format!("\\{c}"),
+        Ok(c) if c.is_ascii_graphic() => c.to_string(),
+        _ => format!("\\u{unit:04X}"),
+    };
+    text.encode_utf16().map(escape_unit).collect()
+}
+
+libfuzzer_sys::fuzz_target!(|text: &str| {
+    let parse = |text: &str| lines::parse_properties(text, ".");
+    converted::check_lines(text, parse);
+    let escaped = escape(text);
+    let pairs = parse(&format!("{escaped}={escaped}\n")).expect("a valid file").pairs;
+    assert_eq!(pairs, [converted::Pair::new(1, text, text)]);
+});
