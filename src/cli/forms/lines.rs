@@ -259,7 +259,8 @@ pub(super) fn parse_properties(text: &str, separator: &str) -> Result<Converted,
     let mut lines = text.lines().enumerate();
     while let Some((at, line)) = lines.next() {
         let line = line.trim_start_matches(BLANKS);
-        if line.is_empty() || line.starts_with(['#', '!']) {
+        // A backslash alone continues nothing, so the next line may still be a comment or empty.
+        if line.is_empty() || line == "\\" || line.starts_with(['#', '!']) {
             continue;
         }
         let (mut whole, mut last) = (line.to_owned(), line);
@@ -406,6 +407,12 @@ mod tests {
         let text = "A=${X:-1}\nB: \"${X}\"\nC='a'${X}\nD='${X}'\nE=\"\\${X}\"\nF=5$\nG\n";
         let notes = parse_env(text).unwrap().notes;
         assert_eq!(notes.into_values().collect::<Vec<_>>(), [vec![7], vec![1, 2, 3]]);
+    }
+
+    #[test]
+    fn backslash_alone_does_not_start_a_property() {
+        let text = "\\\n# a comment\n \\\n\n\\\na=1\n";
+        assert_eq!(convert_to_strings(text, Form::Properties), to_string_pairs(&[("a", "1")]));
     }
 
     #[test]
