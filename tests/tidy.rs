@@ -74,7 +74,10 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("ppp", &["src/net/proxies.rs"]),
     ("rustls", &["src/net/tls/", "src/dial/"]),
     ("tokio_rustls", &["src/net/tls/", "src/dial/wire.rs"]),
-    ("rustls_native_certs", &["src/net/tls/", "src/dial/"]),
+    ("rustls_native_certs", &["src/dial/"]),
+    ("p256", &["src/dial/curves.rs"]),
+    ("p384", &["src/dial/curves.rs"]),
+    ("p521", &["src/dial/curves.rs"]),
     ("rcgen", &["src/net/tls/"]),
     ("x509_parser", &["src/net/tls/", "src/dial/about.rs"]),
     (

@@ -128,6 +128,14 @@ impl CliError {
             Self::WithHint { hint, .. } => Some(hint.clone()),
             Self::Client(error) => match (error, error.kind()) {
                 (client::Error::Refused(problem), _) => advice::hint_for_problem(problem),
+                (client::Error::Insecure { message, .. }, _) if message.contains("the certificate ended") => Some(
+                    "renew the member's certificate with `tenure cert issue --server NAME --san HOST` or at your CA, and \
+                     replace its files; it needs no restart"
+                        .to_owned(),
+                ),
+                (client::Error::Insecure { message, .. }, _) if message.contains("shown to it has ended") => Some(
+                    "renew your certificate with `tenure cert issue --client USER` or at your CA".to_owned(),
+                ),
                 (client::Error::Insecure { .. }, _) => Some(
                     "--ca or TENURE_CA names whom to trust, --cert and --key or TENURE_CERT and TENURE_KEY_FILE what to show"
                         .to_owned(),

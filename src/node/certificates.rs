@@ -249,7 +249,8 @@ fn log_if_expired_or_not_yet_valid(about: &CertificateInfo, clock: &dyn Clock) {
     if now < about.begins {
         tracing::error!(%subject, begins, clock, "the certificate is not valid yet: is the clock right?");
     } else if now >= about.ends {
-        tracing::error!(%subject, ends, clock, "the certificate has expired: clients will reject it");
+        let hint = "renew it with `tenure cert issue --server NAME --san HOST` or at your CA, and replace its files";
+        tracing::error!(%subject, ends, clock, hint, "the certificate has expired: clients will reject it");
     }
 }
 

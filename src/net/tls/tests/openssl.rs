@@ -20,8 +20,15 @@ const LOCALHOST: &str = "-addext subjectAltName=DNS:localhost";
 struct Files(TempDir);
 
 impl Files {
-    fn new() -> Self {
-        Self(tempfile::tempdir().unwrap())
+    /// Returns `None` if the machine has no `openssl`, which skips the test.
+    fn new() -> Option<Self> {
+        if Command::new("openssl").arg("version").output().is_err() {
+            assert!(std::env::var_os("TENURE_FAULTS_REQUIRED").is_none(), "openssl is required");
+            // The test harness would hide what `eprintln!` prints.
+            std::io::Write::write_all(&mut std::io::stderr(), b"SKIPPED OpenSSL's certificates: no openssl\n").unwrap();
+            return None;
+        }
+        Some(Self(tempfile::tempdir().unwrap()))
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -102,7 +109,7 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T, impl ToString>, why: &st
 
 #[test]
 fn p521_keys_and_sha512_signatures_work() {
-    let files = Files::new();
+    let Some(files) = Files::new() else { return };
     for (ca, hash, leaf) in [
         (P521, "sha256", P256),
         (P521, "sha384", P256),
@@ -126,7 +133,7 @@ fn p521_keys_and_sha512_signatures_work() {
 /// etcd writes its keys as SEC1.
 #[test]
 fn p521_key_loads_from_sec1() {
-    let files = Files::new();
+    let Some(files) = Files::new() else { return };
     files.self_sign("own", P521, LOCALHOST);
     files.run("openssl ec -in own.key -out sec1.key; mv sec1.key own.key");
     assert_eq!(shake_hands(&files.server("own", None), &files.client(None, "own")), Ok(()));
@@ -134,7 +141,7 @@ fn p521_key_loads_from_sec1() {
 
 #[test]
 fn revocation_list_of_a_p521_ca_applies_even_to_a_certificate_that_is_trusted_itself() {
-    let files = Files::new();
+    let Some(files) = Files::new() else { return };
     files.self_sign("ca", P521, "");
     files.issue("ann", P256, "ca", "sha512");
     files.issue("bob", P256, "ca", "sha512");
@@ -153,7 +160,7 @@ fn revocation_list_of_a_p521_ca_applies_even_to_a_certificate_that_is_trusted_it
 
 #[test]
 fn self_signed_certificate_works_only_where_it_is_trusted() {
-    let files = Files::new();
+    let Some(files) = Files::new() else { return };
     files.self_sign("own", P256, LOCALHOST);
     files.self_sign("other", P256, LOCALHOST);
     let (server, client) = (files.server("own", Some("own")), files.client(Some("own"), "own"));
@@ -165,7 +172,7 @@ fn self_signed_certificate_works_only_where_it_is_trusted() {
 
 #[test]
 fn trusted_certificate_still_needs_its_name_purpose_and_validity() {
-    let files = Files::new();
+    let Some(files) = Files::new() else { return };
     let connect = || shake_hands(&files.server("own", Some("own")), &files.client(Some("own"), "own"));
     for (extensions, why) in [
         ("-addext subjectAltName=DNS:elsewhere".to_owned(), "not for localhost"),
@@ -192,7 +199,7 @@ fn trusted_certificate_still_needs_its_name_purpose_and_validity() {
 
 #[test]
 fn unsupported_algorithms_are_named() {
-    let files = Files::new();
+    let Some(files) = Files::new() else { return };
     let secp256k1 = "ec -pkeyopt ec_paramgen_curve:secp256k1";
     files.self_sign("good", P256, LOCALHOST);
     for (key, name) in [("ed448", "Ed448"), ("rsa:1024", "RSA with 1024 bits"), (secp256k1, "secp256k1")] {
@@ -209,7 +216,7 @@ fn unsupported_algorithms_are_named() {
 
 #[test]
 fn recommended_commands_convert_pkcs12_and_reorder_a_chain() {
-    let files = Files::new();
+    let Some(files) = Files::new() else { return };
     files.self_sign("ca", P256, "");
     files.issue("leaf", P256, "ca", "sha256");
     files.run(
@@ -235,7 +242,7 @@ fn recommended_commands_convert_pkcs12_and_reorder_a_chain() {
 
 #[test]
 fn damaged_certificate_never_panics() {
-    let files = Files::new();
+    let Some(files) = Files::new() else { return };
     files.self_sign("own", "rsa:1024", "-addext extendedKeyUsage=serverAuth");
     let whole = read_certificates(&files.path("own.crt")).unwrap().remove(0).to_vec();
     for at in 0..whole.len() {
