@@ -1,4 +1,4 @@
-//! Decides whether to trust a certificate, as OpenSSL and Go do: it comes from a trusted CA, or is trusted itself.
+//! Decides whether to trust a certificate: it comes from a trusted CA, or is trusted itself.
 //!
 //! The second case is needed because `openssl req -x509` marks its certificate as a CA, and rustls refuses a CA's
 //! certificate as a server's or client's own. Invariant: a certificate that is trusted itself skips only the search for

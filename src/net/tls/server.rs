@@ -146,8 +146,16 @@ fn build_client_verifier(files: &ServerFiles) -> Result<(Arc<dyn ClientCertVerif
     let hints = verifiers.iter().flat_map(|verifier| verifier.root_hint_subjects()).cloned().collect();
     let about = |own: &CertificateDer<'_>| parse_certificate(own).map_err(|why| TlsError::for_file(path, why));
     let abouts = authorities.iter().map(about).collect::<Result<_, _>>()?;
+    let is_revoked = |own: &&CertificateDer<'static>| lists.iter().any(|list| is_named_in_crl(list, own));
+    let revoked = authorities.iter().filter(is_revoked).cloned().collect();
     let names = files.client_names.clone();
-    Ok((Arc::new(ClientVerifier { verifiers, trusted, hosts, names, hints }), abouts))
+    Ok((Arc::new(ClientVerifier { verifiers, trusted, revoked, hosts, names, hints }), abouts))
+}
+
+fn is_named_in_crl(list: &CertificateRevocationListDer<'_>, own: &CertificateDer<'_>) -> bool {
+    let (Ok((_, list)), Ok((_, own))) = (parse_x509_crl(list), parse_x509_certificate(own)) else { return false };
+    list.issuer() == own.issuer()
+        && list.iter_revoked_certificates().any(|entry| entry.raw_serial() == own.raw_serial())
 }
 
 /// Returns false if the list names this CA as its issuer but was not signed by it. A rotated CA often has a successor
@@ -186,6 +194,8 @@ struct ClientVerifier {
     verifiers: Vec<Arc<dyn ClientCertVerifier>>,
     /// The same certificates, for clients that present one of them as their own.
     trusted: TrustStore,
+    /// Those of them that a revocation list names. rustls refuses a CA's certificate before it reads the lists.
+    revoked: Vec<CertificateDer<'static>>,
     /// The allowed hosts. Empty allows any.
     hosts: Vec<ServerName<'static>>,
     /// The allowed common names. Empty allows any.
@@ -252,6 +262,9 @@ impl ClientCertVerifier for ClientVerifier {
         // A revoked certificate stays revoked even if it is trusted itself.
         if is_from_revocation_list(&refusal) {
             return Err(refusal);
+        }
+        if self.revoked.iter().any(|revoked| revoked.as_ref() == own.as_ref()) {
+            return Err(CertificateError::Revoked.into());
         }
         // A wrong signature means another CA of the same name.
         let verified = self.trusted.verify_client_without_issuer(own, between, now, refusal);

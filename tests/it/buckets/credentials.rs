@@ -141,7 +141,7 @@ async fn ca_bundle_certificate_is_trusted_only_for_its_host_and_until_expiry() {
         (&right, &right, "has no backups"),
         (&right, &foreign, "set AWS_CA_BUNDLE"),
         (&foreign, &foreign, "is not for"),
-        (&old, &old, "Expired"),
+        (&old, &old, "the certificate ended on"),
     ] {
         rig.set_env(&[("AWS_ENDPOINT_URL", &start_tls_server(shown))]);
         rig.set_env_to_file("AWS_CA_BUNDLE", &trusted.certificate);

@@ -149,12 +149,15 @@ fn revocation_list_of_a_p521_ca_applies_even_to_a_certificate_that_is_trusted_it
         "printf '[ca]\\ndefault_ca=own\\n[own]\\ndatabase=index\\ncrlnumber=number\\ndefault_md=sha512\\n' >config
         touch index; echo 01 >number; cat ca.crt bob.crt >both.crt
         openssl ca -config config -cert ca.crt -keyfile ca.key -revoke bob.crt
+        openssl ca -config config -cert ca.crt -keyfile ca.key -revoke ca.crt
         openssl ca -config config -cert ca.crt -keyfile ca.key -gencrl -crldays 1 -out ca.crl",
     );
     for trusted in ["ca", "both"] {
         let server = ServerFiles { revocations: Some(files.path("ca.crl")), ..files.server("ann", Some(trusted)) };
         assert_eq!(shake_hands(&server, &files.client(Some("ann"), "ca")), Ok(()));
-        assert_refused(shake_hands(&server, &files.client(Some("bob"), "ca")), "was revoked");
+        for revoked in ["bob", "ca"] {
+            assert_refused(shake_hands(&server, &files.client(Some(revoked), "ca")), "was revoked");
+        }
     }
 }
 
