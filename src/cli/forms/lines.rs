@@ -92,11 +92,16 @@ impl<'t> EnvReader<'t> {
         self.take_char();
         if delimiter.is_none() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
             // Docker takes the value of such a name from its own environment.
-            self.converted.add_note(self.entry_line, "a name without `=` has no value, so it is left out");
+            let note = "a name without `=` has no value, so it is left out; if it continues the line above, put that \
+                        value in quotes";
+            self.converted.add_note(self.entry_line, note);
             return Ok(());
         }
         if delimiter.is_none() || name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "_.-/".contains(c)) {
             return Err("expected NAME=value or NAME: value");
+        }
+        if delimiter == Some(':') && self.chars.clone().take(2).eq(['/', '/']) {
+            return Err("this is a URL without a name; write NAME=URL on one line");
         }
         if delimiter == Some(':') && self.chars.clone().find(|c| c.is_whitespace() || "='\"".contains(*c)) == Some('=')
         {
