@@ -64,12 +64,12 @@ pub struct Catalog {
 }
 
 /// Returns the folder that holds a cluster's backups.
-pub(super) fn cluster_folder(id: u64) -> String {
+pub(crate) fn cluster_folder(id: u64) -> String {
     format!("{id:016x}")
 }
 
 /// Returns the folder that holds the objects of a cluster's Raft group.
-pub(super) fn group_folder(cluster: &str) -> String {
+pub(crate) fn group_folder(cluster: &str) -> String {
     format!("{cluster}/{GROUP}")
 }
 
@@ -185,22 +185,26 @@ impl CatalogBuilder {
 }
 
 /// Returns the index of the newest entry in the backup, or `None` if there is no image to continue from.
-///
-/// It searches backwards from `applied` in growing steps, so its cost does not depend on the number of segments.
 pub(super) async fn find_last_backed_up_index(
     place: &Place,
     group: &str,
     applied: u64,
 ) -> Result<Option<u64>, BackupError> {
-    let Some(image) = Catalog::fetch_images(place, group).await?.images.pop() else { return Ok(None) };
+    Ok(Catalog::fetch_images_and_last_segment(place, group, applied).await?.newest_index())
+}
+
+/// Searches backwards from `applied` in growing steps, so that the cost does not depend on the number of segments.
+async fn find_last_segment(place: &Place, group: &str, applied: u64) -> Result<Option<Segment>, BackupError> {
     let mut distance = 256_u64;
     loop {
-        let (from, mut end) = (applied.saturating_sub(distance), None);
-        let note_end =
-            |name: &str, bytes| end = end.max(Segment::from_object_name(name, bytes).map(|segment| segment.last));
-        place.list(&format!("{group}/log"), Some(&format!("{from:020}")), note_end).await?;
-        if end.is_some() || from == 0 {
-            return Ok(end.max(Some(image.index)));
+        let (from, mut found) = (applied.saturating_sub(distance), None::<Segment>);
+        let keep_last = |name: &str, bytes: u64| {
+            let candidates = found.take().into_iter().chain(Segment::from_object_name(name, bytes));
+            found = candidates.max_by_key(|segment| segment.last);
+        };
+        place.list(&format!("{group}/log"), Some(&format!("{from:020}")), keep_last).await?;
+        if found.is_some() || from == 0 {
+            return Ok(found);
         }
         distance = distance.saturating_mul(4);
     }
@@ -208,7 +212,7 @@ pub(super) async fn find_last_backed_up_index(
 
 impl Catalog {
     /// Lists a group's objects. Unknown names are ignored.
-    pub(super) async fn fetch(place: &Place, group: &str) -> Result<Self, BackupError> {
+    pub(crate) async fn fetch(place: &Place, group: &str) -> Result<Self, BackupError> {
         let mut listing = CatalogBuilder::default();
         listing.list_and_add_images(place, group).await?;
         place.list(&format!("{group}/log"), None, |name, bytes| listing.add_segment(name, bytes)).await?;
@@ -220,6 +224,34 @@ impl Catalog {
         let mut listing = CatalogBuilder::default();
         listing.list_and_add_images(place, group).await?;
         Ok(listing.finish())
+    }
+
+    /// Like `fetch`, but finds only the last segment, and only if there is an image. That usually takes two requests,
+    /// however long the log is. The search starts at the log index `applied`.
+    pub(crate) async fn fetch_images_and_last_segment(
+        place: &Place,
+        group: &str,
+        applied: u64,
+    ) -> Result<Self, BackupError> {
+        let mut catalog = Self::fetch_images(place, group).await?;
+        if !catalog.images.is_empty() {
+            catalog.segments.extend(find_last_segment(place, group, applied).await?);
+        }
+        Ok(catalog)
+    }
+
+    /// Returns the index of the newest log entry, or `None` if there is no image.
+    pub(crate) fn newest_index(&self) -> Option<u64> {
+        let image = self.images.last()?;
+        Some(self.segments.iter().map(|segment| segment.last).fold(image.index, u64::max))
+    }
+
+    /// Returns the size of an image plus that of the log that leads from it to the log time `at_ms`.
+    pub(crate) fn count_bytes_to_rebuild(&self, image: &Image, at_ms: u64) -> u64 {
+        let chain = self.contiguous_segments_after(image.index);
+        // The first segment that ends later may still begin with entries that are needed.
+        let needed = chain.iter().take_while(|segment| segment.at_ms <= at_ms).count() + 1;
+        chain.iter().take(needed).map(|segment| segment.bytes).fold(image.bytes, u64::saturating_add)
     }
 
     pub(super) fn newest_verified_image(&self) -> Option<&Image> {
@@ -393,6 +425,14 @@ mod tests {
         assert_eq!(at(None), Some(50), "the newest that was proved");
         assert_eq!([Some(999), Some(1_000), Some(4_999), Some(5_000)].map(at), [None, Some(10), Some(10), Some(50)]);
         assert_eq!([Some(6_001), Some(9_000), Some(9_501)].map(at), [None, Some(90), Some(90)]);
+    }
+
+    #[test]
+    fn rebuild_size_counts_only_the_log_up_to_the_moment() {
+        let catalog = sample_catalog();
+        let bytes = |at_ms| catalog.count_bytes_to_rebuild(&catalog.images[0], at_ms);
+        assert_eq!([1_000, 2_000, 3_999, 4_000, 9_500].map(bytes), [11, 12, 12, 13, 13]);
+        assert_eq!((catalog.newest_index(), Catalog::default().newest_index()), (Some(95), None));
     }
 
     #[test]

@@ -9,6 +9,7 @@
 mod catalog;
 mod error;
 mod inspect;
+mod key_action;
 mod place;
 mod proof;
 mod rebuild;
@@ -19,10 +20,14 @@ mod shipper;
 #[doc(hidden)]
 pub use crate::compat::renamed::backup::*;
 pub use catalog::{Catalog, Image, Segment, list_cluster_ids};
+pub(crate) use catalog::{cluster_folder, group_folder};
 pub use error::BackupError;
 pub use inspect::{ImageDetails, inspect_images};
+pub use key_action::{KeyAction, KeyContent};
 pub use place::Place;
+pub(crate) use proof::remove_scratch_dir;
 pub use proof::{Proof, fetch_image_proof};
+pub(crate) use rebuild::uncovered_time_error;
 pub use rebuild::{RebuildRequest, Rebuilt, RestorePoint, fetch_all_catalogs, rebuild};
 pub use seal::Seal;
 pub(crate) use seal::check_key_file;

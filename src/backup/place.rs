@@ -41,6 +41,15 @@ fn parse_directory(text: &str) -> Option<PathBuf> {
     (!text.is_empty() && !text.contains("://")).then(|| text.into())
 }
 
+/// Removes what looks like credentials from a bucket's URL: `user:password@`, and a query such as a signature. Neither
+/// is ever used to log in, but somebody may have tried.
+fn strip_credentials(url: &str) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
+    let has_password = rest.split('/').next().is_some_and(|bucket| bucket.contains(':'));
+    let rest = rest.rsplit_once('@').filter(|_| has_password).map_or(rest, |(_, after)| after);
+    format!("{scheme}://{}", rest.split_once('?').map_or(rest, |(before, _)| before))
+}
+
 /// A handle to a backup directory or bucket. It is cheap to clone.
 #[derive(Clone)]
 pub struct Place {
@@ -131,6 +140,20 @@ impl Place {
         &self.display_name
     }
 
+    /// Returns the location as clients may see it: an absolute path, or a URL without credentials.
+    pub(crate) fn public_name(&self) -> String {
+        match &self.backend.directory {
+            Some(dir) => std::path::absolute(dir).unwrap_or_else(|_| dir.clone()).display().to_string(),
+            None => strip_credentials(&self.display_name),
+        }
+    }
+
+    /// Removes the credentials wherever a message names this location.
+    pub(crate) fn redact(&self, message: &str) -> String {
+        let name = self.display_name.trim_end_matches('/');
+        message.replace(name, &strip_credentials(name))
+    }
+
     fn object_path(&self, name: &str) -> Path {
         Path::from_iter(self.root.parts().chain(Path::from(name).parts()))
     }
@@ -140,7 +163,7 @@ impl Place {
         BackupError::store(what.trim_end_matches('/'), failure::describe_store_error(error))
     }
 
-    pub(super) fn timeout_error(&self) -> BackupError {
+    pub(crate) fn timeout_error(&self) -> BackupError {
         BackupError::store(
             &self.display_name,
             format!("{} does not answer in time", self.backend.host.as_deref().unwrap_or("it")),
@@ -211,6 +234,20 @@ impl Place {
         match self.object_store().delete(&self.object_path(name)).await {
             Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
             Err(error) => Err(self.to_backup_error(name, &error)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_are_stripped_from_urls() {
+        assert_eq!(strip_credentials("s3://id:sec/ret@bucket/path"), "s3://bucket/path");
+        assert_eq!(strip_credentials("az://container/path?sv=1&sig=secret"), "az://container/path");
+        for plain in ["s3://bucket/team@example", "gs://bucket", "/mnt/a:b@c?"] {
+            assert_eq!(strip_credentials(plain), plain);
         }
     }
 }

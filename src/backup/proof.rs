@@ -90,7 +90,7 @@ pub(super) async fn download_image(
 
 /// Removes a scratch directory for images. Large files are removed piece by piece, because other writers' flushes would
 /// have to wait for a whole file to be freed.
-pub(super) fn remove_scratch_dir(dir: &Path) -> io::Result<()> {
+pub(crate) fn remove_scratch_dir(dir: &Path) -> io::Result<()> {
     let entries = match std::fs::read_dir(dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

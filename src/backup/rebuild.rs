@@ -155,7 +155,7 @@ pub(super) fn panic_fault<T>() -> Result<T, Fault> {
     Err(Fault::Invariant("work on a backup panicked".to_owned()))
 }
 
-fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
+pub(crate) fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
     let (Some(at_ms), Some(oldest)) = (at_ms, catalog.images.first()) else {
         return BackupError::Wanted("there is no whole image yet".to_owned());
     };

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 pub use crate::backup::{
-    Catalog, Image, ImageDetails, Place, Proof, RebuildRequest, RestorePoint, Seal, fetch_image_proof, inspect_images,
-    list_cluster_ids,
+    Catalog, Image, ImageDetails, KeyAction, KeyContent, Place, Proof, RebuildRequest, RestorePoint, Seal,
+    fetch_image_proof, inspect_images, list_cluster_ids,
 };
 #[doc(hidden)]
 pub use crate::compat::renamed::node_backups::*;

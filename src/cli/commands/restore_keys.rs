@@ -8,6 +8,7 @@ use crate::cli::session::Session;
 use crate::client::{Entry, Lines, Method, Request, bytes_to_json_field};
 use crate::model::KeyValue;
 use crate::model::limits::TXN_OPS_MAX;
+use crate::node::backups::{KeyAction, KeyContent};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -43,28 +44,34 @@ struct Change {
     op: Value,
 }
 
-/// Returns the change that restores a key, or `None` if it already matches the backup.
-fn plan_key_change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Option<Change> {
-    let is_same = |before: &Entry, after: &KeyValue| {
-        before.value_bytes() == after.value && before.content_type == after.content_type
-    };
+fn choose_action(before: Option<&Entry>, after: Option<&KeyValue>) -> KeyAction {
+    let value = before.map(Entry::value_bytes).unwrap_or_default();
+    let current = before.map(|before| KeyContent {
+        value: &value,
+        content_type: before.content_type.as_deref(),
+        has_lease: before.lease.is_some(),
+    });
+    KeyAction::choose(current, after.map(KeyContent::from))
+}
+
+/// Returns the change that restores a key which differs from the backup.
+fn plan_key_change(key: &[u8], before: Option<&Entry>, after: Option<&KeyValue>) -> Change {
     let mut compare = key_json_field(key);
     match before {
         Some(before) => compare.insert("revision".to_owned(), before.mod_revision.into()),
         None => compare.insert("exists".to_owned(), false.into()),
     };
-    let op = match (before, after) {
-        (Some(before), Some(after)) if is_same(before, after) => return None,
-        (_, Some(after)) => {
+    let op = match after {
+        Some(after) => {
             let mut put = key_json_field(key);
             let (name, text) = bytes_to_json_field("value", &after.value);
             put.insert(name, text.into());
             put.extend(after.content_type.clone().map(|declared| ("content_type".to_owned(), declared.into())));
             json!({ "put": put })
         }
-        (_, None) => json!({ "delete": key_json_field(key) }),
+        None => json!({ "delete": key_json_field(key) }),
     };
-    Some(Change { compare: compare.into(), op })
+    Change { compare: compare.into(), op }
 }
 
 pub(super) async fn restore_prefix(
@@ -79,13 +86,16 @@ pub(super) async fn restore_prefix(
     let keys = now.keys().chain(then.keys().filter(|key| !now.contains_key(*key)));
     for key in keys {
         let (before, after) = (now.get(key), then.get(key));
-        let Some(change) = plan_key_change(key, before, after) else { continue };
-        if before.is_some_and(|before| before.lease.is_some()) {
-            done.skipped_leased += 1;
-            continue;
+        let action = choose_action(before, after);
+        match action {
+            KeyAction::Keep => {}
+            KeyAction::SkipLeased => done.skipped_leased += 1,
+            KeyAction::Write => done.written += 1,
+            KeyAction::Delete => done.deleted += 1,
         }
-        *(if after.is_some() { &mut done.written } else { &mut done.deleted }) += 1;
-        changes.push(change);
+        if matches!(action, KeyAction::Write | KeyAction::Delete) {
+            changes.push(plan_key_change(key, before, after));
+        }
     }
     for part in changes.chunks(TXN_OPS_MAX) {
         let (compares, ops): (Vec<&Value>, Vec<&Value>) =

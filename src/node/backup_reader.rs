@@ -1,0 +1,176 @@
+//! Gives `service` access to the backup location: it lists the backups, and rebuilds a moment for a dry run.
+//!
+//! Invariant: nothing here writes to the location. It must not know requests or rights.
+
+use super::backup_diff::compare_keys;
+use crate::backup::{
+    BackupError, Catalog, Place, RebuildRequest, Rebuilt, cluster_folder, group_folder, rebuild, remove_scratch_dir,
+    uncovered_time_error,
+};
+use crate::env::{TaskSet, format_timestamp};
+use crate::machine::Machines;
+use crate::model::{Failure, Why};
+use crate::service::continuous_backup::{
+    BackupCoverage, BackupImage, BackupListing, BackupReader, BackupSettings, RestoreDryRun, RestoreDryRunError,
+    RestoreDryRunJob,
+};
+use futures_util::future::BoxFuture;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// Subdirectory of the data directory for a dry run's files.
+const SCRATCH_DIR: &str = "backup-dry-run";
+const IMAGES_SHOWN_MAX: usize = 20;
+const LIST_TIMEOUT: Duration = Duration::from_secs(4);
+/// How far after the end of the backups a moment may be. The newest writes are always on their way, and clocks differ.
+const END_TOLERANCE_MS: u64 = 10_000;
+
+#[derive(Debug)]
+pub(super) struct PlaceReader {
+    place: Place,
+    key_file: Option<PathBuf>,
+    cluster_id: u64,
+    scratch: PathBuf,
+    settings: BackupSettings,
+}
+
+/// Removes a scratch directory when dropped.
+struct ScratchGuard<'a>(&'a Path);
+
+impl Drop for ScratchGuard<'_> {
+    fn drop(&mut self) {
+        if let Err(error) = remove_scratch_dir(self.0) {
+            tracing::warn!(%error, dir = %self.0.display(), "failed to remove the files of a dry run");
+        }
+    }
+}
+
+impl PlaceReader {
+    /// Also removes the files that a crash during a dry run left behind.
+    pub(super) fn new(place: Place, key_file: Option<PathBuf>, cluster_id: u64, data_dir: &Path) -> Self {
+        let scratch = data_dir.join(SCRATCH_DIR);
+        drop(ScratchGuard(&scratch));
+        let shown_key_file = key_file
+            .as_ref()
+            .map(|file| std::path::absolute(file).unwrap_or_else(|_| file.clone()).display().to_string());
+        let settings = BackupSettings { location: place.public_name(), key_file: shown_key_file };
+        Self { place, key_file, cluster_id, scratch, settings }
+    }
+
+    fn group(&self) -> String {
+        group_folder(&cluster_folder(self.cluster_id))
+    }
+
+    fn to_dry_run_error(&self, error: &BackupError) -> RestoreDryRunError {
+        let why = self.place.redact(&error.to_string());
+        match error {
+            BackupError::Store { .. } | BackupError::Gone(_) => RestoreDryRunError::Unreachable(why),
+            BackupError::Wanted(_) | BackupError::Damaged { .. } | BackupError::Fault(_) => {
+                RestoreDryRunError::CannotRebuild(why)
+            }
+        }
+    }
+
+    /// Returns the time that was asked of the backup, and the state at that time.
+    async fn rebuild_moment(&self, job: &RestoreDryRunJob) -> Result<(u64, Rebuilt), RestoreDryRunError> {
+        let failed = |error: BackupError| self.to_dry_run_error(&error);
+        // Connections end with this runtime, so they must not get into the pool that the shipper uses.
+        let place = Place::open(self.place.display_name()).map_err(failed)?;
+        let at_ms = choose_time(&Catalog::fetch(&place, &self.group()).await.map_err(failed)?, job)?;
+        std::fs::create_dir_all(&self.scratch)
+            .map_err(|error| RestoreDryRunError::Unreachable(format!("{}: {error}", self.scratch.display())))?;
+        let wanted = RebuildRequest {
+            place,
+            key_file: self.key_file.clone(),
+            cluster: Some(self.cluster_id),
+            at_ms: Some(at_ms),
+            namespace: None,
+        };
+        let rebuilt = Box::pin(rebuild(&wanted, &self.scratch, &TaskSet::new())).await.map_err(failed)?;
+        Ok((at_ms, rebuilt))
+    }
+}
+
+impl BackupReader for PlaceReader {
+    fn settings(&self) -> &BackupSettings {
+        &self.settings
+    }
+
+    fn redact(&self, message: &str) -> String {
+        self.place.redact(message)
+    }
+
+    fn list(&self, applied: u64) -> BoxFuture<'_, Result<BackupListing, String>> {
+        Box::pin(async move {
+            let group = self.group();
+            let fetch = Catalog::fetch_images_and_last_segment(&self.place, &group, applied);
+            let fetched = tokio::time::timeout(LIST_TIMEOUT, fetch).await;
+            let catalog = fetched
+                .unwrap_or_else(|_| Err(self.place.timeout_error()))
+                .map_err(|error| format!("the backups cannot be listed: {error}"))?;
+            let images = catalog.images.iter().rev().take(IMAGES_SHOWN_MAX).map(|image| BackupImage {
+                at_ms: image.at_ms,
+                bytes: image.bytes,
+                is_verified: image.is_proved,
+            });
+            let images = images.collect();
+            Ok(BackupListing { images, coverage: find_coverage(&catalog) })
+        })
+    }
+
+    fn run_dry_run(&self, job: &RestoreDryRunJob) -> Result<RestoreDryRun, RestoreDryRunError> {
+        let _scratch = ScratchGuard(&self.scratch);
+        // The threads of a runtime of its own inherit this thread's low priority. Dropping it waits for them, so nothing
+        // writes to the scratch directory after a cancellation.
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| RestoreDryRunError::CannotRebuild(error.to_string()))?;
+        let outcome = runtime.block_on(job.cancelled.run_until_cancelled(self.rebuild_moment(job)));
+        drop(runtime);
+        let (target_ms, rebuilt) = outcome.ok_or(Failure::not_proposed(Why::ShuttingDown))??;
+        let machines = select_namespace(rebuilt.machines, job)?;
+        let backup = machines.reader().view();
+        let changes = compare_keys(&job.current, &backup, &job.range, &job.cancelled)?;
+        Ok(RestoreDryRun { target_ms, at_ms: rebuilt.moment.at_ms, revision: backup.revision(), ..changes })
+    }
+}
+
+fn find_coverage(catalog: &Catalog) -> Option<BackupCoverage> {
+    Some(BackupCoverage {
+        from_ms: catalog.images.first()?.at_ms,
+        to_ms: catalog.newest_log_time_ms(),
+        last_index: catalog.newest_index()?,
+    })
+}
+
+/// Returns the log time to rebuild, if the backups cover it and the state is small enough.
+fn choose_time(catalog: &Catalog, job: &RestoreDryRunJob) -> Result<u64, RestoreDryRunError> {
+    let coverage = find_coverage(catalog).ok_or(RestoreDryRunError::NoImage)?;
+    let end_ms = coverage.extend_if_current(job.applied, job.now_ms).to_ms;
+    if job.at_ms.is_some_and(|at_ms| at_ms > end_ms.saturating_add(END_TOLERANCE_MS)) {
+        return Err(RestoreDryRunError::NotCovered(format!("the backups end at {}", format_timestamp(end_ms))));
+    }
+    let wanted_ms = job.at_ms.map(|at_ms| at_ms.min(coverage.to_ms));
+    let image = catalog
+        .find_image_for_time(wanted_ms)
+        .ok_or_else(|| RestoreDryRunError::NotCovered(uncovered_time_error(catalog, wanted_ms).to_string()))?;
+    let at_ms = wanted_ms.unwrap_or_else(|| catalog.last_restorable_entry(image).1);
+    let bytes = catalog.count_bytes_to_rebuild(image, at_ms);
+    if bytes > job.bytes_max {
+        return Err(RestoreDryRunError::CannotRebuild(format!(
+            "the backup is too large to rebuild beside the live store: it has {} MiB, and the limit here is {} MiB",
+            bytes.div_ceil(1 << 20),
+            job.bytes_max >> 20
+        )));
+    }
+    Ok(at_ms)
+}
+
+/// Returns the store of the job's namespace. The id must match as well as the name: `extract_namespace` alone could
+/// return `default`, or an earlier namespace of that name, and the caller has no right to either.
+fn select_namespace(machines: Machines, job: &RestoreDryRunJob) -> Result<Machines, RestoreDryRunError> {
+    let Some(name) = &job.namespace else { return Ok(machines) };
+    if machines.reader().view().find_namespace_id(name) != Some(job.namespace_id) {
+        return Err(RestoreDryRunError::NotCovered(format!("the namespace {name} did not exist at that time")));
+    }
+    machines.extract_namespace(name).map_err(|rejection| RestoreDryRunError::CannotRebuild(rejection.to_string()))
+}
