@@ -4033,6 +4033,86 @@ paths:
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
+  /v1/cluster/status:
+    get:
+      operationId: clusterStatusGet
+      tags: [cluster]
+      summary: The state of every member
+      description: |
+        What `GET /v1/status` answers on each member. The member that you ask collects this over the peer ports, and needs no
+        leader. A member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. With authentication on,
+        this is for any user of the cluster, but not for a namespace's own users.
+      x-curl: |
+        curl localhost:2379/v1/cluster/status   # → 200 {"members":[{"name":…"status":{…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The members, by name.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/ClusterStatus' }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
+
+  /v1/cluster/metrics:
+    get:
+      operationId: clusterMetricsGet
+      tags: [cluster]
+      summary: The last hour of every member's figures
+      description: |
+        Each member samples itself at wall-clock multiples of 5 s, and keeps the last hour in memory until it restarts. A
+        member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. Like `/metrics`, this needs no user
+        and no leader.
+      x-curl: |
+        curl localhost:2379/v1/cluster/metrics   # → 200 {"interval_ms":5000,"members":[…
+        curl 'localhost:2379/v1/cluster/metrics?after_ms=-1'   # → 400
+      parameters:
+        - name: after_ms
+          in: query
+          description: Leave out the samples up to and including this time, in milliseconds since 1970.
+          schema: { type: integer, format: int64, minimum: 0 }
+          example: 1797774420000
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The members, by name.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/ClusterMetrics' }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+
   /v1/cluster/members:
     get:
       operationId: memberList
@@ -5971,6 +6051,113 @@ paths:
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/ReadTimeout' }
 
+  /v1/doctor:
+    get:
+      operationId: doctorGet
+      tags: [maintenance]
+      summary: What is wrong with the cluster, and what to do
+      description: |
+        Runs the checks of `tenure doctor`, and answers with the document of `tenure doctor -o json`. The member that you ask
+        looks at all members twice, a second apart, over the peer ports. It needs no leader and changes nothing. Findings
+        quote settings, so with authentication on this takes the role `on-call`, `operator` or `root`.
+      x-curl: |
+        curl localhost:2379/v1/doctor   # → 200 …"check":"single"…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The findings. The status is 200 even if the cluster is not healthy.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/DoctorReport' }
+              examples:
+                one:
+                  value:
+                    cluster: '1fcde0157b60bbcc'
+                    leader: n1
+                    members: [{ name: n1, examined: true }]
+                    healthy: true
+                    findings:
+                      - level: note
+                        check: single
+                        members: []
+                        problem: 'there is one member, and no copy of what it holds: while it is down, so is the store'
+                        advice: two more make a cluster that any one of them may leave
+                        command: 'tenure member add NAME http://HOST:2380'
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
+
+  /v1/audit:
+    get:
+      operationId: auditList
+      tags: [maintenance]
+      summary: The newest lines of all members' audit logs
+      description: |
+        Each member that runs with `audit-log` keeps its last 1,000 lines, at most 1 MiB, in memory until it restarts.
+        Successful monitoring requests, such as this one, are only in the log itself. With authentication on, the cluster's
+        root sees all lines. In a namespace other than `default`, its root sees the lines of that namespace. Needs no leader.
+      x-curl: |
+        curl 'localhost:2379/v1/audit?limit=20'   # → 200 {"members":[…"items":[…
+        curl 'localhost:2379/v1/audit?limit=0'   # → 400
+      parameters:
+        - name: limit
+          in: query
+          description: The most lines to answer with.
+          schema: { type: integer, minimum: 1, maximum: 1000, default: 200 }
+          example: 20
+        - $ref: '#/components/parameters/UserNamespace'
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The lines, newest first.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/AuditList' }
+              examples:
+                one:
+                  value:
+                    members: [{ name: n1, enabled: true }, { name: n2, problem: n2 did not answer within 2 s }]
+                    items:
+                      - { time: '2026-12-20T13:47:04.349Z', member: n1, user: ann, by: password, address: 10.0.0.9, api: rest, operation: kvDelete, 'on': [{ key: app/db/host }], revision: 812, result: done, status: '200' }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
+
   /v1/hash:
     get:
       operationId: hashGet
@@ -6258,6 +6445,123 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+        '507': { $ref: '#/components/responses/StorageFull' }
+
+  /v1/backups:
+    get:
+      operationId: backupsGet
+      tags: [maintenance]
+      summary: Show the continuous backups
+      description: |
+        What can be restored from this member's `--backup-to`, with the leader's backup alarm. The listing may be five
+        seconds old. It needs the right to download a backup.
+      x-curl: |
+        curl localhost:2379/v1/backups   # → 200
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The state of the backups.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/BackupStatus' }
+              examples:
+                enabled:
+                  value:
+                    enabled: true
+                    location: 's3://backups/tenure'
+                    encrypted: true
+                    restorable: { from: '2026-12-18T09:00:00.000Z', to: '2026-12-18T09:14:59.000Z' }
+                    images: [{ at: '2026-12-18T09:00:00.000Z', bytes: 1048576, verified: true }]
+                disabled:
+                  value: { enabled: false }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
+
+  /v1/backups/dry-run:
+    post:
+      operationId: backupsDryRun
+      tags: [maintenance]
+      summary: Show what a restore of keys would change
+      description: |
+        Rebuilds a moment from the continuous backups and compares its keys with the current ones. It changes nothing,
+        and needs the right to download a backup. It may take two minutes; `timeout` covers only the read of the
+        current state.
+
+        400: the backups do not cover that moment, or the namespace did not exist then. 412: this member has no
+        backups, or cannot rebuild them because they are too large, damaged or encrypted with another key; `hint` says
+        what to run instead. 429: another dry run is running on this member. 503: the backup location does not answer.
+      x-curl: |
+        curl -X POST 'localhost:2379/v1/backups/dry-run?at=2h&prefix=app/'   # → 412
+      parameters:
+        - $ref: '#/components/parameters/NamespaceParameter'
+        - name: at
+          in: query
+          description: A time in RFC 3339, or how long ago as a duration like `2h`. Without it, the newest state.
+          schema: { type: string, minLength: 2 }
+          example: '2026-12-18T09:14:59Z'
+        - name: prefix
+          in: query
+          description: Compare only the keys that begin with this text.
+          schema: { type: string }
+          example: app/
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: What the restore would change.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/RestoreDryRun' }
+              examples:
+                changed:
+                  value:
+                    at: '2026-12-18T09:14:58.120Z'
+                    revision: 812
+                    written: 1
+                    deleted: 0
+                    unchanged: 200
+                    left_alone: 0
+                    more: false
+                    changes: [{ key: app/color, type: put, value: blue, current: red }]
+                    command: 'tenure restore --from s3://backups/tenure --cluster 5f0c1d2e3a4b6978 --at 2026-12-18T09:14:59.000Z --confirm tenure --prefix app/'
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '412': { $ref: '#/components/responses/PreconditionFailed' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/ReadTimeout' }
         '507': { $ref: '#/components/responses/StorageFull' }
 
   /livez:
@@ -10540,6 +10844,90 @@ components:
           description: Why newer files could not be taken; the former certificates are in force.
           type: string
       additionalProperties: false
+    BackupStatus:
+      type: object
+      required: [enabled]
+      properties:
+        enabled:
+          description: Whether this member has `--backup-to`. If not, there is no other field.
+          type: boolean
+        location:
+          description: A directory's absolute path, or a bucket's URL without credentials.
+          type: string
+        encrypted:
+          description: Whether new backups are encrypted.
+          type: boolean
+        warning:
+          description: The cause of the alarm `backup-behind`, or why the location cannot be listed.
+          type: string
+        restorable:
+          description: Absent until there is an image. `to` is the present if every write is in the backup.
+          type: object
+          required: [from, to]
+          properties:
+            from: { type: string, format: date-time }
+            to: { type: string, format: date-time }
+          additionalProperties: false
+        images:
+          description: The newest images, newest first.
+          type: array
+          maxItems: 20
+          items:
+            type: object
+            required: [at, bytes, verified]
+            properties:
+              at: { type: string, format: date-time }
+              bytes: { type: integer, format: int64, minimum: 0 }
+              verified: { type: boolean, description: Whether the image was read back and checked. }
+            additionalProperties: false
+      additionalProperties: false
+    RestoreDryRun:
+      type: object
+      required: [at, revision, written, deleted, unchanged, left_alone, more, changes, command]
+      properties:
+        at:
+          description: The time of the last write in the rebuilt state.
+          type: string
+          format: date-time
+        revision:
+          description: The revision of the rebuilt state.
+          $ref: '#/components/schemas/Revision'
+        written: { type: integer, format: int64, minimum: 0 }
+        deleted: { type: integer, format: int64, minimum: 0 }
+        unchanged: { type: integer, format: int64, minimum: 0 }
+        left_alone:
+          description: Keys that differ, but stay as they are because they have a lease or a TTL.
+          type: integer
+          format: int64
+          minimum: 0
+        more:
+          description: Whether there are more changes than are listed.
+          type: boolean
+        changes:
+          description: The first changes, in key order.
+          type: array
+          maxItems: 200
+          items: { $ref: '#/components/schemas/RestoredKey' }
+        command:
+          description: The command line that makes these changes.
+          type: string
+      additionalProperties: false
+    RestoredKey:
+      description: '`value` is absent for a delete, and `current` if the key does not exist now.'
+      type: object
+      required: [type]
+      properties:
+        key: { type: string, minLength: 1 }
+        key_base64: { $ref: '#/components/schemas/Base64' }
+        type: { type: string, enum: [put, delete] }
+        value: { type: string }
+        value_base64: { $ref: '#/components/schemas/Base64' }
+        current: { type: string }
+        current_base64: { $ref: '#/components/schemas/Base64' }
+        truncated:
+          description: Present if a value was cut at 4 KiB.
+          type: boolean
+      additionalProperties: false
     Hash:
       type: object
       required: [hash, revision, compacted_revision, applied_index]
@@ -10553,6 +10941,161 @@ components:
           format: int64
           minimum: 0
       additionalProperties: false
+    ClusterStatus:
+      type: object
+      required: [members]
+      properties:
+        members:
+          type: array
+          items: { $ref: '#/components/schemas/MemberStatus' }
+      additionalProperties: false
+    MemberStatus:
+      type: object
+      required: [name]
+      properties:
+        name: { type: string, minLength: 1 }
+        problem:
+          description: Why the member gave no report. The entry then has only this and the name.
+          type: string
+        status: { $ref: '#/components/schemas/Status' }
+        memory_bytes:
+          description: Resident memory; missing if the system does not report it.
+          type: integer
+          format: int64
+          minimum: 0
+      additionalProperties: false
+    ClusterMetrics:
+      type: object
+      required: [interval_ms, members]
+      properties:
+        interval_ms: { type: integer, minimum: 1 }
+        members:
+          type: array
+          items: { $ref: '#/components/schemas/MemberSamples' }
+      additionalProperties: false
+    MemberSamples:
+      type: object
+      required: [name]
+      properties:
+        name: { type: string, minLength: 1 }
+        problem:
+          description: Why the member gave no report. The entry then has only this and the name.
+          type: string
+        at_ms:
+          description: The end of each sample's interval, in milliseconds since 1970, ascending. There are gaps where the member was paused.
+          type: array
+          items: { type: integer, format: int64, minimum: 0 }
+        series:
+          description: |
+            One value for each of `at_ms`, or null if nothing was observed. Counts are events during the interval, not rates.
+
+            - `reads`: Requests that only read, through REST and etcd's API. Health checks and monitoring are left out.
+            - `writes`: Requests that may change something. Every transaction counts as one.
+            - `errors`: Reads and writes that ended with a 5xx status or its gRPC equivalent.
+            - `proposals`: Proposals from this member that were committed.
+            - `read_p99_us`: The 99th percentile of the durations of reads.
+            - `write_p99_us`: The 99th percentile of the durations of writes.
+            - `fsync_p99_us`: The 99th percentile of the durations of log flushes.
+            - `apply_p99_us`: The 99th percentile of the time to apply a log entry.
+            - `watch_streams`: Open watches in all namespaces.
+            - `keys`: Keys in the namespace `default`.
+            - `leases`: Leases in the namespace `default`.
+            - `data_bytes`: Values and history in the namespace `default`, as the quota counts them.
+            - `disk_bytes`: The files in the data directory.
+            - `memory_bytes`: Resident memory.
+            - `cpu_ms`: Processor time that the member used.
+          type: object
+          additionalProperties:
+            type: array
+            items: { type: [integer, 'null'], format: int64, minimum: 0 }
+      additionalProperties: false
+    DoctorReport:
+      type: object
+      required: [cluster, leader, members, healthy, findings]
+      properties:
+        cluster:
+          description: The cluster's id in hex.
+          type: string
+        leader: { type: [string, 'null'] }
+        members:
+          type: array
+          items: { $ref: '#/components/schemas/DoctorMember' }
+        healthy:
+          description: Whether all findings are notes.
+          type: boolean
+        findings:
+          description: The most urgent first.
+          type: array
+          items: { $ref: '#/components/schemas/DoctorFinding' }
+      additionalProperties: false
+    DoctorMember:
+      type: object
+      required: [name, examined]
+      properties:
+        name: { type: string, minLength: 1 }
+        examined: { type: boolean }
+      additionalProperties: false
+    DoctorFinding:
+      type: object
+      required: [level, check, members, problem, advice, command]
+      properties:
+        level: { type: string, enum: [now, soon, note] }
+        check:
+          description: The name of the check. It stays the same between releases.
+          type: string
+        members:
+          description: The affected members. Empty if the finding concerns the whole cluster.
+          type: array
+          items: { type: string }
+        problem: { type: string }
+        advice: { type: string }
+        command: { type: [string, 'null'] }
+      additionalProperties: false
+    AuditList:
+      type: object
+      required: [members, items]
+      properties:
+        members:
+          type: array
+          items: { $ref: '#/components/schemas/AuditMember' }
+        items:
+          type: array
+          items: { $ref: '#/components/schemas/AuditLine' }
+      additionalProperties: false
+    AuditMember:
+      type: object
+      required: [name]
+      properties:
+        name: { type: string, minLength: 1 }
+        problem:
+          description: Why the member gave no report. The entry then has only this and the name.
+          type: string
+        enabled:
+          description: Whether the member has an audit log.
+          type: boolean
+      additionalProperties: false
+    AuditLine:
+      description: A line as the member writes it to its audit log. The manual's page on security lists its further fields.
+      type: object
+      required: [time, member, by, api, operation, result]
+      properties:
+        time: { type: string, format: date-time }
+        member: { type: string }
+        user: { type: string }
+        by:
+          description: How the caller authenticated, such as `password`, `token` or `nobody`.
+          type: string
+        address: { type: string }
+        api: { type: string }
+        operation: { type: string }
+        namespace:
+          description: Missing for `default`.
+          type: string
+        revision: { $ref: '#/components/schemas/Revision' }
+        result: { type: string, enum: [done, refused, failed, unknown] }
+        status: { type: string }
+        request_id: { type: string }
+      additionalProperties: true
     Config:
       type: object
       required: [settings]

@@ -303,6 +303,9 @@ fn begin_audit_trail(operation: &OperationDef, parts: &Parts, request_id: &str, 
         is_public: operation.is_public(),
     })?;
     trail.record_action(operation.audit_name);
+    if operation.is_monitoring {
+        trail.mark_monitoring();
+    }
     Some(trail)
 }
 

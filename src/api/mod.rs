@@ -27,6 +27,7 @@ mod request_id;
 mod rest;
 mod routes;
 mod status;
+mod traffic;
 mod until;
 
 #[doc(hidden)]
@@ -35,7 +36,9 @@ pub use body::Body;
 pub use dispatch::{handler, monitoring_handler, operation_ids};
 pub use operation::Route;
 pub use ops::respond_before_join;
+pub(crate) use rest::reports::render_document;
 pub use routes::ROUTES;
+pub(crate) use traffic::Traffic;
 
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::net::tls::Naming;

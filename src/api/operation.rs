@@ -4,6 +4,7 @@
 
 use super::guard::{RequiredAccess, Scope};
 use crate::service::Admits;
+use crate::telemetry::totals::RequestTotals;
 
 /// One operation of the HTTP API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +30,21 @@ pub(crate) enum Effect {
     WritesUnfenced,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TrafficKind {
+    Read,
+    Write,
+}
+
+/// What one REST operation or gRPC method has served since the member started.
+#[derive(Debug)]
+pub(super) struct OperationTotals {
+    pub(super) kind: TrafficKind,
+    /// The operation waits on purpose, so its duration says nothing about the member.
+    pub(super) waits: bool,
+    pub(super) totals: RequestTotals,
+}
+
 #[derive(Debug)]
 pub(crate) struct OperationDef {
     pub(crate) route: Route,
@@ -43,6 +59,9 @@ pub(crate) struct OperationDef {
     /// The audit log records the request whatever its outcome: logins, and changes to the store, its users or its
     /// members that need more than an ordinary user.
     pub(crate) is_always_audited: bool,
+    /// The operation only watches the cluster. It does not count as traffic, and its successful calls are not among the
+    /// recent audit lines unless it is always audited.
+    pub(crate) is_monitoring: bool,
 }
 
 impl OperationDef {
@@ -56,6 +75,7 @@ impl OperationDef {
             is_on_call_duty: false,
             audit_name: route.operation_id,
             is_always_audited: administers,
+            is_monitoring: false,
         }
     }
 
@@ -65,6 +85,16 @@ impl OperationDef {
 
     pub(super) fn is_public(&self) -> bool {
         self.admits == Admits::Anybody
+    }
+
+    /// Returns how the samples count the operation. Public reads, such as health checks, are left out.
+    pub(super) const fn traffic_kind(&self) -> Option<TrafficKind> {
+        match (self.effect.is_write(), self.admits) {
+            _ if self.is_monitoring => None,
+            (true, _) => Some(TrafficKind::Write),
+            (false, Admits::Anybody) => None,
+            (false, _) => Some(TrafficKind::Read),
+        }
     }
 
     /// Whether the path holds a name that may be any text.

@@ -8,8 +8,8 @@ use super::guard::Scope;
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};
 use super::rest::{
-    accounts, auth, changes, claims, cluster, counters, history, hold, import, kv, leases, list, maintenance,
-    namespaces, oidc, ratelimits, revert, top, ttl, txn, watch,
+    accounts, auth, backups, changes, claims, cluster, counters, history, hold, import, kv, leases, list, maintenance,
+    namespaces, oidc, ratelimits, reports, revert, top, ttl, txn, watch,
 };
 use crate::model::ClaimKind::{Election, Lock, Semaphore};
 use crate::service::Admits;
@@ -44,7 +44,7 @@ macro_rules! operations {
         }),+];
 
         impl Operation {
-            const ALL: &[Self] = &[$(Self::$operation),+];
+            pub(super) const ALL: &[Self] = &[$(Self::$operation),+];
 
             pub(super) async fn call_handler(self, call: &mut Call) -> Outcome {
                 match self {$(
@@ -134,7 +134,12 @@ operations! {
     KvImport POST "/v1/import" "kvImport": Writes, Users, Namespace => import::post;
     Compact POST "/v1/compact" "compact": Writes, Users, Namespace, is_always_audited = true => maintenance::compact;
 
-    ClusterGet GET "/v1/cluster" "clusterGet": Reads, Users, Cluster => cluster::get;
+    ClusterGet GET "/v1/cluster" "clusterGet": Reads, Users, Cluster, is_monitoring = true => cluster::get;
+    // The handler refuses a namespace's users, because the statuses describe `default`.
+    ClusterStatusGet GET "/v1/cluster/status" "clusterStatusGet":
+        Reads, Users, Cluster, is_monitoring = true => reports::get_statuses;
+    ClusterMetricsGet GET "/v1/cluster/metrics" "clusterMetricsGet":
+        Reads, Anybody, Cluster, is_monitoring = true => reports::get_samples;
     MemberList GET "/v1/cluster/members" "memberList": Reads, Users, Cluster => cluster::list_members;
     MemberAdd POST "/v1/cluster/members" "memberAdd": WritesUnfenced, Operators, Cluster => cluster::add_member;
     MemberGet GET "/v1/cluster/members/{id}" "memberGet": Reads, Users, Cluster => cluster::get_member;
@@ -184,9 +189,13 @@ operations! {
     NamespaceDelete DELETE "/v1/namespaces/{name}" "namespaceDelete":
         WritesUnfenced, Root, Cluster => namespaces::delete;
 
-    StatusGet GET "/v1/status" "statusGet": Reads, Users, Namespace => maintenance::get_status;
+    StatusGet GET "/v1/status" "statusGet": Reads, Users, Namespace, is_monitoring = true => maintenance::get_status;
     // Needs root, because it reveals every user's keys.
-    TopGet GET "/v1/top" "topGet": Reads, RootHere, Cluster => top::get;
+    TopGet GET "/v1/top" "topGet": Reads, RootHere, Cluster, is_monitoring = true => top::get;
+    AuditList GET "/v1/audit" "auditList": Reads, RootHere, Namespace, is_monitoring = true => reports::list_audit_lines;
+    // Needs the right of `configGet`, because findings quote settings.
+    DoctorGet GET "/v1/doctor" "doctorGet":
+        Reads, OperatorsHere, Cluster, is_on_call_duty = true, is_monitoring = true => reports::examine_cluster;
     HashGet GET "/v1/hash" "hashGet": Reads, OperatorsHere, Namespace, is_on_call_duty = true => maintenance::get_state_hash;
     ConfigGet GET "/v1/config" "configGet":
         Reads, OperatorsHere, Cluster, is_on_call_duty = true => maintenance::get_config;
@@ -195,6 +204,9 @@ operations! {
     SnapshotGet GET "/v1/snapshot" "snapshotGet":
         Streams, Backups, Namespace, is_always_audited = true => maintenance::download_snapshot;
     Restore POST "/v1/restore" "restore": WritesUnfenced, Root, Namespace => maintenance::restore_snapshot;
+    BackupsGet GET "/v1/backups" "backupsGet": Reads, Backups, Cluster, is_monitoring = true => backups::get_status;
+    BackupsDryRun POST "/v1/backups/dry-run" "backupsDryRun":
+        Reads, Backups, Namespace, is_always_audited = true, is_monitoring = true => backups::dry_run_restore;
 
     Livez GET "/livez" "livez": Reads, Anybody, Member => health::livez;
     LivezCheck GET "/livez/{id}" "livezCheck": Reads, Anybody, Member => health::livez;

@@ -9,12 +9,16 @@
 mod addresses;
 mod asker;
 mod audit;
+mod backup_diff;
+mod backup_reader;
 pub mod backups;
 mod banner;
 mod certificates;
 mod chronicle;
 pub mod config;
 mod disk_watch;
+#[doc(hidden)]
+pub mod doctor;
 mod error;
 mod facts;
 mod fatal;
@@ -31,10 +35,12 @@ mod progress;
 mod reception;
 pub mod recover;
 pub mod reload;
+mod reporter;
 pub mod rescue;
 pub mod restore;
 mod restore_forming;
 mod restore_mark;
+mod sampler;
 mod secret;
 mod signed;
 mod start;
@@ -123,6 +129,8 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
     let background = wiring::start_background_tasks(&node, files, &mut peers, &raft, services, logs);
     let state = wiring::build_api_state(&node, &raft.consensus, &background.reload, registry, listener.address());
     let state = Arc::new(state);
+    reporter::install(&state);
+    tasks.spawn_until_stop("sampler", sampler::run(state.clone(), node.metrics.clone()));
     tasks.spawn_until_stop("reload", reload::reload_on_sighup(hangup, reread, background.reload));
     print_banner(config, &listener, &state.service, log_format(config).is_json(), node.clock.wall_ms());
     tasks.spawn("supervisor", supervisor.report_ready_and_stopping(state.service.clone()));

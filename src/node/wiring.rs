@@ -1,5 +1,6 @@
 //! The last stages of a member's start, none of which can fail: the service, the background tasks, and the API's state.
 
+use super::backup_reader::PlaceReader;
 use super::config::Backup;
 use super::signed::OidcKeyFetcher;
 use super::start::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
@@ -126,6 +127,8 @@ pub(super) fn start_background_tasks(
         tasks.spawn_until_stop("identity provider", lookup.run(tasks.clone()));
     }
     if let (Some(place), Some(backup)) = (files.backup_place, config.backup.clone()) {
+        let reader = PlaceReader::new(place.clone(), backup.key_file.clone(), identity.cluster_id, &config.data_dir);
+        service.continuous_backup().set_reader(Arc::new(reader));
         tasks.spawn_until_stop("backup", build_backup_shipper(node, raft, service.clone(), place, backup).run());
     }
     let split_watch =

@@ -185,6 +185,26 @@ impl Membership<'_> {
     }
 }
 
+impl MemberRole {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Voter => "voter",
+            Self::Learner => "learner",
+        }
+    }
+}
+
+impl MemberStanding {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Leader => "leader",
+            Self::Follower => "follower",
+            Self::Candidate => "candidate",
+            Self::Unreachable => "unreachable",
+        }
+    }
+}
+
 fn validate_member_name(name: &str) -> Result<(), Failure> {
     if (1..=limits::MEMBER_NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control) {
         return Ok(());

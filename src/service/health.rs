@@ -107,7 +107,7 @@ impl<'a> Health<'a> {
             // The member still serves, and its log is complete.
             minor("snapshot", self.core.parts().consensus.storage().snapshot_failure()),
             minor("certificate", self.find_certificate_problem()),
-            minor("backup", self.state.backup_problem.lock().clone()),
+            minor("backup", self.backup_alarm()),
         ]
     }
 
@@ -184,6 +184,11 @@ impl<'a> Health<'a> {
 
     pub(crate) fn out_of_service_reason(self) -> Option<&'a str> {
         self.state.out_of_service.get().map(String::as_str)
+    }
+
+    /// Returns what is wrong with the backups. Only the leader knows.
+    pub(super) fn backup_alarm(self) -> Option<String> {
+        self.state.backup_problem.lock().clone()
     }
 
     /// Records what is wrong with the backups. `None` clears the alarm.

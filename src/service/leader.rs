@@ -1,5 +1,5 @@
 //! Answers requests ("questions") from other members by passing each to its topic. Only the leader answers those about
-//! lease times and restores. Every member answers those about watchers, namespace ports and disk space.
+//! lease times, backups and restores. Every member answers those about watchers, namespace ports, disk space and itself.
 //!
 //! Invariant: a keep-alive is answered by the member that tracks the lease's deadline, after it has confirmed its
 //! leadership.
@@ -40,9 +40,10 @@ pub(super) fn register_handlers(service: &Service) {
                 Question::RestoreWithLeases(digest) => {
                     service.backup().activate_as_leader(LeasePolicy::Keep, digest).await
                 }
-                Question::Watched(_) | Question::Room { .. } | Question::NamespacePorts => {
+                Question::Watched(_) | Question::Room { .. } | Question::NamespacePorts | Question::Report(_) => {
                     Err(Fault::Invariant("that is asked of every member".to_owned()).into())
                 }
+                Question::BackupAlarm => Ok(codec::encode(&service.health().backup_alarm())?.into()),
                 Question::Left(ids) => {
                     let left: Vec<Option<u64>> = ids.into_iter().map(|id| service.lease().remaining_ms(id)).collect();
                     Ok(codec::encode(&left)?.into())
@@ -66,6 +67,10 @@ pub(super) fn register_handlers(service: &Service) {
             }
             Question::NamespacePorts => {
                 Ok(codec::encode(&service.map(|service| service.ports().describe_own_listeners()))?.into())
+            }
+            Question::Report(request) => {
+                let service = service.ok_or_else(|| Fault::Invariant("this member has stopped".to_owned()))?;
+                service.reports().build_own_report(request)
             }
             Question::Watched(keys) => {
                 let watched =

@@ -16,6 +16,7 @@ mod certificates;
 pub mod claims;
 mod cluster;
 pub mod compactor;
+pub(crate) mod continuous_backup;
 mod core;
 pub(crate) mod disk_room;
 mod health;
@@ -35,6 +36,8 @@ mod ratelimits;
 mod renewals;
 mod replacement;
 pub mod replicated;
+pub(crate) mod reports;
+pub(crate) mod samples;
 mod shares;
 #[cfg(test)]
 mod tests;
@@ -77,10 +80,12 @@ use admission::Budget;
 use audit::Audit;
 use auth::{AuthState, PasswordState, PlanLock, TokenState};
 use backup::BackupState;
+use continuous_backup::ContinuousBackupState;
 use disk_room::DiskState;
 use health::HealthState;
 use namespace_ports::KnownPorts;
 use renewals::Renewals;
+use reports::ReportState;
 use shares::Shares;
 use std::sync::Arc;
 use std::time::Duration;
@@ -185,6 +190,10 @@ topics! {
     pub activity => Activity(service) { sums: PrefixSizeCache };
     /// Reports the member's status and alarms.
     pub health => Health(service) { health: HealthState };
+    /// Shows the continuous backups, and tries a restore from them.
+    pub(crate) continuous_backup => ContinuousBackup(service) { continuous_backup: ContinuousBackupState };
+    /// Collects what each member reports about itself.
+    pub(crate) reports => Reports(service) { reports: ReportState };
 }
 
 impl Service {
@@ -193,15 +202,18 @@ impl Service {
         let (started, shares) = (parts.clock.monotonic(), Shares::default());
         let share = shares.get_or_insert(DEFAULT_ID, |_| true);
         let default = Namespace { id: DEFAULT_ID, name: DEFAULT_NAME.into(), reader: parts.consensus.reader(), share };
+        parts.audit.set_namespace_reader(parts.consensus.reader());
         let service = Self::from_state(Arc::new(State {
             admission: Arc::new(Budget::new(options.admission_bytes)),
             auth: AuthState::new(options.signed),
             backups: BackupState::default(),
+            continuous_backup: ContinuousBackupState::default(),
             disk: DiskState::default(),
             health: HealthState::new(started),
             passwords: PasswordState::new(&parts),
             ports: KnownPorts::default(),
             renewals: Renewals::default(),
+            reports: ReportState::default(),
             role_plans: PlanLock::default(),
             shares,
             sums: PrefixSizeCache::default(),

@@ -38,6 +38,22 @@ pub(super) enum Question {
     Room { member: u64, room: Room },
     /// Asks any member for its id and its ports for namespaces.
     NamespacePorts,
+    /// Asks any member for a report about itself.
+    Report(ReportRequest),
+    /// Asks the leader what is wrong with the backups. The answer is an `Option<String>`.
+    BackupAlarm,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) enum ReportRequest {
+    /// The answer is a `StatusReport`.
+    Status,
+    /// The answer is a `Checkup`.
+    Checkup,
+    /// The answer is a `Vec<Sample>`, oldest first.
+    Samples { after_ms: u64 },
+    /// The answer is an `Option<Vec<Bytes>>`: the lines, newest first, or `None` if the member has no audit log.
+    AuditLines { namespace: Option<NamespaceId>, limit: usize },
 }
 
 impl Question {

@@ -1,6 +1,7 @@
 //! gRPC call metrics, under the names that etcd's dashboards and alerts use.
 
 use super::SECONDS;
+use super::totals::{Durations, RequestTotals};
 use crate::env::host_time;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -55,6 +56,9 @@ const CODES: [&str; 17] = [
     "DataLoss",
     "Unauthenticated",
 ];
+/// The codes that correspond to a 5xx status.
+const SERVER_ERRORS: [&str; 6] =
+    ["Unknown", "DeadlineExceeded", "Unimplemented", "Internal", "Unavailable", "DataLoss"];
 const CANCELED: usize = 1;
 const UNKNOWN: &str = "Unknown";
 
@@ -84,6 +88,21 @@ impl GrpcMetrics {
         registry.register("etcd_network_client_grpc_received_bytes", "Bytes of clients' gRPC messages", received);
         registry.register("etcd_network_client_grpc_sent_bytes", "Bytes of gRPC messages to clients", sent);
         metrics
+    }
+
+    /// Returns `None` if the method has not been called yet.
+    pub(crate) fn read_totals(&self, method: GrpcMethod) -> Option<RequestTotals> {
+        let requests = self.started.get(&method)?.get();
+        let GrpcMethod { grpc_type, grpc_service, grpc_method } = method;
+        let count =
+            |grpc_code| Some(self.handled.get(&Handled { grpc_type, grpc_service, grpc_method, grpc_code })?.get());
+        let errors = SERVER_ERRORS.into_iter().filter_map(count).sum();
+        let histogram = self.handling.get(&method).map(|histogram| histogram.clone());
+        Some(RequestTotals {
+            requests,
+            errors,
+            durations: histogram.as_ref().map(Durations::from_histogram).unwrap_or_default(),
+        })
     }
 
     pub fn note_received(&self, bytes: usize) {

@@ -1,6 +1,7 @@
 //! Request counts and durations, by operation and status class. The handles are created once, so an observation costs
 //! only a few atomic additions.
 
+use super::totals::{Durations, RequestTotals};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -73,6 +74,18 @@ impl HttpMetrics {
                 metrics.duration.observe(took.as_secs_f64());
             }
         }
+    }
+
+    /// Returns `None` if the operation has not been requested yet.
+    pub(crate) fn read_totals(&self, operation: usize) -> Option<RequestTotals> {
+        let OperationMetrics { by_class, duration } = self.operations.get(operation)?;
+        let requests = by_class.iter().map(Counter::get).sum();
+        let [.., errors] = by_class;
+        (requests > 0).then(|| RequestTotals {
+            requests,
+            errors: errors.get(),
+            durations: Durations::from_histogram(duration),
+        })
     }
 
     pub fn count_panic(&self) {

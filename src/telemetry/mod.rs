@@ -12,6 +12,7 @@ pub mod metrics;
 pub mod peers;
 pub mod process;
 mod sampled;
+pub(crate) mod totals;
 pub mod watch;
 
 pub use http::HttpMetrics;

@@ -7,6 +7,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Registry;
 use std::fs;
+use std::time::Duration;
 
 /// Ticks per second of `/proc/…/stat`: Linux fixes it at 100 for user space.
 const CLOCK_TICKS: f64 = 100.0;
@@ -65,6 +66,11 @@ fn read_usage() -> Option<Usage> {
 #[must_use]
 pub fn resident_bytes() -> Option<u64> {
     read_usage().map(|usage| usage.resident_bytes)
+}
+
+/// Returns the user and system time of this process, if the system reports it.
+pub(crate) fn cpu_time() -> Option<Duration> {
+    Duration::try_from_secs_f64(read_usage()?.cpu_seconds).ok()
 }
 
 fn count_open_files() -> Option<u64> {

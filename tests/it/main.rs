@@ -12,6 +12,7 @@
 //! - Guarded prefixes: `guards`. Requests as generated clients send them: `generated_requests`.
 //! - Connection and open file limits: `connections`. File permissions: `private_files`.
 //! - History and undoing changes: `past`, `backups`. Namespaces: `namespaces`.
+//! - What one member reports about all members: `reports`.
 //! - Status reports to systemd and Kubernetes: `systemd`.
 #![allow(
     clippy::unwrap_used,
@@ -23,6 +24,7 @@
 mod api;
 mod auth;
 mod backups;
+mod backups_api;
 mod backups_s3;
 mod buckets;
 mod claim_ids;
@@ -62,6 +64,7 @@ mod released_flags;
 mod released_record;
 mod reload;
 mod replacing;
+mod reports;
 mod rest;
 mod restoring;
 mod services;

@@ -182,7 +182,9 @@ async fn rest_requests_never_read_or_change_another_namespace() {
         let statuses = neighbours.send_and_check_isolation(claims, (&operation.method, target, body)).await;
         assert!(statuses.iter().all(|status| *status == statuses[0]), "{}: {statuses:?}", operation.id);
         let is_of_accounts = ["auth", "user", "role", "token", "restore"].iter().any(|of| operation.id.starts_with(of));
-        assert!(is_of_accounts || statuses[0] < 300, "{} {target}: {statuses:?}", operation.id);
+        // This member has no backups. `backups_api` tests the isolation of a dry run.
+        let may_fail = is_of_accounts || operation.id == "backupsDryRun";
+        assert!(may_fail || statuses[0] < 300, "{} {target}: {statuses:?}", operation.id);
         tried += 1;
     }
     assert!(tried > 70, "{tried}");
@@ -315,7 +317,7 @@ async fn namespace_token_grants_access_only_to_its_namespace() {
             look(&add_namespace_param(target, "right"), false).await;
             look(&add_namespace_param(target, "default"), false).await;
         } else if operation.id != "authLogin" {
-            look(target, find_expected_access(&operation.id, "no-role") == "yes").await;
+            look(target, find_expected_access(&operation.id, "ns-root") == "yes").await;
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

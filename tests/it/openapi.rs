@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 mod accounts;
+mod backups;
 mod claims;
 mod coordination;
 mod guards;
@@ -356,6 +357,7 @@ async fn every_documented_response_occurs_and_matches_the_spec() {
     check_invalid_key_and_body_errors(&mut run).await;
     check_idempotency_key_reuse(&mut run).await;
     check_restore_operation(&mut run).await;
+    backups::check_all_operations(&mut run).await;
     accounts::check_all_operations(&mut run).await;
     namespaces::check_all_operations(&mut run).await;
     run.assert_no_violations();
@@ -614,6 +616,15 @@ async fn check_maintenance_operations(run: &mut ContractChecker) {
     let status = run.call_and_check("statusGet", "/v1/status", NO_HEADERS, "", 200).await.json();
     let revision = status["revision"].as_i64().expect("a revision");
     run.call_and_check("topGet", "/v1/top?for=10ms&sizes", NO_HEADERS, "", 200).await;
+    run.call_and_check("clusterStatusGet", "/v1/cluster/status", NO_HEADERS, "", 200).await;
+    run.call_and_check("clusterMetricsGet", "/v1/cluster/metrics?after_ms=0", NO_HEADERS, "", 200).await;
+    run.call_and_check("clusterMetricsGet", "/v1/cluster/metrics?after_ms=-1", NO_HEADERS, "", 400).await;
+    run.call_and_check("doctorGet", "/v1/doctor", NO_HEADERS, "", 200).await;
+    let audit = run.call_and_check("auditList", "/v1/audit?limit=1000", NO_HEADERS, "", 200).await.json();
+    assert_eq!(audit, json!({"members": [{"name": "n1", "enabled": false}], "items": []}));
+    for limit in ["0", "1001", "-1", "all"] {
+        run.call_and_check("auditList", &format!("/v1/audit?limit={limit}"), NO_HEADERS, "", 400).await;
+    }
     run.call_and_check("hashGet", "/v1/hash", NO_HEADERS, "", 200).await;
     run.call_and_check("configGet", "/v1/config", NO_HEADERS, "", 200).await;
     run.call_and_check("logLevelPut", "/v1/log-level?level=info&for=1s", NO_HEADERS, "", 200).await;

@@ -1,6 +1,7 @@
 //! Metrics for gRPC calls: bytes received and sent, and each call's final status.
 
-use super::methods::MethodDef;
+use super::methods::{METHODS, MethodDef};
+use crate::api::operation::OperationTotals;
 use crate::telemetry::grpc::{GrpcCall, GrpcMethod, GrpcMetrics};
 use axum::body::Body as Plain;
 use axum::extract::Request;
@@ -11,11 +12,19 @@ use hyper::header::HeaderMap;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+fn to_labels(method: &MethodDef) -> GrpcMethod {
+    GrpcMethod { grpc_type: method.grpc_type, grpc_service: method.service_name(), grpc_method: method.name() }
+}
+
 pub(super) fn begin_call_metrics(metrics: &GrpcMetrics, method: &MethodDef) -> GrpcCall {
-    metrics.begin(GrpcMethod {
-        grpc_type: method.grpc_type,
-        grpc_service: method.service_name(),
-        grpc_method: method.name(),
+    metrics.begin(to_labels(method))
+}
+
+/// Returns the totals of each method that counts as traffic. They include calls through the JSON gateway.
+pub(in crate::api) fn read_method_totals(metrics: &GrpcMetrics) -> impl Iterator<Item = OperationTotals> {
+    METHODS.iter().filter_map(|method| {
+        let waits = method.grpc_type != "unary" || matches!(method.name(), "Lock" | "Campaign");
+        Some(OperationTotals { kind: method.traffic_kind?, waits, totals: metrics.read_totals(to_labels(method))? })
     })
 }
 

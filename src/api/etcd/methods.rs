@@ -3,6 +3,7 @@
 //! Invariant: a method without a row is for root only, and fails a test.
 
 use crate::api::guard::{RequiredAccess, Scope};
+use crate::api::operation::TrafficKind;
 use crate::api::routes::Operation;
 use crate::service::Admits::{self, Anybody, Backups, Operators, OperatorsHere, Root, RootHere, Users};
 
@@ -20,6 +21,8 @@ pub(super) struct MethodDef {
     pub(super) is_always_audited: bool,
     /// The value of the metrics label `grpc_type`.
     pub(super) grpc_type: &'static str,
+    /// How the samples count the method.
+    pub(super) traffic_kind: Option<TrafficKind>,
 }
 
 /// The right that a path without a row needs.
@@ -94,7 +97,14 @@ pub(super) fn find_method(path: &str) -> Option<&'static MethodDef> {
 
 const fn define_method(path: &'static str, admits: Admits) -> MethodDef {
     let right = RequiredAccess { admits, scope: Scope::Namespace, is_on_call_duty: false };
-    MethodDef { path, required_access: right, audit_name: None, is_always_audited: false, grpc_type: "unary" }
+    MethodDef {
+        path,
+        required_access: right,
+        audit_name: None,
+        is_always_audited: false,
+        grpc_type: "unary",
+        traffic_kind: None,
+    }
 }
 
 /// A public method that is the same in every namespace.
@@ -112,11 +122,13 @@ const fn maintenance_method(path: &'static str, admits: Admits) -> MethodDef {
 }
 
 impl MethodDef {
-    /// Copies the audit settings and the on-call rule from the equivalent REST operation.
+    /// Copies the audit settings, the kind of traffic and the on-call rule from the equivalent REST operation.
     const fn inherit_from_rest(mut self, operation: Operation) -> Self {
         let def = operation.def();
         self.required_access.is_on_call_duty = def.is_on_call_duty;
-        Self { audit_name: Some(def.audit_name), is_always_audited: def.is_always_audited, ..self }
+        // The health service is no traffic, though it has a method that is audited like a watch.
+        let traffic_kind = if matches!(self.required_access.scope, Scope::Member) { None } else { def.traffic_kind() };
+        Self { audit_name: Some(def.audit_name), is_always_audited: def.is_always_audited, traffic_kind, ..self }
     }
 
     const fn with_server_streaming(self) -> Self {

@@ -26,6 +26,8 @@ mod pb;
 mod pieces;
 mod watch;
 
+pub(super) use measured::read_method_totals;
+
 use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
 use super::until::{OnExpiry, end_stream_after};
 use super::{State, addressed};

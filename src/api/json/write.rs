@@ -100,6 +100,10 @@ impl Writer {
 
     pub(crate) fn write_u64(&mut self, name: &str, value: u64) {
         self.write_field_name(name);
+        self.write_u64_item(value);
+    }
+
+    pub(crate) fn write_u64_item(&mut self, value: u64) {
         let mut digits = to_reversed_digits(value);
         digits.reverse();
         self.write_raw_item(&digits);

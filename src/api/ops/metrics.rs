@@ -1,6 +1,7 @@
 //! `/metrics`, in the classic Prometheus text format, or in OpenMetrics if the client asks for it.
 
 use super::text_response;
+use crate::api::State;
 use crate::api::call::{Call, Outcome};
 use crate::api::problem::Problem;
 use crate::api::status::Code;
@@ -21,8 +22,7 @@ pub(crate) async fn metrics(call: &mut Call) -> Outcome {
     let written = if call.service.namespace().is_some() {
         encode(&mut page, &build_namespace_registry(&call.service.health().status()))
     } else {
-        call.service.health().update_size_metrics();
-        encode(&mut page, &call.state.registry)
+        write_member_metrics(&mut page, &call.state)
     };
     written.map_err(|_| Problem::new(Code::Internal, "the metrics could not be written"))?;
     // A client that accepts neither type gets the classic format.
@@ -32,6 +32,12 @@ pub(crate) async fn metrics(call: &mut Call) -> Outcome {
     } else {
         text_response(StatusCode::OK, PROMETHEUS_TEXT, to_prometheus_text(&page))
     })
+}
+
+/// Writes all metrics of this member as OpenMetrics.
+pub(crate) fn write_member_metrics(page: &mut String, state: &State) -> std::fmt::Result {
+    state.service.health().update_size_metrics();
+    encode(page, &state.registry)
 }
 
 /// Builds the metrics that a namespace's users see, under etcd's metric names.

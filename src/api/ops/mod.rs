@@ -71,6 +71,7 @@ count    curl -X POST '{address}/v1/counters/hits?add=1'
 history  curl '{address}/v1/history/hello?limit=5'
 txn      curl --json '{{\"if\":[{{\"key\":\"a\",\"exists\":false}}],\"then\":[{{\"put\":{{\"key\":\"a\",\"value\":\"1\"}}}}]}}' {address}/v1/txn
 status   curl {address}/v1/status
+doctor   curl {address}/v1/doctor
 metrics  curl {address}/metrics
 ready    curl '{address}/readyz?verbose'
 contract curl {address}/openapi.yaml

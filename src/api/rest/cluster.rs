@@ -8,7 +8,7 @@ use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::model::quote;
-use crate::service::{ClusterMember, ClusterReply, MemberPatch, MemberRole, MemberStanding, NewMember};
+use crate::service::{ClusterMember, ClusterReply, MemberPatch, NewMember};
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
 use std::net::SocketAddr;
@@ -279,22 +279,8 @@ fn write_member(json: &mut Writer, member: &ClusterMember, more: &[(&str, String
     json.begin_object();
     json.write_string("id", &format!("{:016x}", member.id));
     json.write_string("name", &member.name);
-    json.write_string(
-        "role",
-        match member.role {
-            MemberRole::Voter => "voter",
-            MemberRole::Learner => "learner",
-        },
-    );
-    json.write_string(
-        "state",
-        match member.standing {
-            MemberStanding::Leader => "leader",
-            MemberStanding::Follower => "follower",
-            MemberStanding::Candidate => "candidate",
-            MemberStanding::Unreachable => "unreachable",
-        },
-    );
+    json.write_string("role", member.role.name());
+    json.write_string("state", member.standing.name());
     json.write_string("peer_url", &member.peer_url);
     json.write_string("client_url", &member.client_url);
     match &member.version {

@@ -13,7 +13,7 @@ use crate::api::{ETCD_VERSION, receive};
 use crate::env::format_timestamp as wall_moment;
 use crate::net::tls::format_unix_seconds;
 use crate::service::{
-    CompactTarget, FEATURE_LEVEL_MAX, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK,
+    CompactTarget, FEATURE_LEVEL_MAX, Header, ReadOptions, RestoreFailure, RestoreOptions, SLOW_DISK, Service,
 };
 use futures_util::stream::unfold;
 use hyper::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
@@ -69,7 +69,12 @@ pub(crate) async fn compact(call: &mut Call) -> Outcome {
 pub(crate) async fn get_status(call: &mut Call) -> Outcome {
     call.parse_query(&NAMESPACED_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
-    let status = call.service.health().status();
+    let json = render_status(&call.service, call.state.clock.wall_ms());
+    call.json_response(StatusCode::OK, None, json)
+}
+
+pub(super) fn render_status(service: &Service, now_ms: u64) -> Writer {
+    let status = service.health().status();
     // Omit disk space while the disk is stalled, because the last measurement may be out of date.
     let space = status.disk_space.filter(|_| !status.alarms.contains(&SLOW_DISK));
     let mut json = Writer::with_capacity(1024);
@@ -105,7 +110,7 @@ pub(crate) async fn get_status(call: &mut Call) -> Outcome {
         json.write_u64("disk_free_bytes", space.free);
         json.write_u64("disk_total_bytes", space.total);
     }
-    json.write_string("time", &wall_moment(call.state.clock.wall_ms()));
+    json.write_string("time", &wall_moment(now_ms));
     json.write_field_name("alarms");
     json.begin_array();
     status.alarms.iter().for_each(|alarm| json.write_string_item(alarm));
@@ -135,7 +140,7 @@ pub(crate) async fn get_status(call: &mut Call) -> Outcome {
         json.write_string("certificate_failure", why);
     }
     json.end_object();
-    call.json_response(StatusCode::OK, None, json)
+    json
 }
 
 pub(crate) async fn get_state_hash(call: &mut Call) -> Outcome {

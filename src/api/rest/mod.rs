@@ -3,6 +3,7 @@
 
 pub(crate) mod accounts;
 pub(crate) mod auth;
+pub(crate) mod backups;
 pub(crate) mod changes;
 pub(crate) mod claims;
 pub(crate) mod cluster;
@@ -26,6 +27,7 @@ pub(crate) mod namespaces;
 pub(crate) mod oidc;
 pub(crate) mod query;
 pub(crate) mod ratelimits;
+pub(crate) mod reports;
 pub(crate) mod revert;
 mod rules;
 mod streaming;

@@ -1,22 +1,18 @@
 //! `doctor`: examines a cluster and recommends what to do.
 //!
-//! Invariants: everything reported was just measured or read, and examining changes nothing. Collecting facts (`look`)
-//! is separate from evaluating them (`judge`), so that `judge` can be tested on its own.
+//! Invariants: everything reported was just measured or read, and examining changes nothing. This module collects the
+//! facts over the client ports (`look`) and prints the findings. The checks are in `node::doctor`.
 
-mod finding;
-mod judge;
 mod look;
 pub(super) mod members;
-mod page;
 
 use crate::cli::args::Doctor;
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::{Mode, escape_multiline};
 use crate::cli::session::Session;
-use finding::{Finding, Level};
-use look::ClusterFacts;
+use crate::node::doctor::facts::ClusterFacts;
+use crate::node::doctor::{Finding, Level, build_json_report, run_checks};
 use owo_colors::Style;
-use serde_json::json;
 
 const PERMISSION_HINT: &str = "with authentication on, this takes a user of the cluster with the role `on-call` or `root`, who may see the members' settings: \
                      --user NAME";
@@ -27,7 +23,7 @@ pub(in crate::cli) async fn doctor(session: &mut Session, _: &Doctor) -> Result<
     let examined = Box::pin(examine_cluster(session))
         .await
         .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;
-    let findings = judge::run_checks(&examined);
+    let findings = run_checks(&examined);
     match mode {
         Mode::Human => print_findings(session, &examined, &findings)?,
         Mode::Ndjson => findings.iter().try_for_each(|finding| session.out.print_json_line(finding))?,
@@ -42,17 +38,6 @@ pub(in crate::cli) async fn doctor(session: &mut Session, _: &Doctor) -> Result<
 
 async fn examine_cluster(session: &Session) -> Result<ClusterFacts, CliError> {
     look::collect_facts(session, members::discover_members(session).await?).await
-}
-
-fn build_json_report(examined: &ClusterFacts, findings: &[Finding]) -> serde_json::Value {
-    let member = |member: &look::MemberFacts| json!({ "name": member.info.name, "examined": member.report.is_some() });
-    json!({
-        "cluster": examined.view.id,
-        "leader": examined.leader().map(|(name, _)| name),
-        "members": examined.members.iter().map(member).collect::<Vec<_>>(),
-        "healthy": findings.iter().all(|finding| finding.level == Level::Note),
-        "findings": findings,
-    })
 }
 
 fn print_findings(session: &mut Session, examined: &ClusterFacts, findings: &[Finding]) -> Result<(), CliError> {

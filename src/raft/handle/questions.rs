@@ -6,7 +6,8 @@ use crate::raft::handle::roster::Roster;
 use crate::raft::link::to_millis;
 use crate::raft::proposals::batcher::Route;
 use crate::raft::protocol::message::Call;
-use crate::raft::protocol::transport::Lane;
+use crate::raft::protocol::transport::{Lane, Peer, TransportError};
+use crate::raft::protocol::types::MemberId;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use std::fmt;
@@ -74,6 +75,21 @@ impl Questions {
         let asked =
             self.roster.other_members().map(|peer| link.call::<Option<Bytes>>(peer, Lane::Control, &call, timeout));
         join_all(asked).await.into_iter().flatten().flatten().collect()
+    }
+
+    /// Asks one member, which may be this one. Returns `None` if it has no answer, as for a question that its release
+    /// does not know. The answer may be large, so it travels on the snapshot lane, where it delays no heartbeat or write.
+    pub(crate) async fn ask_member(
+        &self,
+        id: MemberId,
+        question: Bytes,
+        timeout: Duration,
+    ) -> Result<Option<Bytes>, TransportError> {
+        if id == self.replica.link.id {
+            return Ok(self.answer_as_member(&question));
+        }
+        let member = self.roster.get(id).ok_or_else(|| TransportError::Unreachable("it is not a member".to_owned()))?;
+        self.replica.link.call(Peer { id, member }, Lane::Snapshot, &Call::AskAny(question), timeout).await
     }
 
     pub(super) async fn answer_as_leader(&self, question: Bytes, timeout: Duration) -> Result<Bytes, Failure> {

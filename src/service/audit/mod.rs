@@ -11,6 +11,7 @@ mod accounts;
 mod frequent_items;
 mod latency;
 mod observations;
+mod recent;
 mod terms;
 mod trail;
 
@@ -18,18 +19,21 @@ mod trail;
 pub use crate::compat::renamed::service_audit::*;
 pub use frequent_items::{FrequentItem, FrequentItems};
 pub use observations::{Observation, OperationStats, RequestStats};
+pub(crate) use recent::RECENT_LINES_MAX;
 pub use terms::Ending;
 pub(super) use trail::is_mutating;
 pub use trail::{AuthMethod, Request, Trail};
 
 use crate::env::{Clock, format_timestamp};
-use crate::model::{KeyRange, LeaseId, Revision};
+use crate::machine::Reader;
+use crate::model::{KeyRange, LeaseId, NamespaceId, Revision};
 use crate::telemetry::Metrics;
 use bytes::Bytes;
 use observations::Observations;
 use parking_lot::Mutex;
+use recent::RecentLines;
 use serde::Serialize;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -107,6 +111,9 @@ struct Log {
     metrics: Metrics,
     buffer: Mutex<LineBuffer>,
     has_lines: Notify,
+    recent: Mutex<RecentLines>,
+    /// Reads the table of namespaces.
+    namespaces: OnceLock<Reader>,
 }
 
 #[derive(Debug, Default)]
@@ -118,12 +125,36 @@ struct LineBuffer {
     is_stuck: bool,
 }
 
+/// Returns the time of a line, which is its first field. These texts sort like the times themselves.
+pub(crate) fn read_line_time(line: &[u8]) -> &[u8] {
+    line.split(|byte| *byte == b'"').nth(3).unwrap_or_default()
+}
+
 impl Audit {
     #[must_use]
     pub fn new(options: AuditOptions, member: Arc<str>, clock: Arc<dyn Clock>, metrics: Metrics) -> Self {
-        let (waiting, filled) = (Mutex::default(), Notify::new());
-        let log = Some(Arc::new(Log { options, member, clock, metrics, buffer: waiting, has_lines: filled }));
-        Self { log, observations: Arc::default() }
+        let log = Log {
+            options,
+            member,
+            clock,
+            metrics,
+            buffer: Mutex::default(),
+            has_lines: Notify::new(),
+            recent: Mutex::default(),
+            namespaces: OnceLock::new(),
+        };
+        Self { log: Some(Arc::new(log)), observations: Arc::default() }
+    }
+
+    pub(super) fn set_namespace_reader(&self, reader: Reader) {
+        if let Some(log) = &self.log {
+            log.namespaces.get_or_init(|| reader);
+        }
+    }
+
+    /// Returns the newest lines of one namespace, or of all, newest first. Returns `None` if there is no log.
+    pub(super) fn list_recent_lines(&self, namespace: Option<NamespaceId>, limit: usize) -> Option<Vec<Bytes>> {
+        Some(self.log.as_ref()?.recent.lock().list(namespace, limit))
     }
 
     /// Starts the audit trail of a request. Returns `None` if there is no log and no active observation.
@@ -230,6 +261,12 @@ impl Log {
         if was_empty {
             self.has_lines.notify_one();
         }
+    }
+
+    fn remember_line(&self, namespace: Option<&str>, Line(mut line): Line) {
+        let namespace = namespace.and_then(|name| self.namespaces.get()?.view().find_namespace_id(name));
+        line.push(b'}');
+        self.recent.lock().push(namespace, line.into());
     }
 
     fn take_lines(&self) -> Vec<u8> {

@@ -105,6 +105,8 @@ struct Notes {
     has_raced: bool,
     /// The request is a dry run.
     is_dry_run: bool,
+    /// The operation is one that dashboards poll.
+    is_monitoring: bool,
     revision: Option<Revision>,
     /// The response has begun.
     has_ended: bool,
@@ -183,6 +185,10 @@ impl Trail {
 
     pub(crate) fn record_action(&self, name: &'static str) {
         self.notes.lock().action = Some(name);
+    }
+
+    pub(crate) fn mark_monitoring(&self) {
+        self.notes.lock().is_monitoring = true;
     }
 
     /// Notes what a request is about, unless something is noted already. `kind` is a plural, such as `users`.
@@ -353,6 +359,10 @@ impl Trail {
         }
         self.write_access_fields(&mut line, notes);
         log.buffer_line(&line);
+        // An open console would soon push everything else out of the recent lines.
+        if !notes.is_monitoring || ending != Ending::Done || self.administers {
+            log.remember_line(notes.namespace.as_deref(), line);
+        }
     }
 
     /// Adds who exactly the caller was, why it was refused, and how it changed accounts.

@@ -17,8 +17,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// A stream that stays silent for this long is assumed to be open.
 const SILENCE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Operations that need no authentication and reveal no stored data.
-const PUBLIC_OPERATIONS: [&str; 11] = [
+const PUBLIC_OPERATIONS: [&str; 12] = [
     "authWays",
+    "clusterMetricsGet",
     "livez",
     "livezCheck",
     "readyz",

@@ -5,32 +5,9 @@ use crate::cli::exit::CliError;
 use crate::cli::session::Session;
 use crate::client::{Answer, Endpoint, Error, Kind, Method, Request};
 use crate::net::tls::ClientFiles;
+use crate::node::doctor::facts::{ForeignStore, Known, SilentEndpoint, View};
 use futures_util::future::join_all;
 use serde::Deserialize;
-use std::net::SocketAddr;
-
-/// The cluster as one of its members sees it.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub(in crate::cli::commands) struct View {
-    pub(in crate::cli::commands) id: String,
-    pub(in crate::cli::commands) revision: i64,
-    pub(in crate::cli::commands) leader: Option<String>,
-    pub(in crate::cli::commands) members: Vec<Known>,
-}
-
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub(in crate::cli::commands) struct Known {
-    pub(in crate::cli::commands) id: String,
-    pub(in crate::cli::commands) name: String,
-    pub(in crate::cli::commands) role: String,
-    pub(in crate::cli::commands) state: String,
-    pub(in crate::cli::commands) peer_url: String,
-    pub(in crate::cli::commands) client_url: String,
-    pub(in crate::cli::commands) version: Option<String>,
-    pub(in crate::cli::commands) lag_entries: Option<u64>,
-}
 
 /// A member and its endpoint, or the reason why it cannot be queried.
 #[derive(Debug, Clone)]
@@ -46,22 +23,6 @@ pub(in crate::cli::commands) struct DiscoveredCluster {
     pub(in crate::cli::commands) member_endpoints: Vec<MemberEndpoint>,
     pub(in crate::cli::commands) silent_endpoints: Vec<SilentEndpoint>,
     pub(super) foreign_stores: Vec<ForeignStore>,
-}
-
-/// A named endpoint that does not answer.
-#[derive(Debug, Clone)]
-pub(in crate::cli::commands) struct SilentEndpoint {
-    pub(in crate::cli::commands) url: String,
-    pub(in crate::cli::commands) reason: String,
-}
-
-/// A store at a named endpoint that does not belong to the cluster.
-#[derive(Debug, Clone)]
-pub(super) struct ForeignStore {
-    pub(super) url: String,
-    pub(super) cluster_id: String,
-    /// Whether it has the `wrong-cluster` alarm: a cluster has told it that it runs at a member's address.
-    pub(super) is_misplaced: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -119,11 +80,7 @@ pub(in crate::cli::commands) async fn discover_members(session: &Session) -> Res
     // Prefer the leader's view: a partitioned member considers the others unreachable.
     here.sort_by_key(|Responder { identity: who, .. }| (!who.is_leader, who.leader.is_none()));
     let mut view = choose_largest_cluster(session, &here).await?;
-    for member in &mut view.members {
-        if let Some(url) = resolve_wildcard_host(&member.client_url, &member.peer_url) {
-            member.client_url = url;
-        }
-    }
+    view.normalize();
     // Another cluster at an unreachable member's address has different users. Any other denial comes from our cluster.
     let is_lost =
         |url: &str| view.members.iter().any(|member| member.client_url == url && member.state == "unreachable");
@@ -139,7 +96,6 @@ pub(in crate::cli::commands) async fn discover_members(session: &Session) -> Res
             cluster_id: who.cluster_id,
         })
         .collect();
-    view.members.sort_by(|a, b| a.name.cmp(&b.name));
     let place = |member: &Known| {
         let named = here.iter().find(|one| one.identity.id == member.id).map(|one| Ok(one.endpoint.clone()));
         MemberEndpoint {
@@ -150,15 +106,6 @@ pub(in crate::cli::commands) async fn discover_members(session: &Session) -> Res
     let places = view.members.iter().map(place).collect();
     silent.retain(|silent| !view.members.iter().any(|member| member.client_url == silent.url));
     Ok(DiscoveredCluster { view, member_endpoints: places, silent_endpoints: silent, foreign_stores: strangers })
-}
-
-/// Replaces a wildcard host in the client URL with the peer host. Without `advertise-client`, a member that listens on
-/// all addresses advertises `0.0.0.0`.
-pub(super) fn resolve_wildcard_host(client_url: &str, peer_url: &str) -> Option<String> {
-    let (scheme, address) = client_url.split_once("://")?;
-    let address = address.parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified())?;
-    let (host, _) = peer_url.split_once("://")?.1.rsplit_once(':')?;
-    Some(format!("{scheme}://{host}:{}", address.port()))
 }
 
 /// Returns the view of the largest cluster among those that answered, or an empty view. A member that lost its disk

@@ -1,9 +1,9 @@
 //! Checks on what an operator must maintain: certificates, backups, settings and access control.
 
-use crate::cli::commands::doctor::finding::{Finding, Level, join_with_and};
-use crate::cli::commands::doctor::look::{Certificate, ClusterFacts, MemberReport};
 use crate::env::parse_timestamp;
 use crate::node::config::{KEYS, parse};
+use crate::node::doctor::facts::{Certificate, ClusterFacts, MemberReport};
+use crate::node::doctor::finding::{Finding, Level, join_with_and};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -210,7 +210,7 @@ fn check_backup_image_age(leader: &MemberReport) -> Option<Finding> {
     let finding = Finding::new(Level::Soon, "backup-image", problem).with_advice(advice);
     Some(finding.with_command(format!(
         "tenure backup status --from {}",
-        crate::client::quote(leader.setting("backup-to").as_bytes())
+        crate::model::quote(leader.setting("backup-to").as_bytes())
     )))
 }
 

@@ -1,13 +1,13 @@
 //! Tests every check by changing one thing in a healthy cluster.
 
 use super::run_checks;
-use crate::cli::commands::doctor::finding::{Finding, Level};
-use crate::cli::commands::doctor::look::{
-    Certificate, ClockOffset, ClusterFacts, MemberFacts, MemberReport, Setting, Status,
-};
-use crate::cli::commands::doctor::members::{ForeignStore, Known, SilentEndpoint, resolve_wildcard_host};
-use crate::cli::commands::doctor::page::Metrics;
 use crate::node::config::KEYS;
+use crate::node::doctor::facts::{
+    Certificate, ClockOffset, ClusterFacts, ForeignStore, Known, MemberFacts, MemberReport, Setting, SilentEndpoint,
+    Status, resolve_wildcard_host,
+};
+use crate::node::doctor::finding::{Finding, Level};
+use crate::node::doctor::page::Metrics;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
@@ -457,4 +457,28 @@ fn voters_and_learners_are_counted() {
     make_unreachable(&mut waiting, 2);
     waiting.members[1].info.version = None;
     assert_eq!(levels_and_checks(&run_checks(&waiting)), [(Level::Now, "unreachable"), (Level::Soon, "feature-level")]);
+}
+
+#[test]
+fn a_member_that_reaches_no_quorum_does_not_advise_recovery() {
+    let mut examined = ClusterFacts { examiner: Some("n1".to_owned()), ..healthy_cluster(3) };
+    make_unreachable(&mut examined, 2);
+    make_unreachable(&mut examined, 3);
+    let status = &mut report_mut(&mut examined, 1).status;
+    (status.leader, status.is_leader) = (None, false);
+    let findings = run_checks(&examined);
+    assert_eq!((findings[0].check, findings[0].command.as_str()), ("no-quorum", "tenure doctor"));
+    assert!(findings[0].advice.contains("n1 is cut off"), "{}", findings[0].advice);
+}
+
+#[test]
+fn a_member_that_cannot_report_counts_as_running() {
+    let mut examined = ClusterFacts { examiner: Some("n1".to_owned()), ..healthy_cluster(3) };
+    for member in &mut examined.members[1..] {
+        (member.report, member.cannot_report) = (None, true);
+    }
+    assert_eq!(levels_and_checks(&run_checks(&examined)), [(Level::Soon, "not-examined"); 2]);
+    let status = &mut report_mut(&mut examined, 1).status;
+    (status.leader, status.is_leader) = (None, false);
+    assert_eq!(run_checks(&examined)[0].check, "no-leader");
 }

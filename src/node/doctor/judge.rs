@@ -6,8 +6,8 @@ mod room;
 #[cfg(test)]
 mod tests;
 
+use super::facts::ClusterFacts;
 use super::finding::Finding;
-use super::look::ClusterFacts;
 
 type Check = fn(&ClusterFacts) -> Vec<Finding>;
 
@@ -39,7 +39,7 @@ const CHECKS: &[Check] = &[
 ];
 
 /// Runs all checks and returns the findings, most urgent first.
-pub(super) fn run_checks(examined: &ClusterFacts) -> Vec<Finding> {
+pub fn run_checks(examined: &ClusterFacts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = CHECKS.iter().flat_map(|check| check(examined)).collect();
     findings.sort_by_key(|finding| finding.level);
     findings

@@ -1,8 +1,8 @@
 //! Checks for scarce resources: quota, disk space, disk latency, open files, and watchers that do not keep up.
 
-use crate::cli::commands::doctor::finding::{Finding, Level};
-use crate::cli::commands::doctor::look::{ClusterFacts, MemberReport};
 use crate::node::config::parse;
+use crate::node::doctor::facts::{ClusterFacts, MemberReport};
+use crate::node::doctor::finding::{Finding, Level};
 use std::time::Duration;
 
 /// Quota usage that triggers a finding.
@@ -191,11 +191,27 @@ pub(super) fn check_rejected_requests(examined: &ClusterFacts) -> Vec<Finding> {
     examined.member_reports().filter_map(refusing).collect()
 }
 
-/// Formats a size as other commands do, such as `3.2 GiB`.
+/// Formats a size as other commands do, such as `3.20 GiB`.
 fn format_size(bytes: u64) -> String {
-    indicatif::HumanBytes(bytes).to_string()
+    let units = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"]
+        .into_iter()
+        .zip(1..)
+        .map(|(unit, power)| (unit, 1u64 << (10 * power)));
+    match units.take_while(|(_, size)| *size <= bytes).last() {
+        Some((unit, size)) => format!("{:.2} {unit}", bytes as f64 / size as f64),
+        None => format!("{bytes} B"),
+    }
 }
 
 fn percent(part: u64, whole: u64) -> u64 {
     part.saturating_mul(100).checked_div(whole).unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn sizes_have_binary_units_and_two_decimals() {
+        let sizes = [0, 1_023, 1_024, 1_500_000, 2 << 30, u64::MAX].map(super::format_size);
+        assert_eq!(sizes, ["0 B", "1023 B", "1.00 KiB", "1.43 MiB", "2.00 GiB", "16.00 EiB"]);
+    }
 }

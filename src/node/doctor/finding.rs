@@ -5,7 +5,7 @@ use serde::{Serialize, Serializer};
 /// The urgency of a finding, most urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Level {
+pub enum Level {
     /// Something is broken, or about to break.
     Now,
     /// It still works, but needs attention.
@@ -15,16 +15,16 @@ pub(super) enum Level {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct Finding {
-    pub(super) level: Level,
+pub struct Finding {
+    pub level: Level,
     /// The name of the check. It is stable, so scripts can rely on it.
-    pub(super) check: &'static str,
+    pub check: &'static str,
     /// The affected members. Empty if the finding concerns the whole cluster.
-    pub(super) members: Vec<String>,
-    pub(super) problem: String,
-    pub(super) advice: String,
+    pub members: Vec<String>,
+    pub problem: String,
+    pub advice: String,
     #[serde(serialize_with = "or_null")]
-    pub(super) command: String,
+    pub command: String,
 }
 
 /// Serializes an empty command as null.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 /// Sample values, keyed by name and labels exactly as they appear in the text.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Metrics(BTreeMap<String, f64>);
+pub struct Metrics(BTreeMap<String, f64>);
 
 impl Metrics {
-    pub(super) fn parse(text: &str) -> Self {
+    pub fn parse(text: &str) -> Self {
         let samples = text.lines().filter(|line| !line.starts_with('#')).filter_map(|line| line.rsplit_once(' '));
         Self(samples.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect())
     }

@@ -1,9 +1,9 @@
 //! Checks which members are reachable, which vote, and whether they agree on state, time and release.
 
 use super::care::advice_for_tls_failure;
-use crate::cli::commands::doctor::finding::{Finding, Level, join_with_and};
-use crate::cli::commands::doctor::look::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
-use crate::client::quote;
+use crate::model::quote;
+use crate::node::doctor::facts::{ClockOffset, ClusterFacts, MemberFacts, MemberReport};
+use crate::node::doctor::finding::{Finding, Level, join_with_and};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -90,9 +90,21 @@ pub(super) fn check_quorum(examined: &ClusterFacts) -> Vec<Finding> {
         return Vec::new();
     }
     let (up, down): (Vec<&MemberFacts>, Vec<&MemberFacts>) =
-        examined.voters().partition(|member| member.report.is_some());
+        examined.voters().partition(|member| member.has_answered());
     if up.len() < quorum_size(examined) {
         let (answering, all) = (up.len(), up.len() + down.len());
+        if let Some(examiner) = &examined.examiner {
+            // A member that is cut off sees the same as one that has outlived the others. Recovering from it would split
+            // the cluster.
+            let problem =
+                format!("{examiner} reaches {answering} of {all} voters, which is no quorum: it cannot write");
+            let advice = format!(
+                "bring back {}. If they are running, {examiner} is cut off from them; `tenure doctor` asks each member directly",
+                join_with_and(member_names(down.iter().copied()))
+            );
+            let finding = Finding::new(Level::Now, "no-quorum", problem).with_members(member_names(down));
+            return vec![finding.with_advice(advice).with_command("tenure doctor")];
+        }
         let problem = format!("there is no quorum: {answering} of {all} voters answer, so nothing can be written");
         let advice = format!(
             "bring back {}. If too many of them are lost for good, begin a new cluster with what one member holds",
@@ -152,6 +164,11 @@ fn check_member_reachable(examined: &ClusterFacts, member: &MemberFacts, has_lea
     // Other checks report these causes.
     if member.other_cluster.is_some() || advice_for_tls_failure(&member.failure_reason).is_some() {
         return None;
+    }
+    if examined.examiner.is_some() && (member.cannot_report || !is_lost && has_leader) {
+        let problem = format!("{name} was not looked at: {}", member.failure_reason);
+        let finding = Finding::new(Level::Soon, "not-examined", problem).with_members([name]);
+        return Some(finding.with_advice("`tenure doctor` asks each member directly").with_command("tenure doctor"));
     }
     if !is_lost && has_leader {
         let problem = format!("{name} was not looked at: {} ({})", member.failure_reason, member.info.client_url);

@@ -1,0 +1,109 @@
+//! Collects the doctor's facts from inside a member, over the peer channel. It must not judge them.
+
+use super::facts::{
+    ClockOffset, ClusterFacts, Known, MemberFacts, MemberReport, SAMPLE_INTERVAL, Settings, Status, View,
+};
+use super::page::Metrics;
+use crate::env::host_time;
+use crate::model::Need;
+use crate::service::reports::{Checkup, NoReport};
+use crate::service::{ClusterMember, Context, RequiredRights, Service};
+use futures_util::future::{join, join_all};
+use std::collections::BTreeMap;
+
+/// Examines all members. The facts include their settings, so the caller must have the right to read those.
+pub(in crate::node) async fn collect_facts(service: &Service, context: &Context) -> ClusterFacts {
+    let reports = service
+        .membership()
+        .list()
+        .into_iter()
+        .map(|member| async move { (format_id(member.id), fetch_member_report(service, member.id).await) });
+    let (view, reports) = join(fetch_view(service), join_all(reports)).await;
+    let mut reports: BTreeMap<_, _> = reports.into_iter().collect();
+    let later = fetch_view(service).await;
+    // A member that was added in the meantime has no entry, and is left for the next examination.
+    let members = view.members.iter().filter_map(|info| {
+        let mut member = MemberFacts { info: info.clone(), ..MemberFacts::default() };
+        member.record_later_lag(&later);
+        match reports.remove(&info.id)? {
+            Ok(report) => member.report = Some(report),
+            Err(why) => {
+                (member.failure_reason, member.cannot_report) = (why.describe("it"), why == NoReport::Unsupported);
+            }
+        }
+        Some(member)
+    });
+    let members = members.collect();
+    let has_authentication = service.auth().is_enabled();
+    let operators =
+        if has_authentication && later.leader.is_some() { list_operators(service, context).await } else { Vec::new() };
+    let examiner = Some(service.header().member_name.to_string());
+    ClusterFacts { view, members, has_authentication, operators, examiner, ..ClusterFacts::default() }
+}
+
+fn format_id(id: u64) -> String {
+    format!("{id:016x}")
+}
+
+async fn fetch_view(service: &Service) -> View {
+    let answer = service.membership().describe_cluster().await;
+    let mut view = View {
+        id: format_id(answer.body.id),
+        revision: answer.header.revision,
+        leader: answer.header.leader_name.map(|name| name.to_string()),
+        members: answer.body.members.into_iter().map(to_known).collect(),
+    };
+    view.normalize();
+    view
+}
+
+fn to_known(member: ClusterMember) -> Known {
+    Known {
+        id: format_id(member.id),
+        name: member.name,
+        role: member.role.name().to_owned(),
+        state: member.standing.name().to_owned(),
+        peer_url: member.peer_url,
+        client_url: member.client_url,
+        version: member.version,
+        lag_entries: member.lag_entries,
+    }
+}
+
+/// One look at a member.
+struct Look {
+    checkup: Checkup,
+    status: Status,
+    clock: ClockOffset,
+}
+
+async fn look_at_member(service: &Service, id: u64) -> Result<Look, NoReport> {
+    let asked = host_time();
+    let checkup = service.reports().fetch_checkup(id).await?;
+    let answered = host_time();
+    let status = serde_json::from_str(&checkup.status).map_err(|_| NoReport::Unsupported)?;
+    Ok(Look { clock: ClockOffset::measure(&status, asked, answered), status, checkup })
+}
+
+async fn fetch_member_report(service: &Service, id: u64) -> Result<MemberReport, NoReport> {
+    let before = look_at_member(service, id).await?;
+    tokio::time::sleep(SAMPLE_INTERVAL).await;
+    let Look { checkup, status, clock } = look_at_member(service, id).await?;
+    let settings: Settings = serde_json::from_str(&checkup.settings).map_err(|_| NoReport::Unsupported)?;
+    Ok(MemberReport {
+        status,
+        settings: settings.index_by_name(),
+        metrics_before: Metrics::parse(&before.checkup.metrics),
+        metrics_after: Metrics::parse(&checkup.metrics),
+        clock: before.clock.pick_more_exact(clock),
+        backup_warning: checkup.backup_warning.unwrap_or_default(),
+    })
+}
+
+/// Returns the users and OIDC claims with the role `operator`, or nothing if the leader is lost in the meantime.
+async fn list_operators(service: &Service, context: &Context) -> Vec<String> {
+    let grants = service.auth().list_grants(context, &RequiredRights::new(vec![Need::Operate])).await;
+    let grants = grants.map(|answer| answer.body).unwrap_or_default().into_iter();
+    let grants = grants.filter(|grant| grant.role == "operator");
+    grants.flat_map(|grant| grant.users.into_iter().flatten().chain(grant.claims)).collect()
+}

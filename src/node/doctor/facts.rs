@@ -1,0 +1,225 @@
+//! The facts that the checks evaluate. It must not know how they are collected.
+
+use super::page::Metrics;
+use crate::env::parse_timestamp;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// The pause between the two looks at each member. Some problems only count if they persist.
+pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// All facts collected about the cluster: the input of `judge`.
+#[derive(Debug, Clone, Default)]
+pub struct ClusterFacts {
+    pub view: View,
+    pub members: Vec<MemberFacts>,
+    /// Endpoints that did not respond and match no known member.
+    pub silent_endpoints: Vec<SilentEndpoint>,
+    pub foreign_stores: Vec<ForeignStore>,
+    pub has_authentication: bool,
+    /// Users and OIDC claims that have the built-in role `operator`.
+    pub operators: Vec<String>,
+    /// The member that collected the facts over the peer channel. `None` if the command line collected them.
+    pub examiner: Option<String>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct MemberFacts {
+    pub info: Known,
+    /// The member's lag after the pause. `info` has the lag before it.
+    pub lag_after_pause: Option<u64>,
+    pub report: Option<MemberReport>,
+    /// The reason why `report` is missing.
+    pub failure_reason: String,
+    /// The id of another cluster that answers at this member's client URL.
+    pub other_cluster: Option<String>,
+    /// The member answers its peers, but cannot give them a report, as in release 0.2.0.
+    pub cannot_report: bool,
+}
+
+/// The status, settings and metrics that a member reports about itself.
+#[derive(Debug, Clone, Default)]
+pub struct MemberReport {
+    pub status: Status,
+    pub settings: BTreeMap<String, Setting>,
+    pub metrics_before: Metrics,
+    pub metrics_after: Metrics,
+    pub clock: ClockOffset,
+    /// The backup warning from `/readyz`, if any.
+    pub backup_warning: String,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    pub id: String,
+    pub cluster_id: String,
+    pub name: String,
+    pub leader: Option<String>,
+    pub is_leader: bool,
+    pub feature_level: u32,
+    /// The highest supported feature level, or 0 if the member's release does not report it.
+    pub feature_level_max: u32,
+    pub db_bytes: u64,
+    pub db_bytes_in_use: u64,
+    pub quota_bytes: u64,
+    pub disk_free_bytes: Option<u64>,
+    pub disk_total_bytes: Option<u64>,
+    pub uptime_ms: u64,
+    pub time: Option<String>,
+    pub alarms: Vec<String>,
+    pub missing: Vec<String>,
+    pub snapshot_failure: Option<String>,
+    pub certificates: Vec<Certificate>,
+    pub certificate_failure: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+pub struct Certificate {
+    pub usage: String,
+    pub subject: String,
+    pub not_after: String,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+pub struct Setting {
+    name: String,
+    pub value: Option<String>,
+    pub source: String,
+}
+
+/// The offset of a member's clock from this host's monotonic clock. Only differences between members are meaningful.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ClockOffset {
+    pub ahead_ms: i64,
+    /// The uncertainty of the offset in either direction: half the round-trip time.
+    pub error_ms: i64,
+}
+
+/// The document of `/v1/config`.
+#[derive(Debug, Deserialize)]
+pub struct Settings {
+    settings: Vec<Setting>,
+}
+
+impl Settings {
+    pub fn index_by_name(self) -> BTreeMap<String, Setting> {
+        self.settings.into_iter().map(|setting| (setting.name.clone(), setting)).collect()
+    }
+}
+
+impl ClockOffset {
+    /// Compares the time in a status with the monotonic times at which it was requested and received.
+    pub fn measure(status: &Status, asked: Duration, answered: Duration) -> Self {
+        let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
+        let at = status.time.as_deref().and_then(parse_timestamp).and_then(|at| i64::try_from(at).ok());
+        // A member whose release does not report its time is left out of the comparison.
+        at.map_or(Self { ahead_ms: 0, error_ms: i64::MAX }, |at| Self {
+            ahead_ms: at - millis((asked + answered) / 2),
+            error_ms: millis((answered.saturating_sub(asked)) / 2) + 1,
+        })
+    }
+
+    pub fn pick_more_exact(self, later: Self) -> Self {
+        if later.error_ms <= self.error_ms { later } else { self }
+    }
+}
+
+impl MemberFacts {
+    pub fn has_answered(&self) -> bool {
+        self.report.is_some() || self.cannot_report
+    }
+
+    /// Takes the member's lag from the view after the pause.
+    pub fn record_later_lag(&mut self, later: &View) {
+        let known = later.members.iter().find(|known| known.id == self.info.id);
+        self.lag_after_pause = known.and_then(|known| known.lag_entries);
+    }
+}
+
+impl MemberReport {
+    pub fn setting(&self, name: &str) -> &str {
+        self.settings.get(name).and_then(|setting| setting.value.as_deref()).unwrap_or_default()
+    }
+
+    pub fn has_alarm(&self, alarm: &str) -> bool {
+        self.status.alarms.iter().any(|known| known == alarm)
+    }
+}
+
+impl ClusterFacts {
+    /// Returns the members that responded, with their reports.
+    pub fn member_reports(&self) -> impl Iterator<Item = (&str, &MemberReport)> {
+        self.members.iter().filter_map(|member| Some((member.info.name.as_str(), member.report.as_ref()?)))
+    }
+
+    pub fn leader(&self) -> Option<(&str, &MemberReport)> {
+        self.member_reports().find(|(_, own)| own.status.is_leader)
+    }
+
+    pub fn voters(&self) -> impl Iterator<Item = &MemberFacts> {
+        self.members.iter().filter(|member| member.info.role == "voter")
+    }
+}
+
+/// The cluster as one of its members sees it.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub struct View {
+    pub id: String,
+    pub revision: i64,
+    pub leader: Option<String>,
+    pub members: Vec<Known>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub struct Known {
+    pub id: String,
+    pub name: String,
+    pub role: String,
+    pub state: String,
+    pub peer_url: String,
+    pub client_url: String,
+    pub version: Option<String>,
+    pub lag_entries: Option<u64>,
+}
+
+/// A named endpoint that does not answer.
+#[derive(Debug, Clone)]
+pub struct SilentEndpoint {
+    pub url: String,
+    pub reason: String,
+}
+
+/// A store at a named endpoint that does not belong to the cluster.
+#[derive(Debug, Clone)]
+pub struct ForeignStore {
+    pub url: String,
+    pub cluster_id: String,
+    /// Whether it has the `wrong-cluster` alarm: a cluster has told it that it runs at a member's address.
+    pub is_misplaced: bool,
+}
+
+impl View {
+    /// Orders the members by name, and replaces wildcard hosts in their client URLs.
+    pub fn normalize(&mut self) {
+        self.members.sort_by(|a, b| a.name.cmp(&b.name));
+        for member in &mut self.members {
+            if let Some(url) = resolve_wildcard_host(&member.client_url, &member.peer_url) {
+                member.client_url = url;
+            }
+        }
+    }
+}
+
+/// Replaces a wildcard host in the client URL with the peer host. Without `advertise-client`, a member that listens on
+/// all addresses advertises `0.0.0.0`.
+pub(super) fn resolve_wildcard_host(client_url: &str, peer_url: &str) -> Option<String> {
+    let (scheme, address) = client_url.split_once("://")?;
+    let address = address.parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified())?;
+    let (host, _) = peer_url.split_once("://")?.1.rsplit_once(':')?;
+    Some(format!("{scheme}://{host}:{}", address.port()))
+}

@@ -1,0 +1,30 @@
+//! Gives the service the parts of its reports that live above it: the API's documents and the doctor's checks. It must
+//! not know what they contain.
+
+use super::doctor;
+use crate::api;
+use crate::service::reports::{Document, Reporter};
+use crate::service::{Context, Service};
+use futures_util::future::BoxFuture;
+use std::sync::{Arc, Weak};
+
+/// Holds the API's state weakly, because that owns the service, which keeps the reporter.
+#[derive(Debug)]
+struct NodeReporter(Weak<api::State>);
+
+pub(super) fn install(state: &Arc<api::State>) {
+    state.service.reports().set_reporter(Box::new(NodeReporter(Arc::downgrade(state))));
+}
+
+impl Reporter for NodeReporter {
+    fn render(&self, document: Document) -> Option<String> {
+        api::render_document(&*self.0.upgrade()?, document)
+    }
+
+    fn examine_cluster<'a>(&self, service: &'a Service, context: &'a Context) -> BoxFuture<'a, String> {
+        Box::pin(async move {
+            let facts = doctor::collect_facts(service, context).await;
+            doctor::build_json_report(&facts, &doctor::run_checks(&facts)).to_string()
+        })
+    }
+}
