@@ -299,9 +299,10 @@ impl Watcher {
         match read {
             Ok(read) if self.next < read.compacted => {
                 self.closed = Some(Closed::Compacted);
-                let (requested, compacted) = (self.next, read.compacted);
-                let current = self.registration.shared.history.revision();
-                return Some(WatchItem::Compacted { requested, compacted, current });
+                // The read may have finished long ago. The client needs a revision that it can still resume at.
+                let history = &self.registration.shared.history;
+                let (compacted, current) = (history.compacted_revision(), history.revision());
+                return Some(WatchItem::Compacted { requested: self.next, compacted, current });
             }
             Ok(read) if read.page.upto < self.next => {
                 let problem = format!("history ends at {} but {} was published", read.page.upto, self.next);

@@ -216,6 +216,34 @@ async fn lagging_watcher_reports_compaction_instead_of_skipping_events() {
 }
 
 #[tokio::test]
+async fn compaction_after_a_history_read_is_the_one_that_is_reported() {
+    struct Signal(std::sync::mpsc::Sender<()>);
+    impl std::task::Wake for Signal {
+        fn wake(self: Arc<Self>) {
+            self.0.send(()).ok();
+        }
+    }
+    let store = TestStore::new(tiny_hub_options());
+    for _ in 0..300 {
+        store.put("a");
+    }
+    let mut watcher = store.watch(&[KeyRange::key("a")], Some(1));
+    store.compact(100);
+    let (signal, read_has_finished) = std::sync::mpsc::channel();
+    let waker = Waker::from(Arc::new(Signal(signal)));
+    let mut next = pin!(watcher.next());
+    {
+        // Holding this lock blocks the history read.
+        let _held = store.history.revisions.lock();
+        assert!(next.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
+    }
+    read_has_finished.recv_timeout(Duration::from_secs(60)).unwrap();
+    store.compact(200);
+    let item = next.await;
+    assert!(matches!(item, WatchItem::Compacted { requested: 2, compacted: 200, current: 301 }), "{item:?}");
+}
+
+#[tokio::test]
 async fn watch_with_future_start_sends_nothing_until_then() {
     let store = store_with_default_limits();
     let mut watcher = store.watch(&[KeyRange::key("a")], Some(4));
