@@ -51,7 +51,7 @@ pub(super) enum ReportRequest {
     /// The answer is a `Checkup`.
     Checkup,
     /// The answer is a `Vec<Sample>`, oldest first.
-    Samples { after_ms: u64 },
+    Samples,
     /// The answer is an `Option<Vec<Bytes>>`: the lines, newest first, or `None` if the member has no audit log.
     AuditLines { namespace: Option<NamespaceId>, limit: usize },
 }

@@ -14,10 +14,13 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long collected samples are reused. Anybody may ask for them, and they share a connection with snapshots, so the
+/// number of clients must not affect the traffic between members.
+const SAMPLES_TTL: Duration = Duration::from_secs(1);
 
 /// A document that the API serves about its own member.
 #[derive(Debug, Clone, Copy)]
@@ -40,6 +43,14 @@ pub(crate) trait Reporter: Debug + Send + Sync {
 pub(super) struct ReportState {
     reporter: OnceLock<Box<dyn Reporter>>,
     samples: Mutex<SampleHistory>,
+    /// The lock is held while the members are asked, so that concurrent requests share the answers.
+    collected: tokio::sync::Mutex<Option<CollectedSamples>>,
+}
+
+#[derive(Debug)]
+struct CollectedSamples {
+    expires: Duration,
+    members: Arc<[MemberAnswer<Vec<Sample>>]>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -96,8 +107,16 @@ impl Reports<'_> {
         self.ask_all(ReportRequest::Status).await
     }
 
-    pub(crate) async fn collect_samples(self, after_ms: u64) -> Vec<MemberAnswer<Vec<Sample>>> {
-        self.ask_all(ReportRequest::Samples { after_ms }).await
+    /// Returns each member's samples, oldest first.
+    pub(crate) async fn collect_samples(self) -> Arc<[MemberAnswer<Vec<Sample>>]> {
+        let clock = &self.core.parts().clock;
+        let mut collected = self.state.collected.lock().await;
+        if let Some(fresh) = collected.as_ref().filter(|collected| clock.monotonic() < collected.expires) {
+            return Arc::clone(&fresh.members);
+        }
+        let members: Arc<[_]> = self.ask_all(ReportRequest::Samples).await.into();
+        *collected = Some(CollectedSamples { expires: clock.monotonic() + SAMPLES_TTL, members: Arc::clone(&members) });
+        members
     }
 
     /// Returns each member's newest audit lines, newest first, or `None` for a member without an audit log. In `default`
@@ -151,7 +170,7 @@ impl Reports<'_> {
                 metrics: render(Document::Metrics)?,
                 backup_warning: self.service.health().backup_alarm(),
             }),
-            ReportRequest::Samples { after_ms } => codec::encode(&self.state.samples.lock().list_after(after_ms)),
+            ReportRequest::Samples => codec::encode(&self.state.samples.lock().list()),
             ReportRequest::AuditLines { namespace, limit } => {
                 codec::encode(&self.service.audit().list_recent_lines(namespace, limit))
             }

@@ -45,8 +45,8 @@ impl SampleHistory {
         self.0.push_back(sample);
     }
 
-    pub(super) fn list_after(&self, after_ms: u64) -> Vec<&Sample> {
-        self.0.iter().filter(|sample| sample.at_ms > after_ms).collect()
+    pub(super) fn list(&self) -> Vec<&Sample> {
+        self.0.iter().collect()
     }
 }
 
@@ -60,19 +60,18 @@ mod tests {
         history
     }
 
-    fn list_steps(history: &SampleHistory, after_ms: u64) -> Vec<u64> {
-        history.list_after(after_ms).iter().map(|sample| sample.at_ms / SAMPLE_INTERVAL_MS).collect()
+    fn list_steps(history: &SampleHistory) -> Vec<u64> {
+        history.list().iter().map(|sample| sample.at_ms / SAMPLE_INTERVAL_MS).collect()
     }
 
     #[test]
     fn only_the_last_hour_is_kept() {
         let history = build_history(1..=1_000);
-        assert_eq!(list_steps(&history, 0), (281..=1_000).collect::<Vec<_>>());
-        assert_eq!(list_steps(&history, 998 * SAMPLE_INTERVAL_MS), [999, 1_000]);
+        assert_eq!(list_steps(&history), (281..=1_000).collect::<Vec<_>>());
     }
 
     #[test]
     fn samples_stay_in_order_when_the_clock_is_set_back() {
-        assert_eq!(list_steps(&build_history([1, 2, 3, 4, 3]), 0), [1, 2, 3]);
+        assert_eq!(list_steps(&build_history([1, 2, 3, 4, 3])), [1, 2, 3]);
     }
 }

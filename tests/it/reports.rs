@@ -23,6 +23,17 @@ async fn get_checked(api: &Api, target: &str, schema: &str) -> Value {
     document
 }
 
+/// Like `get_checked`, but asks until every member has answered. A busy machine can delay one for more than its 2 s.
+async fn get_complete(api: &Api, target: &str, schema: &str) -> Value {
+    let mut document = Value::Null;
+    eventually("every member answers", TIMEOUT, async || {
+        document = get_checked(api, target, schema).await;
+        document["members"].as_array().unwrap().iter().all(|member| member["problem"].is_null())
+    })
+    .await;
+    document
+}
+
 fn pick_from_each(list: &Value, names: &[&str]) -> Value {
     list.as_array().unwrap().iter().map(|item| pick(item, names)).collect()
 }
@@ -43,7 +54,7 @@ async fn enable_auth(apis: &[Api; 3]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_is_paused_or_down_fails_only_its_own_entry() {
     let (mut cluster, apis) = start_cluster(&[]).await;
-    let all = get_checked(&apis[0], "/v1/cluster/status", "ClusterStatus").await;
+    let all = get_complete(&apis[0], "/v1/cluster/status", "ClusterStatus").await;
     for (api, entry) in apis.iter().zip(all["members"].as_array().unwrap()) {
         let (own, fields) = (api.get("/v1/status").await, ["name", "id", "cluster_id", "version"]);
         assert_eq!((&entry["name"], pick(&entry["status"], &fields)), (&own["name"], pick(&own, &fields)), "{all}");
@@ -93,14 +104,14 @@ async fn samples_count_both_apis_but_no_monitoring() {
     }
     // The last write marks the sample that must have all requests above.
     apis[1].expect_status(201, "POST /v1/leases?ttl=1h", "").await;
-    let has_sampled = |member: &Value| list_values(member, "leases").last() == Some(&1);
+    let has_sampled = |member: &Value| member["problem"].is_null() && list_values(member, "leases").last() == Some(&1);
     eventually("every member has taken a sample", TIMEOUT, async || {
         let members = apis[0].get("/v1/cluster/metrics").await["members"].take();
         members.as_array().unwrap().iter().all(has_sampled)
             && list_values(&members[1], "writes").iter().sum::<u64>() >= 5
     })
     .await;
-    let all = get_checked(&apis[0], "/v1/cluster/metrics", "ClusterMetrics").await;
+    let all = get_complete(&apis[0], "/v1/cluster/metrics", "ClusterMetrics").await;
     let (idle, busy) = (&all["members"][2], &all["members"][1]);
     let sums = |member| ["reads", "writes", "errors"].map(|series| list_values(member, series).iter().sum::<u64>());
     assert_eq!((sums(busy), sums(idle)), ([3, 5, 1], [0, 0, 0]), "{all}");
@@ -116,7 +127,8 @@ async fn samples_count_both_apis_but_no_monitoring() {
     assert!(busy["series"].as_object().unwrap().values().all(|values| values.as_array().unwrap().len() == times.len()));
     let newest = times.last().copied();
     let first_after = async |after_ms: u64| {
-        apis[0].get(&format!("/v1/cluster/metrics?after_ms={after_ms}")).await["members"][1]["at_ms"][0].as_u64()
+        let target = format!("/v1/cluster/metrics?after_ms={after_ms}");
+        get_complete(&apis[0], &target, "ClusterMetrics").await["members"][1]["at_ms"][0].as_u64()
     };
     assert_eq!(first_after(newest.unwrap() - 1).await, newest);
     assert_ne!(first_after(newest.unwrap()).await, newest);
@@ -183,7 +195,7 @@ async fn audit_lines_are_merged_and_a_namespace_sees_only_its_own() {
         roots[0].get(target).await;
     }
     let line = |member: &str, key: &str| json!([member, [{"key": key}]]);
-    let all = get_checked(&roots[2], "/v1/audit?limit=4", "AuditList").await;
+    let all = get_complete(&roots[2], "/v1/audit?limit=4", "AuditList").await;
     assert_eq!(
         pick_from_each(&all["members"], &["name", "enabled"]),
         json!([["n1", true], ["n2", true], ["n3", true]])
@@ -194,14 +206,14 @@ async fn audit_lines_are_merged_and_a_namespace_sees_only_its_own() {
         .await;
 
     for target in ["/v1/audit", "/v1/audit?ns=team"] {
-        let own = get_checked(&team, target, "AuditList").await;
+        let own = get_complete(&team, target, "AuditList").await;
         let expected = json!([["team", "kvPut"], ["team", "kvPut"], ["team", "tokenAdd"]]);
         assert_eq!(pick_from_each(&own["items"], &["namespace", "operation"]), expected, "{own}");
     }
     for target in ["/v1/audit?ns=other", "/v1/audit?ns=default", "/v1/doctor", "/v1/cluster/status"] {
         team.expect_status(403, &format!("GET {target}"), "").await;
     }
-    let refused = roots[1].get("/v1/audit?limit=1").await;
+    let refused = get_complete(&roots[1], "/v1/audit?limit=1", "AuditList").await;
     assert_eq!(pick(&refused["items"][0], &["operation", "result"]), json!(["clusterStatusGet", "refused"]));
 
     // A new namespace does not inherit the lines of a deleted one with the same name.
@@ -210,7 +222,11 @@ async fn audit_lines_are_merged_and_a_namespace_sees_only_its_own() {
     assert_eq!(pick_from_each(&successor.get("/v1/audit").await["items"], &["operation"]), json!([["tokenAdd"]]));
 
     cluster.kill(1);
-    let rest = get_checked(&roots[0], "/v1/audit", "AuditList").await;
-    assert!(rest["members"][1]["problem"].is_string(), "{rest}");
-    assert!(rest["items"].as_array().unwrap().iter().any(|line| line["member"] == "n3"), "{rest}");
+    // If n2 was the leader, rights cannot be checked until there is a new one.
+    eventually("the other members' lines are still listed", TIMEOUT, async || {
+        let rest = roots[0].send("GET /v1/audit", "").await.1;
+        rest["members"][1]["problem"].is_string()
+            && rest["items"].as_array().unwrap().iter().any(|line| line["member"] == "n3")
+    })
+    .await;
 }

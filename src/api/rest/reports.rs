@@ -58,11 +58,13 @@ pub(crate) async fn get_samples(call: &mut Call) -> Outcome {
     let after_ms = u64::try_from(query.get_int("after_ms")?.unwrap_or(0)).map_err(|_| {
         Problem::invalid_parameter("after_ms", "`after_ms` is a time in milliseconds since 1970, and never negative")
     })?;
-    let members = call.service.reports().collect_samples(after_ms).await;
+    let members = call.service.reports().collect_samples().await;
     let mut json = Writer::default();
     json.begin_object();
     json.write_u64("interval_ms", SAMPLE_INTERVAL_MS);
-    write_members(&mut json, &members, |json, samples| write_samples(json, samples));
+    write_members(&mut json, &members, |json, samples| {
+        write_samples(json, &samples[samples.partition_point(|sample| sample.at_ms <= after_ms)..]);
+    });
     json.end_object();
     call.json_response(StatusCode::OK, None, json)
 }
