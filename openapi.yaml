@@ -4080,7 +4080,7 @@ paths:
       description: |
         Each member samples itself at wall-clock multiples of 5 s, and keeps the last hour in memory until it restarts. A
         member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. Like `/metrics`, this needs no user
-        and no leader.
+        and no leader. The members' answers are reused for a second.
       x-curl: |
         curl localhost:2379/v1/cluster/metrics   # → 200 {"interval_ms":5000,"members":[…
         curl 'localhost:2379/v1/cluster/metrics?after_ms=-1'   # → 400
@@ -10861,7 +10861,7 @@ components:
           description: The cause of the alarm `backup-behind`, or why the location cannot be listed.
           type: string
         restorable:
-          description: Absent until there is an image. `to` is the present if every write is in the backup.
+          description: Absent until the backup has an image and a first write. `to` is the present if every write is in the backup.
           type: object
           required: [from, to]
           properties:

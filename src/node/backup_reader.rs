@@ -71,12 +71,24 @@ impl PlaceReader {
         }
     }
 
+    /// Fetches the images and the last segment. The whole log is listed only to date an image that has no successor
+    /// yet, which is soon after the cluster was created.
+    async fn fetch_overview(&self, applied: u64) -> Result<Catalog, BackupError> {
+        let mut catalog = Catalog::fetch_images_and_last_segment(&self.place, &self.group(), applied).await?;
+        if catalog.images.last().is_some_and(|image| image.at_ms == 0) {
+            return Catalog::fetch(&self.place, &self.group()).await.map(date_untimed_images);
+        }
+        catalog.images.retain(|image| image.at_ms > 0);
+        Ok(catalog)
+    }
+
     /// Returns the time that was asked of the backup, and the state at that time.
     async fn rebuild_moment(&self, job: &RestoreDryRunJob) -> Result<(u64, Rebuilt), RestoreDryRunError> {
         let failed = |error: BackupError| self.to_dry_run_error(&error);
         // Connections end with this runtime, so they must not get into the pool that the shipper uses.
         let place = Place::open(self.place.display_name()).map_err(failed)?;
-        let at_ms = choose_time(&Catalog::fetch(&place, &self.group()).await.map_err(failed)?, job)?;
+        let catalog = Catalog::fetch(&place, &self.group()).await.map_err(failed)?;
+        let at_ms = choose_time(&date_untimed_images(catalog), job)?;
         std::fs::create_dir_all(&self.scratch)
             .map_err(|error| RestoreDryRunError::Unreachable(format!("{}: {error}", self.scratch.display())))?;
         let wanted = RebuildRequest {
@@ -102,9 +114,7 @@ impl BackupReader for PlaceReader {
 
     fn list(&self, applied: u64) -> BoxFuture<'_, Result<BackupListing, String>> {
         Box::pin(async move {
-            let group = self.group();
-            let fetch = Catalog::fetch_images_and_last_segment(&self.place, &group, applied);
-            let fetched = tokio::time::timeout(LIST_TIMEOUT, fetch).await;
+            let fetched = tokio::time::timeout(LIST_TIMEOUT, self.fetch_overview(applied)).await;
             let catalog = fetched
                 .unwrap_or_else(|_| Err(self.place.timeout_error()))
                 .map_err(|error| format!("the backups cannot be listed: {error}"))?;
@@ -132,6 +142,18 @@ impl BackupReader for PlaceReader {
         let changes = compare_keys(&job.current, &backup, &job.range, &job.cancelled)?;
         Ok(RestoreDryRun { target_ms, at_ms: rebuilt.moment.at_ms, revision: backup.revision(), ..changes })
     }
+}
+
+/// An image from before the cluster's first write has the log time 0, and would seem to cover every moment since 1970.
+/// This gives it the earliest time in the backup, or leaves it out while there is none.
+fn date_untimed_images(mut catalog: Catalog) -> Catalog {
+    let segment_times = catalog.segments.iter().map(|segment| segment.at_ms);
+    let times = catalog.images.iter().map(|image| image.at_ms).chain(segment_times);
+    match times.filter(|at_ms| *at_ms > 0).min() {
+        Some(first_ms) => catalog.images.iter_mut().for_each(|image| image.at_ms = image.at_ms.max(first_ms)),
+        None => catalog.images.clear(),
+    }
+    catalog
 }
 
 fn find_coverage(catalog: &Catalog) -> Option<BackupCoverage> {
@@ -173,4 +195,28 @@ fn select_namespace(machines: Machines, job: &RestoreDryRunJob) -> Result<Machin
         return Err(RestoreDryRunError::NotCovered(format!("the namespace {name} did not exist at that time")));
     }
     machines.extract_namespace(name).map_err(|rejection| RestoreDryRunError::CannotRebuild(rejection.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::backup::{Image, Segment};
+
+    fn find_start_ms(image_ms: u64, segment_times: &[u64]) -> Option<u64> {
+        let mut catalog = Catalog::default();
+        let image =
+            Image { index: 1, term: 1, revision: 1, at_ms: image_ms, bytes: 1, is_sealed: false, is_proved: true };
+        catalog.images.push(image);
+        for (index, &at_ms) in (2..).zip(segment_times) {
+            catalog.segments.push(Segment { first: index, last: index, term: 1, at_ms, bytes: 1, is_sealed: false });
+        }
+        find_coverage(&date_untimed_images(catalog)).map(|coverage| coverage.from_ms)
+    }
+
+    #[test]
+    fn an_image_from_before_the_first_write_does_not_cover_the_time_since_1970() {
+        assert_eq!(find_start_ms(0, &[0, 5_000, 6_000]), Some(5_000));
+        assert_eq!(find_start_ms(0, &[0]), None);
+        assert_eq!(find_start_ms(5_500, &[5_000, 6_000]), Some(5_500));
+    }
 }

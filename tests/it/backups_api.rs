@@ -6,7 +6,7 @@ use crate::support::run::run_tenure;
 use crate::support::{Node, TempDataDir, eventually};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -58,10 +58,14 @@ fn run_suggested_command(node: &Node, result: &Value) -> Value {
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn find_image_file(location: &Path) -> PathBuf {
+/// A new cluster adds a second image after a minute if its first is older than its first write.
+fn resize_images(location: &Path, new_size: fn(u64) -> u64) {
     let cluster = std::fs::read_dir(location).unwrap().next().unwrap().unwrap().path();
-    let mut files = std::fs::read_dir(cluster.join("0/image")).unwrap().map(|entry| entry.unwrap().path());
-    files.find(|file| file.to_string_lossy().contains(".snap")).unwrap()
+    let files = std::fs::read_dir(cluster.join("0/image")).unwrap().map(|entry| entry.unwrap().path());
+    for file in files.filter(|file| file.to_string_lossy().ends_with(".snap.age")) {
+        let image = std::fs::File::options().write(true).open(file).unwrap();
+        image.set_len(new_size(image.metadata().unwrap().len())).unwrap();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -181,10 +185,9 @@ async fn refusals_say_what_to_do_and_leave_no_files() {
     std::fs::write(&key, "another passphrase").unwrap();
     assert_refused("not the passphrase").await;
     std::fs::write(&key, PASSWORD).unwrap();
-    let image = std::fs::File::options().write(true).open(find_image_file(&location)).unwrap();
-    image.set_len(image.metadata().unwrap().len() - 1).unwrap();
+    resize_images(&location, |size| size - 1);
     assert_refused("damaged").await;
-    image.set_len(129 << 20).unwrap();
+    resize_images(&location, |_| 129 << 20);
     assert_refused("too large").await;
 }
 
