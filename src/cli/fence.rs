@@ -19,9 +19,6 @@ impl Fence {
     }
 
     pub(super) fn add_to_request(&self, request: Request) -> Request {
-        match self.header_value() {
-            Some(fence) => request.header("Tenure-Fence", fence),
-            None => request,
-        }
+        request.with_fence(self.header_value())
     }
 }

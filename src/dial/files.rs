@@ -24,13 +24,7 @@ type Section = (SectionKind, Vec<u8>);
 /// # Errors
 /// The file has none, or cannot be read.
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let bytes = read_limited(path)?;
-    if bytes.first() == Some(&DER_FIRST_BYTE) {
-        return Ok(vec![bytes.into()]);
-    }
-    let of_kind = |(kind, der): Section| (kind == SectionKind::Certificate).then(|| der.into());
-    let found: Vec<_> = parse_pem_sections(path, &bytes)?.into_iter().filter_map(of_kind).collect();
-    if found.is_empty() { Err(missing_section_error(path, &bytes, "certificate")) } else { Ok(found) }
+    read_sections(path, SectionKind::Certificate, "certificate")
 }
 
 /// Reads the first private key in a file: PKCS#1, PKCS#8 or SEC1.
@@ -110,13 +104,18 @@ fn is_pkcs12(bytes: &[u8]) -> bool {
 /// # Errors
 /// The file has none, or cannot be read.
 pub fn read_revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
+    read_sections(path, SectionKind::Crl, "revocation list")
+}
+
+/// Reads a DER file, or all sections of one kind in a PEM file.
+fn read_sections<T: From<Vec<u8>>>(path: &Path, wanted: SectionKind, name: &str) -> Result<Vec<T>, TlsError> {
     let bytes = read_limited(path)?;
     if bytes.first() == Some(&DER_FIRST_BYTE) {
         return Ok(vec![bytes.into()]);
     }
-    let of_kind = |(kind, der): Section| (kind == SectionKind::Crl).then(|| der.into());
+    let of_kind = |(kind, der): Section| (kind == wanted).then(|| der.into());
     let found: Vec<_> = parse_pem_sections(path, &bytes)?.into_iter().filter_map(of_kind).collect();
-    if found.is_empty() { Err(missing_section_error(path, &bytes, "revocation list")) } else { Ok(found) }
+    if found.is_empty() { Err(missing_section_error(path, &bytes, name)) } else { Ok(found) }
 }
 
 fn read_limited(path: &Path) -> Result<Vec<u8>, TlsError> {

@@ -5,7 +5,7 @@ use crate::cli::args::Edit;
 use crate::cli::exit::CliError;
 use crate::cli::output::{Mode, escape_bytes};
 use crate::cli::session::{Session, print_note};
-use crate::client::{self, Body, Entry, Kind, Method, Request};
+use crate::client::{Body, Entry, Kind, Method, Request};
 use bytes::Bytes;
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -74,8 +74,8 @@ pub(in crate::cli) async fn edit(session: &mut Session, args: &Edit) -> Result<(
             }
             Err(CliError::Client(error))
                 if error.kind() == Kind::ConditionFailed
-                    && !has_error_code(&error, "fenced")
-                    && !has_error_code(&error, "fence-required") =>
+                    && !error.has_code("fenced")
+                    && !error.has_code("fence-required") =>
             {
                 let theirs = fetch_current_value(session, key).await?;
                 session
@@ -125,13 +125,9 @@ async fn fetch_current_value(session: &mut Session, key: &[u8]) -> Result<Origin
     let request = Request::for_key(Method::Get, KV, key).with("format", "json");
     match session.send(&request).await {
         Ok(answer) => Ok(Some(answer.json::<Entry>()?).into()),
-        Err(CliError::Client(error)) if has_error_code(&error, "key-not-found") => Ok(None.into()),
+        Err(CliError::Client(error)) if error.has_code("key-not-found") => Ok(None.into()),
         Err(error) => Err(error),
     }
-}
-
-fn has_error_code(error: &client::Error, code: &str) -> bool {
-    error.problem().is_some_and(|problem| problem.code == code)
 }
 
 async fn save_if_unchanged(

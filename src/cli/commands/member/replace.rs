@@ -130,7 +130,7 @@ async fn wait_for_swap(session: &Session, new: &Value, wait: Duration) -> Result
 
 fn explain_replace_failure(error: Error, new: &Value) -> CliError {
     let (name, id) = (format_cell(&new["name"]), format_cell(&new["id"]));
-    let is_late = error.problem().is_some_and(|problem| problem.code == "learner-behind");
+    let is_late = error.has_code("learner-behind");
     let error = if is_late {
         CliError::from(error).with_message(format!("the new {name} has not started, or has not caught up yet"))
     } else {

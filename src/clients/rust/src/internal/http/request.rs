@@ -136,7 +136,8 @@ impl Request {
     }
 
     /// Makes the write depend on these claims.
-    pub(crate) fn with_fence(self, fence: Option<&str>) -> Self {
+    #[must_use]
+    pub fn with_fence(self, fence: Option<&str>) -> Self {
         match fence {
             Some(fence) => self.header("Tenure-Fence", fence),
             None => self,
