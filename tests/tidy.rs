@@ -70,6 +70,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("hyper", &["src/net/", "src/api/"]),
     ("hyper_util", &["src/net/"]),
     ("http_body_util", &["src/net/", "src/api/"]),
+    ("flate2", &["src/api/console.rs"]),
     ("socket2", &["src/net/"]),
     ("ppp", &["src/net/proxies.rs"]),
     ("rustls", &["src/net/tls/", "src/dial/"]),
@@ -753,12 +754,14 @@ fn list_top_level_entries() -> Vec<String> {
 /// Loads every text file of the project, except the generated top-level `Cargo.lock`.
 fn load_project_sources() -> Vec<Source> {
     let root = project_root();
+    let ignored = read_gitignore_names(&root);
     let mut sources = Vec::new();
     let mut pending: Vec<String> = list_top_level_entries().into_iter().filter(|name| name != "Cargo.lock").collect();
     while let Some(path) = pending.pop() {
         let place = root.join(&path);
         if place.is_dir() {
-            pending.extend(list_dir_names(&place).into_iter().map(|name| format!("{path}/{name}")));
+            let own = list_dir_names(&place).into_iter().filter(|name| !ignored.contains(name));
+            pending.extend(own.map(|name| format!("{path}/{name}")));
         } else if let Ok(text) = fs::read_to_string(&place) {
             sources.push(Source::new(&path, &text));
         }

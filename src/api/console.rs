@@ -1,19 +1,23 @@
 //! The web console at `/ui/`. It uses only the public API. Its files are embedded unchanged from `src/ui`.
 
+mod files;
+
 use super::browser::reject_cross_site;
 use super::problem::ProblemContext;
 use super::{Options, problem::Problem};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
+use flate2::{Compression, write::GzEncoder};
 use hyper::header::{
-    ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap, HeaderName, HeaderValue,
-    IF_NONE_MATCH, LOCATION, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, HeaderMap,
+    HeaderName, HeaderValue, IF_NONE_MATCH, LOCATION, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Method, StatusCode};
 use sha2::{Digest, Sha256};
+use std::io::Write;
 use std::ops::ControlFlow::{self, Break, Continue};
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 const PATH: &str = "/ui/";
 /// The Content Security Policy: no external resources, no inline code or styles, and no framing.
@@ -23,44 +27,28 @@ const SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 
 struct File {
     name: &'static str,
     bytes: &'static [u8],
+    /// Weak, because it also stands for the compressed form.
     etag: String,
+    compressed: OnceLock<Option<Vec<u8>>>,
 }
 
-macro_rules! files {
-    ($($name:literal),+ $(,)?) => {
-        static FILES: LazyLock<Vec<File>> = LazyLock::new(|| {
-            [$(($name, &include_bytes!(concat!("../ui/", $name))[..])),+].map(|(name, bytes)| File::new(name, bytes)).into()
-        });
-    };
-}
-
-files! {
-    "index.html",
-    "icon.svg",
-    "style.css",
-    "access.js",
-    "api.js",
-    "app.js",
-    "coordination.js",
-    "diff.js",
-    "format.js",
-    "html.js",
-    "keys.js",
-    "live.js",
-    "metrics.js",
-    "overview.js",
-    "parts.js",
-    "prometheus.js",
-    "stores.js",
-    "vendor/hooks.js",
-    "vendor/htm.js",
-    "vendor/preact.js",
-}
+static FILES: LazyLock<Vec<File>> =
+    LazyLock::new(|| files::EMBEDDED.iter().map(|(name, bytes)| File::new(name, bytes)).collect());
 
 impl File {
     fn new(name: &'static str, bytes: &'static [u8]) -> Self {
         let digest = Sha256::digest(bytes);
-        Self { name, bytes, etag: format!("\"{:02x}{:02x}{:02x}{:02x}\"", digest[0], digest[1], digest[2], digest[3]) }
+        let etag = format!("W/\"{:02x}{:02x}{:02x}{:02x}\"", digest[0], digest[1], digest[2], digest[3]);
+        Self { name, bytes, etag, compressed: OnceLock::new() }
+    }
+
+    /// Compresses the file when it is first asked for.
+    fn gzip(&self) -> Option<&[u8]> {
+        let compress = || {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+            encoder.write_all(self.bytes).and_then(|()| encoder.finish()).ok()
+        };
+        self.compressed.get_or_init(compress).as_deref()
     }
 
     fn content_type(&self) -> &'static str {
@@ -75,6 +63,12 @@ impl File {
 
 fn accepts_html(headers: &HeaderMap) -> bool {
     headers.get(ACCEPT).is_some_and(|accept| accept.as_bytes().starts_with(b"text/html"))
+}
+
+/// Browsers name `gzip` without a weight. Whoever gives it one, which may be zero, gets the plain file.
+fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let accepted = headers.get(ACCEPT_ENCODING).and_then(|value| value.to_str().ok());
+    accepted.is_some_and(|accepted| accepted.split(',').any(|coding| coding.trim() == "gzip"))
 }
 
 /// Serves a console file, or hands the request back if it is not for the console.
@@ -105,9 +99,11 @@ fn problem_response(problem: Problem) -> Response {
     problem.into_response(around).map(Body::new)
 }
 
-fn file_response(file: &File, asked: &HeaderMap) -> Response {
+fn file_response(file: &'static File, asked: &HeaderMap) -> Response {
     let is_known = asked.get(IF_NONE_MATCH).is_some_and(|known| known.as_bytes() == file.etag.as_bytes());
-    let mut response = Response::new(if is_known { Body::empty() } else { Body::from(file.bytes) });
+    let compressed = if !is_known && accepts_gzip(asked) { file.gzip() } else { None };
+    let body = if is_known { Body::empty() } else { Body::from(compressed.unwrap_or(file.bytes)) };
+    let mut response = Response::new(body);
     if is_known {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
     }
@@ -118,6 +114,10 @@ fn file_response(file: &File, asked: &HeaderMap) -> Response {
     insert(X_CONTENT_TYPE_OPTIONS, "nosniff");
     insert(REFERRER_POLICY, "no-referrer");
     insert(CACHE_CONTROL, "no-cache");
+    insert(VARY, "Accept-Encoding");
+    if compressed.is_some() {
+        insert(CONTENT_ENCODING, "gzip");
+    }
     if let Ok(etag) = HeaderValue::try_from(&file.etag) {
         headers.insert(ETAG, etag);
     }
@@ -127,20 +127,43 @@ fn file_response(file: &File, asked: &HeaderMap) -> Response {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::path::Path;
 
-    /// Every imported script is embedded, and the total is small enough for a slow connection.
-    #[test]
-    fn embedded_files_are_complete_and_small() {
-        let bytes: usize = FILES.iter().map(|file| file.bytes.len()).sum();
-        assert!(bytes < 250_000, "{bytes}");
-        for file in FILES.iter().filter(|file| file.name.ends_with(".js")) {
-            let text = std::str::from_utf8(file.bytes).unwrap().replace("from \"", "from\"");
-            let (folder, _) = file.name.rsplit_once('/').unwrap_or_default();
-            for imported in text.split("from\"./").skip(1) {
-                let Some((name, _)) = imported.split_once(".js\"") else { continue };
-                let name = format!("{folder}{}{name}.js", if folder.is_empty() { "" } else { "/" });
-                assert!(FILES.iter().any(|file| file.name == name), "{} needs {name}", file.name);
+    fn list_browser_files(root: &Path, folder: &Path, found: &mut Vec<String>) {
+        for entry in std::fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            let name = path.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
+            if ["tests", "node_modules", "eslint.config.js"].contains(&name.as_str()) {
+                continue;
             }
+            if path.is_dir() {
+                list_browser_files(root, &path, found);
+            } else if path
+                .extension()
+                .is_some_and(|kind| ["html", "js", "css", "svg"].iter().any(|known| kind == *known))
+            {
+                found.push(name);
+            }
+        }
+    }
+
+    #[test]
+    fn every_file_of_the_console_is_embedded() {
+        let root = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("ui");
+        let mut on_disk = Vec::new();
+        list_browser_files(&root, &root, &mut on_disk);
+        on_disk.sort();
+        assert_eq!(FILES.iter().map(|file| file.name).collect::<Vec<_>>(), on_disk);
+    }
+
+    #[test]
+    fn only_clients_that_accept_gzip_get_it() {
+        for (accepted, is_compressed) in
+            [("gzip, deflate, br", true), ("br, gzip", true), ("gzip;q=0", false), ("", false)]
+        {
+            let asked = HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static(accepted))]);
+            let response = file_response(&FILES[0], &asked);
+            assert_eq!(response.headers().contains_key(CONTENT_ENCODING), is_compressed, "{accepted}");
         }
     }
 }

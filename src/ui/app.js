@@ -1,132 +1,80 @@
-// The frame: where one is, who one is, and how one gets elsewhere.
+// The entry point. It shows the log-in page, or the page that the address names.
 import { render } from "./vendor/preact.js";
-import { useEffect, useState } from "./vendor/hooks.js";
-import { Access } from "./access.js";
-import { ask, call, fields, get, session } from "./api.js";
-import { Coordination } from "./coordination.js";
-import { html } from "./html.js";
-import { Keys } from "./keys.js";
-import { Live } from "./live.js";
-import { Metrics, keepLooking } from "./metrics.js";
-import { Members, Overview } from "./overview.js";
-import { Action, useLoaded } from "./parts.js";
-import { Stores } from "./stores.js";
+import { useLayoutEffect, useRef, useState } from "./vendor/hooks.js";
+import { announce, announcement, confirmation } from "./core/announce.js";
+import { nameOf } from "./core/entries.js";
+import { html } from "./core/html.js";
+import { folderLink, keyLink } from "./core/key-links.js";
+import { readableParts } from "./core/rights.js";
+import { currentRoute } from "./core/route.js";
+import { identity, restoreNamespace } from "./core/session.js";
+import { useStore } from "./core/store.js";
+import { Button } from "./parts/controls.js";
+import { Notice } from "./parts/feedback.js";
+import { ConnectionNotice, Frame } from "./shell/frame.js";
+import { startMonitor } from "./shell/monitor.js";
+import { PAGES, loadPage } from "./shell/pages.js";
+import { applyTheme } from "./shell/theme.js";
 
-const PAGES = [
-  { path: "", title: "Overview", key: "o" },
-  { path: "keys", title: "Keys", key: "k" },
-  { path: "live", title: "Live", key: "l" },
-  { path: "coordination", title: "Coordination", key: "c" },
-  { path: "metrics", title: "Metrics", key: "m" },
-  { path: "access", title: "Access", key: "a" },
-  { path: "stores", title: "Namespaces", key: "n" },
-];
+/** @typedef {import("./shell/pages.js").Page} Page */
 
-/** @returns {[string, string]} */
-function place() {
-  const [, page = "", rest = ""] = /^#\/([^/]*)\/?(.*)$/.exec(location.hash) ?? [];
-  return [page, decodeURIComponent(rest)];
-}
+/** @type {Page} */
+const LOGIN = { path: "login", folder: "login", title: "Log in", icon: "log-in", key: "", group: "" };
 
 function App() {
-  const [[page, rest], setPlace] = useState(place);
-  const [namespace, setNamespace] = useState(session.namespace);
-  const [isAsked, setAsked] = useState(false);
-  useEffect(() => {
-    session.needsLogin = () => setAsked(true);
-    const move = () => setPlace(place());
-    addEventListener("hashchange", move);
-    const stop = shortcuts();
-    keepLooking();
-    return () => (removeEventListener("hashchange", move), stop());
-  }, []);
-  const choose = (/** @type {string} */ name) => {
-    session.namespace = name;
-    setNamespace(name);
-  };
-  const title = PAGES.find(({ path }) => path === page)?.title ?? "Members";
-  useEffect(() => void (document.title = `${title} – Tenure`), [title]);
+  const me = useStore(identity);
+  const [route, setRoute] = useState(currentRoute);
+  useLayoutEffect(() => addEventListener("hashchange", () => setRoute(currentRoute())), []);
+  useLayoutEffect(landInOwnKeys, [me?.user]);
+  const page = me === null ? LOGIN : (PAGES.find(({ path }) => path === route.page) ?? PAGES[0]);
+  const Content = usePage(page);
+  const content = Content && html`<${Content} key=${`${me?.namespace} ${me?.user}`} rest=${route.rest} />`;
   return html`
-    <header class="top">
-      <a class="brand" href="#/">Tenure</a>
-      <nav aria-label="Pages">
-        ${PAGES.map(({ path, title, key }) => html`<a href=${`#/${path}`} aria-current=${path === page ? "page" : undefined} title=${`g ${key}`}>${title}</a>`)}
-      </nav>
-      ${namespace && html`<button type="button" class="badge accent" title="Back to the default namespace" onClick=${() => choose("")}>${namespace} ×</button>`}
-      <${Me} key=${isAsked} login=${() => setAsked(true)} />
-    </header>
-    <main key=${`${namespace} ${isAsked}`}>
-      ${isAsked ? html`<${Login} done=${(/** @type {string} */ name) => (choose(name), setAsked(false))} />` : html`<${Page} page=${page} rest=${rest} choose=${choose} />`}
-    </main>
+    ${me ? html`<${Frame} page=${page} me=${me}>${content}<//>` : html`<main class="page-login"><${ConnectionNotice} />${me === null && content}</main>`}
+    <${Announcement} />
   `;
 }
 
-/** @param {{ page: string, rest: string, choose: (name: string) => void }} props */
-function Page({ page, rest, choose }) {
-  if (page === "keys") return html`<${Keys} path=${rest} />`;
-  if (page === "live") return html`<${Live} />`;
-  if (page === "coordination") return html`<${Coordination} />`;
-  if (page === "metrics") return html`<${Metrics} />`;
-  if (page === "access") return html`<${Access} />`;
-  if (page === "stores") return html`<${Stores} choose=${choose} />`;
-  if (page === "members") return html`<${Members} />`;
-  return html`<${Overview} />`;
+/** A user who may read only some keys starts with those, unless the address names a page. */
+function landInOwnKeys() {
+  if (!identity.value?.user || currentRoute().page !== "") return;
+  const { prefixes, keys } = readableParts("");
+  const prefix = prefixes.find((prefix) => !prefix.startsWith("_tenure/"));
+  if (prefix) location.replace(folderLink(prefix));
+  else if (keys.length > 0) location.replace(keyLink(nameOf({ key: keys[0] })));
 }
 
-/** @param {{ login: () => void }} props */
-function Me({ login }) {
-  const { data, again } = useLoaded((signal) => get("/v1/auth/whoami", {}, signal), []);
-  if (!data?.user) return null;
-  const leave = async () => {
-    await call("POST", "/v1/auth/logout");
-    again();
-    login();
-  };
-  return html`<span class="me">${data.user} ${data.via === "cookie" && html`<${Action} kind="quiet" act=${leave}>Log out<//>`}</span>`;
+/** Returns a page's component once it is loaded. @param {Page} page */
+function usePage(page) {
+  const [loaded, setLoaded] = useState(/** @type {{ page: Page, component: import("./shell/pages.js").PageComponent } | null} */ (null));
+  const wanted = useRef(page);
+  useLayoutEffect(() => {
+    wanted.current = page;
+    document.title = `${page.title} – Tenure`;
+    loadPage(page).catch(() => PageFailure).then((component) => {
+      if (wanted.current !== page) return;
+      if (loaded) announce(page.title);
+      scrollTo(0, 0);
+      setLoaded({ page, component });
+    });
+  }, [page]);
+  return loaded?.page === page && loaded.component;
 }
 
-/** @param {{ done: (namespace: string) => void }} props */
-function Login({ done }) {
-  const [namespace, setNamespace] = useState(session.namespace);
-  const [user, setUser] = useState("");
-  const [password, setPassword] = useState("");
-  const [token, setToken] = useState("");
-  const enter = async () => {
-    const ns = namespace || undefined;
-    if (token) await call("GET", "/v1/auth/whoami", { query: { ns, cookie: true }, headers: { authorization: `Bearer ${token}` } });
-    else await ask("POST", "/v1/auth/login", { ...fields({ user, password, cookie: true }), query: { ns } });
-    done(namespace);
-  };
-  return html`<form class="login card" onSubmit=${(/** @type {Event} */ event) => event.preventDefault()}>
-    <h2>Log in</h2>
-    <label>User <input autocomplete="username" value=${user} onInput=${(/** @type {any} */ event) => setUser(event.target.value)} /></label>
-    <label>Password <input type="password" autocomplete="current-password" value=${password} onInput=${(/** @type {any} */ event) => setPassword(event.target.value)} /></label>
-    <label>Namespace <input placeholder="default" value=${namespace} onInput=${(/** @type {any} */ event) => setNamespace(event.target.value.trim())} /></label>
-    <details><summary>Or by a token</summary>
-      <label>Token <input type="password" autocomplete="off" value=${token} onInput=${(/** @type {any} */ event) => setToken(event.target.value)} /></label>
-    </details>
-    <${Action} submits kind="primary" act=${enter} disabled=${!(token || (user && password))}>Log in<//>
-  </form>`;
+/** A browser does not fetch a module again that has failed to load, so only a reload helps. */
+const PageFailure = () => html`<${Notice} tone="bad" title="This page could not be loaded">
+  <p><${Button} onClick=${() => location.reload()}>Try again<//></p>
+<//>`;
+
+function Announcement() {
+  const [shown, spoken] = [useStore(confirmation), useStore(announcement)];
+  return html`
+    <div role="status" class=${shown.text ? "toast" : "visually-hidden"}><span key=${shown.id}>${shown.text}</span></div>
+    <div role="status" class="visually-hidden"><span key=${spoken.id}>${spoken.text}</span></div>
+  `;
 }
 
-/** `/` goes to the filter, `g` and a letter to a page. */
-function shortcuts() {
-  let isGoing = false;
-  /** @param {KeyboardEvent} event */
-  const press = (event) => {
-    const isTyping = /** @type {HTMLElement} */ (event.target).closest("input, textarea, select");
-    if (isTyping || event.ctrlKey || event.metaKey || event.altKey) return;
-    if (event.key === "/") {
-      document.getElementById("filter")?.focus();
-      event.preventDefault();
-    } else if (isGoing) {
-      const page = PAGES.find(({ key }) => key === event.key);
-      if (page) location.hash = `#/${page.path}`;
-    }
-    isGoing = event.key === "g";
-  };
-  addEventListener("keydown", press);
-  return () => removeEventListener("keydown", press);
-}
-
+applyTheme();
+restoreNamespace();
+startMonitor();
 render(html`<${App} />`, document.body);

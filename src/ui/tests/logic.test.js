@@ -1,9 +1,8 @@
 // What the page computes, without a browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { diff, merge } from "../diff.js";
-import { containsPattern, duration, hex, size } from "../format.js";
-import { parse, quantile, sum } from "../prometheus.js";
+import { diff, merge } from "../core/diff.js";
+import { containsPattern, duration, hex, size } from "../core/format.js";
 
 test("a diff tells both texts", () => {
   const texts = ["", "a", "a\nb\nc", "b\nc\nd", "x\na\nb\ny\nc", "c\nb\na", "a\n", "\n\n"];
@@ -26,21 +25,7 @@ test("changes of different lines are put together, others are not", () => {
   assert.equal(merge(base, base.replace("two", "2"), base.replace("two", "II")), null);
   assert.equal(merge(base, base.replace("two", "2"), base.replace("two", "2")), base.replace("two", "2"));
   assert.equal(merge("a", "b", "a"), "b");
-});
-
-test("metrics are read, and quantiles lie in their buckets", () => {
-  const of = (/** @type {number} */ fast, /** @type {number} */ slow) => parse(`# HELP x
-t_bucket{le="0.1",op="a\\"b"} ${fast}
-t_bucket{le="1",op="a\\"b"} ${fast + slow}
-t_bucket{le="+Inf",op="a\\"b"} ${fast + slow}
-n 5
-n{x="1"} 2.5e1
-`);
-  assert.equal(sum(of(0, 0), "n"), 30);
-  assert.equal(quantile(of(0, 0), of(0, 0), "t", 0.99), null);
-  const [half, most] = [0.5, 0.99].map((share) => quantile(of(10, 10), of(110, 20), "t", share));
-  assert.ok(half !== null && half > 0 && half < 0.1, `${half}`);
-  assert.ok(most !== null && most > 0.1 && most <= 1, `${most}`);
+  assert.equal(merge("x", "a,b", "a\nb"), null);
 });
 
 test("a search finds its text anywhere in a key", () => {

@@ -1,12 +1,12 @@
-// How the live view follows a watch through breaks, with scripted responses instead of a member.
+// How a watch is followed through breaks, with scripted responses instead of a member.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { watch } from "../api.js";
+import { watch } from "../core/watch.js";
 
 /** @param {number} revision @param {string} text */
 const stream = (revision, text) => new Response(text, { headers: { "tenure-revision": String(revision) } });
 /** @param {number} status */
-const problem = (status) => Response.json({ status, title: `status ${status}` }, { status });
+const problem = (status) => Response.json({ code: "refused", status, title: `status ${status}` }, { status });
 /** @param {number} revision @param {string} key */
 const put = (revision, key, partial = false) => `${JSON.stringify({ type: "put", revision, key, partial })}\n`;
 
@@ -35,4 +35,18 @@ test("a watch resumes after breaks, reports a gap, and ends when it is refused",
   await assert.rejects(watch({ prefix: "" }, listener, new AbortController().signal), /status 403/);
   assert.deepEqual(seen, ["a", "b", "c", "gap", "d"]);
   assert.deepEqual(resumedAfter, [null, "7", "7", "8", "8", "12", null, "51"]);
+});
+
+test("a watch begins after the given revision, and reports a gap only once it runs again", async (t) => {
+  const responses = [stream(9, ""), stream(3, '{"type":"bookmark","revision":3}\n'), problem(410), problem(503), stream(50, ""), problem(403)];
+  const seen = [];
+  t.mock.method(globalThis, "fetch", async (url) => {
+    seen.push(new URLSearchParams(url.split("?")[1]).get("after"));
+    return responses.shift();
+  });
+  const realTimeout = setTimeout;
+  t.mock.method(globalThis, "setTimeout", (run, ms) => realTimeout(run, ms > 10_000 ? ms : 0));
+  const listener = { onChange: () => {}, onGap: () => seen.push("gap"), onState: () => {} };
+  await assert.rejects(watch({ prefix: "", after: 5 }, listener, new AbortController().signal), /status 403/);
+  assert.deepEqual(seen, ["5", "5", "5", null, null, "gap", "50"]);
 });

@@ -1,0 +1,107 @@
+// Requests to the member that served this page. The console uses only the public API.
+import { identity, namespace } from "./session.js";
+
+/**
+ * @typedef {{ code: string, title: string, status: number, detail?: string, hint?: string, applied?: string,
+ *   current?: import("./entries.js").Entry, [field: string]: unknown }} Problem
+ * @typedef {Record<string, string | string[] | number | boolean | undefined>} Query
+ * @typedef {{ query?: Query, headers?: Record<string, string>, body?: string | Uint8Array, signal?: AbortSignal,
+ *   timeoutMs?: number }} Options `timeoutMs` limits the whole exchange; 0 sets no limit.
+ */
+
+/** A request that was refused or got no answer. */
+export class ApiError extends Error {
+  /** @param {Problem} problem */
+  constructor(problem) {
+    super(problem.detail ?? problem.title);
+    this.problem = problem;
+  }
+}
+
+/** @param {unknown} error @returns {Problem | undefined} */
+export const problemOf = (error) => (error instanceof ApiError ? error.problem : undefined);
+
+/** Whether a request failed with one of these codes. @param {unknown} error @param {string[]} codes */
+export const hasCode = (error, ...codes) => codes.includes(problemOf(error)?.code ?? "");
+
+/** Whether asking again would get the same error. @param {unknown} error */
+export function isRefusal(error) {
+  const status = problemOf(error)?.status ?? 0;
+  return status >= 400 && status < 500 && status !== 408 && status !== 429;
+}
+
+const TIMEOUT_MS = 20_000;
+
+/** Operations on the whole cluster, which refuse the parameter `ns`. */
+const CLUSTER_PATHS = /^\/(v1\/(cluster|namespaces|top|config|doctor|backups$)|readyz|livez|version)/;
+
+/** Returns the path with its query, in the tab's namespace. @param {string} path @param {Query} query */
+export function buildUrl(path, query = {}) {
+  /** @type {Query} */
+  const given = { ns: (!CLUSTER_PATHS.test(path) && namespace.value) || undefined, ...query };
+  const parts = Object.entries(given).flatMap(([name, values]) =>
+    [values].flat().flatMap((value) => {
+      if (value === undefined || value === false) return [];
+      return value === true ? name : `${name}=${encodeURIComponent(value)}`;
+    }),
+  );
+  return parts.length > 0 ? `${path}?${parts.join("&")}` : path;
+}
+
+/**
+ * Sends a request, and returns its response if it succeeded.
+ * @param {string} method @param {string} path @param {Options} [options]
+ * @throws {ApiError}
+ */
+export async function call(method, path, { query, headers, body, signal, timeoutMs = TIMEOUT_MS } = {}) {
+  // A browser declares a content type for a string, and a stored value would keep that type.
+  const bytes = typeof body === "string" ? new TextEncoder().encode(body) : body;
+  const signals = [signal ?? [], timeoutMs > 0 ? AbortSignal.timeout(timeoutMs) : []].flat();
+  const init = { method, headers, body: /** @type {BodyInit} */ (bytes), signal: AbortSignal.any(signals) };
+  // Without `no-store`, a browser holds a request back while another one for the same address is open.
+  const response = await fetch(buildUrl(path, query), { ...init, cache: "no-store" }).catch((error) => {
+    throw signal?.aborted ? error : noAnswer(method);
+  });
+  if (response.ok) return response;
+  /** @type {Problem} */
+  const problem = await response.json().catch(() => ({}));
+  // Anything but a problem document comes from a proxy.
+  if (!problem.code) throw noAnswer(method, response.status);
+  // A wrong password does not end the session that the user has.
+  if (problem.status === 401 && method === "GET") identity.set(null);
+  throw new ApiError(problem);
+}
+
+/** @param {string} method */
+function noAnswer(method, status = 0) {
+  const detail = status ? `A proxy answered with the status ${status}.` : undefined;
+  return new ApiError({ code: "no-answer", title: "The member does not answer", status, detail, applied: method === "GET" ? undefined : "unknown" });
+}
+
+/** Sends a request, and returns its JSON body. @param {string} method @param {string} path @param {Options} [options] @returns {Promise<any>} */
+export async function ask(method, path, options) {
+  const response = await call(method, path, options);
+  if (response.status === 204) return undefined;
+  return response.json().catch((error) => {
+    throw options?.signal?.aborted ? error : noAnswer(method);
+  });
+}
+
+/** @param {string} path @param {Query} [query] @param {AbortSignal} [signal] */
+export const get = (path, query, signal) => ask("GET", path, { query, signal });
+
+/** Returns the options that send a value as a JSON body. @param {unknown} value @returns {Options} */
+export const jsonBody = (value) => ({ headers: { "content-type": "application/json" }, body: JSON.stringify(value) });
+
+/**
+ * Says in the user's terms why a request failed: `rephrase(put(), { "precondition-failed": "This key exists already." })`.
+ * @template T
+ * @param {Promise<T>} request
+ * @param {Record<string, string>} messages The message for each problem code.
+ */
+export function rephrase(request, messages) {
+  return request.catch((error) => {
+    const message = messages[problemOf(error)?.code ?? ""];
+    throw message ? new Error(message, { cause: error }) : error;
+  });
+}

@@ -1,0 +1,56 @@
+// Numbers, times and bytes as people read them.
+
+/** @param {number} bytes */
+export function size(bytes) {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  const unit = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), units.length - 1);
+  const value = bytes / 1024 ** unit;
+  return `${unit === 0 || value >= 100 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
+}
+
+/** @param {number} ms */
+export function duration(ms) {
+  const seconds = Math.round(ms / 1000);
+  if (ms < 1000) return `${Math.max(0, Math.round(ms))} ms`;
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`;
+  if (seconds < 172_800) return `${Math.floor(seconds / 3600)} h`;
+  return `${Math.floor(seconds / 86_400)} d`;
+}
+
+/** @param {number} number */
+export const count = (number) => number.toLocaleString("en");
+
+/** Returns "1 key" or "2 keys". @param {number} number @param {string} noun */
+export const plural = (number, noun, nouns = `${noun}s`) => `${count(number)} ${number === 1 ? noun : nouns}`;
+
+/** @param {string | number} at */
+export function time(at) {
+  const date = new Date(at);
+  const isToday = date.toDateString() === new Date().toDateString();
+  return isToday ? date.toLocaleTimeString() : date.toLocaleString();
+}
+
+/**
+ * Formats binary data as a hex dump.
+ * @param {Uint8Array} bytes
+ */
+export function hex(bytes) {
+  const lines = [];
+  for (let at = 0; at < bytes.length; at += 16) {
+    const part = Array.from(bytes.slice(at, at + 16));
+    const shown = part.map((byte) => (byte >= 32 && byte < 127 ? String.fromCharCode(byte) : ".")).join("");
+    const digits = part.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
+    lines.push(`${at.toString(16).padStart(6, "0")}  ${digits.padEnd(47)}  ${shown}`);
+  }
+  return lines.join("\n");
+}
+
+/** The `match` pattern for keys that contain a text. `*` and `?` in it stay wildcards. @param {string} text */
+export const containsPattern = (text) => `*${text.replaceAll("\\", "\\\\")}*`;
+
+/** @param {string} text */
+export const shorten = (text, length = 80) => (text.length > length ? `${text.slice(0, length)}…` : text);
+
+/** Returns the beginning of a value as one line. @param {string} text */
+export const oneLine = (text) => shorten(text, 200).replace(/\s+/g, " ").trim();

@@ -1,0 +1,70 @@
+// What the user's rules allow. Pages use this to ask for the right keys; the member still decides.
+import { identity } from "./session.js";
+
+/** @typedef {import("./session.js").Rule} Rule */
+
+/** Whether authentication is off, or the user has the role `root` here. */
+export function isRoot() {
+  const me = identity.value;
+  return !me?.user || me.roles.includes("root");
+}
+
+/** Whether the user's account belongs to the cluster, and not to one of its namespaces. */
+export const isClusterUser = () => (identity.value?.user_namespace ?? "default") === "default";
+
+/** Whether one of the user's rules has this action, such as `operate` or `backup`. @param {string} action */
+export const hasAction = (action) => isRoot() || rulesFor(action).length > 0;
+
+/** @param {string} action @returns {Rule[]} */
+const rulesFor = (action) => (identity.value?.rules ?? []).filter(({ actions }) => actions.includes(action));
+
+/**
+ * Returns the parts below a prefix that the user may read, without overlaps. A range counts only if it holds the whole
+ * prefix. Rules for binary keys are left out.
+ * @param {string} below
+ * @returns {{ prefixes: string[], keys: string[] }}
+ */
+export function readableParts(below) {
+  const rules = isRoot() ? [{ actions: ["read"], all: true }] : rulesFor("read");
+  const granted = rules.flatMap(({ all, prefix }) => (all ? [""] : (prefix ?? [])));
+  const isCovered = granted.some((prefix) => below.startsWith(prefix)) || rules.some((rule) => rangeHolds(rule, below));
+  if (isCovered) return { prefixes: [below], keys: [] };
+  const keys = rules.flatMap(({ key }) => key ?? []);
+  const isBelow = (/** @type {string} */ name) => name.startsWith(below);
+  return withoutOverlaps(granted.filter(isBelow), keys.filter(isBelow));
+}
+
+/** Whether a rule's range holds every key with this prefix. @param {Rule} rule @param {string} prefix */
+function rangeHolds({ start, end, end_base64 }, prefix) {
+  if (start === undefined || end_base64 !== undefined || prefix < start) return false;
+  return !end || (prefix < end && !end.startsWith(prefix));
+}
+
+/** Whether the user may read a range or binary keys, which `readableParts` cannot list. */
+export const hasUnlistedParts = () =>
+  rulesFor("read").some((rule) => (rule.start ?? rule.start_base64 ?? rule.key_base64 ?? rule.prefix_base64) !== undefined);
+
+/** Drops the prefixes and keys that another prefix covers, and sorts the rest. @param {string[]} prefixes @param {string[]} keys */
+export function withoutOverlaps(prefixes, keys) {
+  const unique = [...new Set(prefixes)].sort();
+  return {
+    prefixes: unique.filter((prefix) => !unique.some((other) => other !== prefix && prefix.startsWith(other))),
+    keys: [...new Set(keys)].sort().filter((key) => !unique.some((prefix) => key.startsWith(prefix))),
+  };
+}
+
+/** Describes a rule in words, such as "read, write keys that begin with app/". @param {Rule} rule */
+export function describeRule({ actions, all, key, key_base64, prefix, prefix_base64, start, start_base64, end, end_base64, locks, semaphores, elections }) {
+  const text = (/** @type {string=} */ plain, /** @type {string=} */ base64) => plain ?? (base64 && `base64:${base64}`);
+  [key, prefix, start, end] = [text(key, key_base64), text(prefix, prefix_base64), text(start, start_base64), text(end, end_base64)];
+  const targets = [
+    (all || prefix === "") && "every key",
+    key && `the key ${key}`,
+    prefix && `keys that begin with ${prefix}`,
+    start !== undefined && `keys from ${start} ${end ? `to ${end}` : "on"}`,
+    locks !== undefined && `locks ${locks}`,
+    semaphores !== undefined && `semaphores ${semaphores}`,
+    elections !== undefined && `elections ${elections}`,
+  ];
+  return [actions.join(", "), ...targets.filter(Boolean)].join(" ");
+}

@@ -1,0 +1,37 @@
+// Who uses this tab, in which namespace, and whether the member still answers. `shell/monitor.js` keeps it current.
+import { Store } from "./store.js";
+
+/**
+ * @typedef {{ actions: string[], all?: boolean, key?: string, key_base64?: string, prefix?: string, prefix_base64?: string,
+ *   start?: string, start_base64?: string, end?: string, end_base64?: string, locks?: string, semaphores?: string,
+ *   elections?: string }} Rule
+ * @typedef {{ user: string | null, roles: string[], via: string | null, namespace: string, user_namespace?: string,
+ *   rules?: Rule[] }} Identity
+ */
+
+const STORAGE_KEY = "tenure.namespace";
+
+/** The namespace that requests name. If it is empty, the member chooses: usually `default`. */
+export const namespace = new Store("");
+
+/** The answer of `whoami`: `undefined` until it is known, `null` while the user has to log in. */
+export const identity = new Store(/** @type {Identity | null | undefined} */ (undefined));
+
+/** `no-leader`: the member answers, but its data may be behind. `since` is when the state began. */
+export const connection = new Store(/** @type {{ state: "live" | "offline" | "no-leader", since: number }} */ ({ state: "live", since: 0 }));
+
+/** Takes the namespace from the address, or else from the last visit. */
+export function restoreNamespace() {
+  const name = new URLSearchParams(location.search).get("ns") ?? localStorage.getItem(STORAGE_KEY);
+  if (name) chooseNamespace(name);
+}
+
+/** Switches the tab to a namespace, and puts it into the address so that links can be shared. @param {string} name */
+export function chooseNamespace(name) {
+  localStorage.setItem(STORAGE_KEY, name);
+  history.replaceState(null, "", `${location.pathname}${name && `?ns=${encodeURIComponent(name)}`}${location.hash}`);
+  if (name === namespace.value) return;
+  // Nothing of the previous namespace may stay on the screen.
+  identity.set(undefined);
+  namespace.set(name);
+}

@@ -1,0 +1,60 @@
+// Requests about users, roles and tokens.
+import { ask, get, jsonBody, problemOf, rephrase } from "../../core/api.js";
+import { nameAddress } from "../../core/entries.js";
+import { identity } from "../../core/session.js";
+import { checkSession } from "../../shell/monitor.js";
+
+/**
+ * @typedef {import("../../core/session.js").Rule} Rule
+ * @typedef {{ name: string, roles: string[], has_password: boolean, last_login_at?: string }} User
+ * @typedef {{ name: string, rules: Rule[], builtin: boolean }} Role
+ * @typedef {{ id: string, name: string, user: string, created_at: string, expires_at: string | null, last_used_at: string | null }} Token
+ * @typedef {{ users: User[], roles: Role[], tokens: Token[] }} Accounts
+ */
+
+const MESSAGES = {
+  "user-exists": "A user with this name exists already.",
+  "role-exists": "A role with this name exists already.",
+  "user-not-found": "This user does not exist. Somebody may have deleted it meanwhile.",
+  "role-not-found": "Somebody has deleted or renamed the role meanwhile.",
+  "token-not-found": "This token has ended already.",
+  "root-needed": "The user root and its role root have to stay while authentication is on.",
+};
+
+/** @param {AbortSignal} signal @returns {Promise<Accounts>} */
+export async function loadAccounts(signal) {
+  const [{ users }, { roles }, { tokens }] = await Promise.all(["users", "roles", "tokens"].map((list) => get(`/v1/${list}`, {}, signal)));
+  return { users, roles, tokens };
+}
+
+/**
+ * Sends a request about a list, or about the item that `name` names.
+ * @param {string} method
+ * @param {"users" | "roles" | "tokens"} list
+ * @param {{ name?: string, body?: object, query?: import("../../core/api.js").Query, signal?: AbortSignal }} request
+ */
+export function send(method, list, { name, body, query, signal }) {
+  const address = name === undefined ? { path: `/v1/${list}`, query: {} } : nameAddress(`/v1/${list}`, name);
+  return rephrase(ask(method, address.path, { ...(body && jsonBody(body)), query: { ...address.query, ...query }, signal }), MESSAGES);
+}
+
+/** @param {Token} token */
+export const revokeToken = ({ id }) => rephrase(ask("DELETE", `/v1/tokens/${id}`), MESSAGES);
+
+/** Replaces the error about one field of the request. @param {string} field @param {string} message */
+export const rephraseField = (field, message) => (/** @type {unknown} */ error) => {
+  throw problemOf(error)?.parameter === field ? new Error(message) : error;
+};
+
+/** Whether this user of the shown namespace is the one who is logged in. @param {string} name */
+export function isMe(name) {
+  const me = identity.value;
+  return me?.user === name && me.user_namespace === me.namespace;
+}
+
+/** Starts a new session, because the browser's has ended or it has none. @param {string} user @param {string} password @param {string} [ns] */
+export async function logInAgain(user, password, ns) {
+  // If this fails, the change before it still counts, and the log-in page takes over.
+  await ask("POST", "/v1/auth/login", { ...jsonBody({ user, password, cookie: true }), query: { ns } }).catch(() => {});
+  await checkSession();
+}

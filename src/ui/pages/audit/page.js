@@ -1,0 +1,101 @@
+// The audit log: the newest lines of all members, as far as they still have them in memory.
+import { useState } from "../../vendor/hooks.js";
+import { get } from "../../core/api.js";
+import { count, plural, time } from "../../core/format.js";
+import { useLoaded } from "../../core/hooks.js";
+import { html } from "../../core/html.js";
+import { Button, Dialog, Field, SearchField } from "../../parts/controls.js";
+import { Command, CopyAsCurl, CopyButton } from "../../parts/copy.js";
+import { Empty, Loaded, Notice } from "../../parts/feedback.js";
+import { Badge } from "../../parts/figures.js";
+import { Card, PageHeader, Table } from "../../parts/layout.js";
+
+/**
+ * @typedef {{ time: string, member: string, user?: string, by: string, address?: string, operation: string, namespace?: string,
+ *   on?: Record<string, unknown>[], result: "done" | "refused" | "failed" | "unknown", request_id?: string,
+ *   refusal?: { reason: string } }} Line
+ * @typedef {{ members: { name: string, enabled?: boolean, problem?: string }[], items: Line[] }} Audit
+ */
+
+const QUERY = { limit: 1000 };
+const ROWS_STEP = 50;
+const TONES = /** @type {const} */ ({ done: "good", refused: "bad", failed: "warn", unknown: "warn" });
+const RESULTS = [{ value: "", title: "All results" }, ...Object.keys(TONES).map((value) => ({ value, title: `Only ${value}` }))];
+
+export default function AuditPage() {
+  const state = useLoaded((signal) => get("/v1/audit", QUERY, signal), [], { every: 3000 });
+  return html`
+    <${PageHeader} title="Audit log" about="Who did what: changes, refusals and log-ins on all members.">
+      <${CopyAsCurl} path="/v1/audit" options=${{ query: QUERY }} />
+    <//>
+    <${Loaded} state=${state}>${(/** @type {Audit} */ audit) => html`<${Log} audit=${audit} />`}<//>
+  `;
+}
+
+/** @param {{ audit: Audit }} props */
+function Log({ audit: { members, items } }) {
+  const [search, setSearch] = useState("");
+  const [result, setResult] = useState("");
+  const [rowsMax, setRowsMax] = useState(ROWS_STEP);
+  const [opened, setOpened] = useState(/** @type {Line | null} */ (null));
+  if (members.every(({ enabled }) => enabled === false)) {
+    return html`<${Card}><${Empty} icon="scroll-text" title="The audit log is off">
+      <p>Start every member with a file to write it to. Its newest lines then appear here.</p>
+      <${Command} text="tenure serve --audit-log audit.log" />
+    <//><//>`;
+  }
+  const gaps = members.filter(({ enabled }) => !enabled);
+  const wanted = search.trim().toLowerCase();
+  const matches = items.filter((line) => (!result || line.result === result) && (!wanted || JSON.stringify(line).toLowerCase().includes(wanted)));
+  const rows = matches.slice(0, rowsMax);
+  const columns = [
+    ...COLUMNS,
+    { title: "", cell: (/** @type {Line} */ line) => html`<${Button} kind="quiet" onClick=${() => setOpened(line)}>Details<//>` },
+  ];
+  return html`
+    ${gaps.length > 0 && html`<${Notice} tone="warn" title="The lines of some members are missing">
+      ${gaps.map(({ name, problem }) => html`<p>${problem ?? `${name} runs without --audit-log.`}</p>`)}
+    <//>`}
+    <div class="row">
+      <${SearchField} label="Search users, operations and keys" value=${search} onChange=${setSearch} />
+      <${Field} label="Result" hideLabel options=${RESULTS} value=${result} onChange=${setResult} />
+    </div>
+    <${Card} flush>
+      ${items.length === 0 && html`<${Empty} icon="scroll-text" title="No lines yet"><p>The next change or log-in appears here.</p><//>`}
+      ${items.length > 0 && rows.length === 0 && html`<${Empty} icon="search" title="No line matches"><p>Older lines are in the members' files.</p><//>`}
+      ${rows.length > 0 && html`<${Table} label="Audit log" rows=${rows} rowKey=${keyOf} columns=${columns} />`}
+    <//>
+    <div class="row">
+      <p class="dim small grow">${count(rows.length)} of the newest ${plural(items.length, "line")}. The members' files have the whole log.</p>
+      ${rows.length < matches.length && html`<${Button} onClick=${() => setRowsMax(rowsMax + ROWS_STEP)}>Show more<//>`}
+    </div>
+    ${opened && html`<${Dialog} title=${`${opened.operation} at ${time(opened.time)}`} wide onClose=${() => setOpened(null)}>
+      <div class="row"><${CopyButton} text=${JSON.stringify(opened)}>Copy as JSON<//></div>
+      <pre>${JSON.stringify(opened, null, 2)}</pre>
+    <//>`}
+  `;
+}
+
+/** Expired leases have no request id. @param {Line} line */
+const keyOf = (line) => `${line.member} ${line.time} ${line.request_id || JSON.stringify(line.on)}`;
+
+/** @param {Line} line */
+function describeTargets({ on = [], namespace, refusal }) {
+  const [[kind, name] = []] = Object.entries(on[0] ?? {});
+  return html`
+    ${namespace && html`<${Badge} icon="layers">${namespace}<//> `}
+    ${kind && html`${kind !== "key" && html`<span class="dim">${kind} </span>`}<code>${String(name)}</code>`}
+    ${on.length > 1 && html` <span class="dim numeric">and ${count(on.length - 1)} more</span>`}
+    ${refusal && html`<p class="dim small">${refusal.reason}</p>`}
+  `;
+}
+
+/** @type {{ title: string, cell: (line: Line) => import("../../core/html.js").Children }[]} */
+const COLUMNS = [
+  { title: "Time", cell: (line) => html`<time datetime=${line.time}>${time(line.time)}</time>` },
+  { title: "User", cell: ({ user, by }) => user ?? html`<span class="dim">${by === "lease" ? "expiry" : by}</span>` },
+  { title: "Operation", cell: ({ operation }) => html`<span class="numeric">${operation}</span>` },
+  { title: "On", cell: describeTargets },
+  { title: "Result", cell: ({ result }) => html`<span class="numeric"><${Badge} tone=${TONES[result]} dot>${result}<//></span>` },
+  { title: "From", cell: ({ address, member }) => html`<span class="dim numeric">${address ? `${address} → ${member}` : member}</span>` },
+];

@@ -1,0 +1,80 @@
+// A restore to a chosen moment, as a dry run: what it would change, and the command that does it.
+import { useState } from "../../vendor/hooks.js";
+import { announce } from "../../core/announce.js";
+import { ask } from "../../core/api.js";
+import { nameOf, textOf } from "../../core/entries.js";
+import { count, plural, time } from "../../core/format.js";
+import { useUnmountSignal } from "../../core/hooks.js";
+import { html } from "../../core/html.js";
+import { ChangeList } from "../../parts/change-list.js";
+import { Field, Form } from "../../parts/controls.js";
+import { Command, CopyAsCurl } from "../../parts/copy.js";
+import { Notice } from "../../parts/feedback.js";
+import { Card, Facts } from "../../parts/layout.js";
+
+/**
+ * @typedef {import("../../core/entries.js").Named & import("../../core/entries.js").Valued &
+ *   { current?: string, current_base64?: string, truncated?: boolean }} Change
+ * @typedef {{ at: string, written: number, deleted: number, unchanged: number, left_alone: number, more: boolean, changes: Change[],
+ *   command: string }} Outcome
+ */
+
+const PATH = "/v1/backups/dry-run";
+
+/** Formats a moment for a `datetime-local` field. @param {string} at */
+function toLocalField(at) {
+  const date = new Date(at);
+  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+}
+
+/** @param {{ newest: string }} props */
+export function DryRun({ newest }) {
+  const [moment, setMoment] = useState(() => toLocalField(newest));
+  const [prefix, setPrefix] = useState("");
+  const [shown, setShown] = useState(/** @type {{ outcome: Outcome, comparedAt: number, asked: string } | null} */ (null));
+  // The member stops rebuilding when the request ends.
+  const leaving = useUnmountSignal();
+  const query = { at: moment ? new Date(moment).toISOString() : undefined, prefix: prefix || undefined };
+  const asked = JSON.stringify(query);
+  const run = async () => {
+    setShown(null);
+    const outcome = await ask("POST", PATH, { query, signal: leaving, timeoutMs: 0 });
+    setShown({ outcome, comparedAt: Date.now(), asked });
+    announce(`A restore would change ${plural(outcome.written + outcome.deleted, "key")}.`);
+  };
+  const about = "The member rebuilds that moment from the backup and compares it with your keys. Nothing is changed.";
+  return html`<${Card} title="Try a restore" icon="rotate-ccw" about=${about}>
+    <${Form} submit="Show what would change" onSubmit=${run} actions=${html`<${CopyAsCurl} method="POST" path=${PATH} options=${{ query }} />`}>
+      <div class="grid">
+        <${Field} label="Moment" type="datetime-local" step="1" required value=${moment} onChange=${setMoment}
+          hint="In your time zone." />
+        <${Field} label="Only keys that begin with" placeholder="All keys of this namespace" value=${prefix} onChange=${setPrefix} />
+      </div>
+    <//>
+    ${shown?.asked === asked && html`<${Result} ...${shown} />`}
+  <//>`;
+}
+
+/** Returns the text of a value that may be absent. @param {string} [value] @param {string} [value_base64] */
+const optionalText = (value, value_base64) => ((value ?? value_base64) === undefined ? undefined : textOf({ value, value_base64 }));
+
+/** @param {{ outcome: Outcome, comparedAt: number }} props */
+function Result({ outcome: { at, written, deleted, unchanged, left_alone, more, changes, command }, comparedAt }) {
+  const listed = changes.map((change) => ({
+    name: nameOf(change),
+    before: optionalText(change.current, change.current_base64),
+    after: optionalText(change.value, change.value_base64),
+  }));
+  const facts = { Written: count(written), Deleted: count(deleted), Unchanged: count(unchanged), "Left alone (on a lease)": count(left_alone) };
+  return html`<section class="stack result">
+    <h3>The backup of ${time(at)}, compared with your keys of ${time(comparedAt)}</h3>
+    <${Facts} items=${facts} />
+    ${listed.length === 0 ? html`<${Notice} tone="good" title="A restore would change nothing" />` : html`
+      <${ChangeList} changes=${listed} />
+      ${more && html`<p class="dim">These are the first ${count(listed.length)} changes. Enter a prefix to see others.</p>`}
+      ${changes.some(({ truncated }) => truncated) && html`<p class="dim">Only the beginning of long values is shown.</p>`}
+      <p>To restore for real, run this on a host that can read the backup:</p>
+      <${Command} text=${command} />
+    `}
+  </section>`;
+}

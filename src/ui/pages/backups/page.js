@@ -1,0 +1,64 @@
+// The continuous backup: how recent it is, which moments it can restore, and its images.
+import { buildUrl, get } from "../../core/api.js";
+import { duration, size, time } from "../../core/format.js";
+import { useLoaded } from "../../core/hooks.js";
+import { html } from "../../core/html.js";
+import { Button } from "../../parts/controls.js";
+import { Command, CopyAsCurl } from "../../parts/copy.js";
+import { Empty, Loaded, Notice } from "../../parts/feedback.js";
+import { Ago, Badge, Stat } from "../../parts/figures.js";
+import { Card, PageHeader, Table } from "../../parts/layout.js";
+import { DryRun } from "./dry-run.js";
+
+/**
+ * @typedef {{ at: string, bytes: number, verified: boolean }} Image
+ * @typedef {{ enabled: boolean, location: string, encrypted: boolean, warning?: string, restorable?: { from: string, to: string },
+ *   images: Image[] }} Backups
+ */
+
+export default function BackupsPage() {
+  const state = useLoaded((signal) => get("/v1/backups", {}, signal), [], { every: 5000 });
+  return html`
+    <${PageHeader} title="Backups" about="What you can bring back, and what a restore would change.">
+      <${CopyAsCurl} path="/v1/backups" />
+      ${state.data && html`<${Button} icon="download" href=${buildUrl("/v1/snapshot")} download>Download a backup<//>`}
+    <//>
+    <${Loaded} state=${state}>${(/** @type {Backups} */ backups) => html`<${backups.enabled ? Continuous : NotSetUp} backups=${backups} />`}<//>
+  `;
+}
+
+const NotSetUp = () => html`<${Card}><${Empty} icon="archive" title="Continuous backup is off">
+  <p>Start all members with the same directory or bucket. You can then restore any moment of the last seven days.</p>
+  <${Command} text="tenure serve --backup-to s3://BUCKET/PATH" />
+<//><//>`;
+
+/** @param {{ backups: Backups }} props */
+function Continuous({ backups: { location, encrypted, warning, restorable, images } }) {
+  const [newest] = images;
+  return html`
+    ${warning && html`<${Notice} tone="bad" title="The backup needs attention"><p>${warning}</p><//>`}
+    <div class="stats">
+      <${Stat} icon="clock" label="Backed up until" value=${restorable ? time(restorable.to) : "Not yet"}>
+        ${restorable && html`<${Ago} at=${restorable.to} />`}
+      <//>
+      <${Stat} icon="calendar" label="You can go back" value=${restorable ? duration(Date.parse(restorable.to) - Date.parse(restorable.from)) : "Not yet"}>
+        ${restorable && `to ${time(restorable.from)}`}
+      <//>
+      <${Stat} icon="archive" label="Last full image" value=${newest ? html`<${Ago} at=${newest.at} />` : "None yet"}>${newest && size(newest.bytes)}<//>
+      <${Stat} icon=${encrypted ? "lock" : "lock-open"} label="Location" value=${encrypted ? "Encrypted" : "Unencrypted"}><code>${location}</code><//>
+    </div>
+    ${restorable && html`<${DryRun} newest=${restorable.to} />`}
+    <${Card} title="Full images" icon="archive" about="A restore starts from an image and replays the log after it." flush>
+      ${newest
+        ? html`<${Table} label="Full images" rows=${images} rowKey=${(/** @type {Image} */ { at }) => at} columns=${COLUMNS} />`
+        : html`<${Empty} icon="archive" title="No image yet"><p>The leader writes the first one soon after it starts.</p><//>`}
+    <//>
+  `;
+}
+
+/** @type {{ title: string, cell: (image: Image) => import("../../core/html.js").Children, isNumber?: boolean }[]} */
+const COLUMNS = [
+  { title: "Taken", cell: ({ at }) => new Date(at).toLocaleString() },
+  { title: "Check", cell: ({ verified }) => html`<${Badge} dot tone=${verified ? "good" : "warn"}>${verified ? "Read back" : "Not read back yet"}<//>` },
+  { title: "Size", isNumber: true, cell: ({ bytes }) => size(bytes) },
+];

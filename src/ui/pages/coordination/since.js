@@ -1,0 +1,56 @@
+// Works out since when a claim has been held or waiting, from the changes of the keys that hold the claims.
+
+/**
+ * @typedef {{ key?: string, type: "put" | "delete", revision: number, version: number, value?: string, at?: string }} LoggedChange
+ * @typedef {import("./queues.js").Claim} Claim
+ */
+
+/**
+ * A claim waits from the revision that is its token. It is held from then, or from the end of the last earlier claim
+ * that kept it out. If the log does not reach back far enough, the result is a lower bound.
+ * @param {Claim} claim
+ * @param {import("./queues.js").Queue} queue
+ * @param {LoggedChange[]} log The newest changes of this queue's keys and maybe of others, newest first and without a gap.
+ * @param {string} prefix The prefix of this queue's keys.
+ * @returns {import("../../parts/leases.js").Since | null}
+ */
+export function findSince(claim, queue, log, prefix) {
+  const known = log.filter(({ revision }) => revision <= queue.revision);
+  const changes = known.filter(({ key }) => key?.startsWith(prefix));
+  const queued = changes.find(({ type, revision }) => type === "put" && revision === claim.token);
+  const since = (/** @type {LoggedChange | undefined} */ change, /** @type {boolean} */ isExact) =>
+    change?.at && change.revision >= claim.token ? { at: change.at, isExact } : null;
+  if (claim.state === "held") {
+    const taken = queue.holders.filter(({ token }) => token <= claim.token).reduce((sum, { permits = 1 }) => sum + permits, 0);
+    let free = (queue.limit ?? 1) - taken;
+    for (const ended of listEndedClaims(changes)) {
+      if (ended.change.revision <= claim.token) break;
+      if (ended.token !== undefined && ended.token > claim.token) continue;
+      // A claim whose creation is not in the log came earlier only if the log reaches back to our own.
+      const isEarlier = ended.token !== undefined || queued !== undefined;
+      if (free === 0 || ended.permits === undefined || ended.permits > free) {
+        return since(ended.change, isEarlier && (free === 0 || ended.permits !== undefined));
+      }
+      free -= ended.permits;
+    }
+  }
+  return queued ? since(queued, true) : since(known.at(-1), false);
+}
+
+/**
+ * Returns the deletes, newest first, with the token and the permits of their claims if the log has them.
+ * @param {LoggedChange[]} changes
+ */
+function listEndedClaims(changes) {
+  /** @type {Map<string | undefined, { token: number, permits: number }>} */
+  const open = new Map();
+  const ended = [];
+  for (const change of changes.toReversed()) {
+    if (change.type === "delete") ended.push({ change, ...open.get(change.key) });
+    else if (change.version === 1) open.set(change.key, { token: change.revision, permits: parsePermits(change.value) });
+  }
+  return ended.reverse();
+}
+
+/** A semaphore's claim holds its permits as its value. Any other value asks for one. */
+const parsePermits = (value = "") => (/^\d+$/.test(value) && Number(value)) || 1;

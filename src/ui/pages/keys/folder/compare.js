@@ -1,0 +1,90 @@
+// How a folder differs from its own past, or from another folder.
+import { useState } from "../../../vendor/hooks.js";
+import { get } from "../../../core/api.js";
+import { count, plural } from "../../../core/format.js";
+import { useDebounced, useLoaded } from "../../../core/hooks.js";
+import { html } from "../../../core/html.js";
+import { ChangeList } from "../../../parts/change-list.js";
+import { Button, Field } from "../../../parts/controls.js";
+import { Empty, Loaded } from "../../../parts/feedback.js";
+import { AN_HOUR_AGO, MomentFields, describeRevision, markIfOldest, toPoint } from "./moment.js";
+import { Preview, toFolder } from "./preview.js";
+import { LISTED_MAX, compareTrees } from "./trees.js";
+import { toChange } from "./values.js";
+
+/** @typedef {{ from: import("./moment.js").PastRevision, items: import("./values.js").Difference[], more: boolean }} DiffPage */
+
+const MODES = [{ value: "past", title: "An earlier state" }, { value: "folder", title: "Another folder" }];
+const FOLDER_LABELS = { added: "Only there", changed: "Different", removed: "Only here" };
+/** Comparing folders reads both of them, so it is repeated less often than other lists. */
+const FOLDERS_EVERY_MS = 120_000;
+
+/** @param {{ prefix: string, onRestore: (revision: number) => void }} props */
+export function Compare({ prefix, onRestore }) {
+  const [mode, setMode] = useState("past");
+  const [moment, setMoment] = useState(AN_HOUR_AGO);
+  const [text, setText] = useState("");
+  const point = useDebounced(toPoint(moment));
+  const other = useDebounced(prefix.endsWith("/") ? toFolder(text) : text, 300);
+  return html`
+    <div class="row folder-fields">
+      ${prefix && html`<${Field} label="Compare with" options=${MODES} value=${mode} onChange=${setMode} />`}
+      ${mode === "past"
+        ? html`<${MomentFields} label="Changes since" value=${moment} onChange=${setMoment} />`
+        : html`<${Field} label="Other folder" value=${text} onChange=${setText} />`}
+    </div>
+    ${mode === "past" && point !== undefined && html`<${PastDifferences} prefix=${prefix} point=${point} onRestore=${onRestore} />`}
+    ${mode === "folder" && (other
+      ? html`<${FolderDifferences} prefix=${prefix} other=${other} />`
+      : html`<${Empty} icon="git-compare" title="Name the other folder"><p>Keys are matched by their names within the two folders.</p><//>`)}
+  `;
+}
+
+/** @param {string} prefix @param {{ from: string | number, to?: number }} span @param {AbortSignal} signal */
+export async function loadDifferences(prefix, span, signal) {
+  /** @type {DiffPage} */
+  const { from, items, more } = await get("/v1/diff", { prefix, ...span, limit: LISTED_MAX }, signal);
+  return { from, more, changes: items.map(toChange) };
+}
+
+/** @param {{ changes: import("../../../parts/change-list.js").Change[], more: boolean }} props */
+export const Differences = ({ changes, more }) => html`
+  <${ChangeList} changes=${changes} />
+  ${more && html`<p class="dim small">More keys differ than these first ${count(changes.length)}. Open a subfolder to see its part.</p>`}
+`;
+
+/** @param {{ prefix: string, point: string | number, onRestore: (revision: number) => void }} props */
+function PastDifferences({ prefix, point, onRestore }) {
+  const state = useLoaded(async (signal) => {
+    const found = await loadDifferences(prefix, { from: point }, signal);
+    return { ...found, from: await markIfOldest(found.from, prefix, signal) };
+  }, [prefix, point], { watch: prefix });
+  return html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { from, changes, more }) => changes.length === 0
+    ? html`<${Empty} icon="git-compare" title="No differences"><p>Every key is as it was at ${describeRevision(from)}.</p><//>`
+    : html`
+      <div class="row folder-footer">
+        <p>${more && "At least "}${plural(changes.length, "key differs", "keys differ")} from ${describeRevision(from)}.</p>
+        <${Button} icon="rotate-ccw" onClick=${() => onRestore(from.revision)}>Restore that state<//>
+      </div>
+      <${Differences} changes=${changes} more=${more} />
+    `}<//>`;
+}
+
+/** @param {{ prefix: string, other: string }} props */
+function FolderDifferences({ prefix, other }) {
+  const only = (/** @type {{ key?: string }} */ { key }) => key === undefined || key.startsWith(prefix) || key.startsWith(other);
+  const state = useLoaded((signal) => compareTrees(prefix, other, signal), [prefix, other], { watch: "", only, every: FOLDERS_EVERY_MS });
+  return html`<${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { onlySource, onlyTarget, different, same, changes }) => {
+    if (changes.length === 0) return html`<${Empty} icon="git-compare" title="No differences"><p>${other} has the same keys and values.</p><//>`;
+    const counts = [
+      { number: different, text: "different", tone: "warn" },
+      { number: onlySource, text: `only in ${prefix}`, tone: "bad" },
+      { number: onlyTarget, text: `only in ${other}`, tone: "good" },
+      { number: same, text: "the same" },
+    ];
+    return html`
+      <${Preview} counts=${counts} total=${different + onlySource + onlyTarget} changes=${changes} labels=${FOLDER_LABELS} />
+      <p class="dim small">Lines with a minus are from <code>${prefix}</code>, and lines with a plus from <code>${other}</code>.</p>
+    `;
+  }}<//>`;
+}

@@ -1,0 +1,55 @@
+// The first keys of a folder with their values, or what there is to do instead.
+import { shellQuote, tenureCommand } from "../../../core/commands.js";
+import { nameOf } from "../../../core/entries.js";
+import { count, oneLine, plural, size } from "../../../core/format.js";
+import { html } from "../../../core/html.js";
+import { folderLink, keyLink, newKeyLink } from "../../../core/key-links.js";
+import { Button } from "../../../parts/controls.js";
+import { Command, CopyAsCurl } from "../../../parts/copy.js";
+import { Empty } from "../../../parts/feedback.js";
+import { Badge } from "../../../parts/figures.js";
+import { Icon } from "../../../parts/icon.js";
+import { Table } from "../../../parts/layout.js";
+import { byteLength, nameWithin } from "./values.js";
+
+/** @typedef {import("../../../core/entries.js").Entry} Entry */
+
+/** @param {{ entry: Entry }} props */
+const Value = ({ entry: { value, lease } }) => html`<span class="folder-value">
+  ${value ? html`<span class="mono dim truncate">${oneLine(value)}</span>` : html`<${Badge}>${value === "" ? "empty" : "binary"}<//>`}
+  ${lease && html`<${Badge} icon="timer">expires<//>`}
+</span>`;
+
+/** @param {{ prefix: string, listing: import("./trees.js").Listing }} props */
+export function Contents({ prefix, listing: { items, count: total } }) {
+  if (total === 0) return html`<${NoKeys} prefix=${prefix} />`;
+  /** @type {Parameters<typeof Table<Entry>>[0]["columns"]} */
+  const columns = [
+    { title: "Key", cell: (entry) => html`<a class="mono" href=${keyLink(nameOf(entry))}>${nameWithin(entry, prefix)}</a>` },
+    { title: "Value", cell: (entry) => html`<${Value} entry=${entry} />` },
+    { title: "Size", isNumber: true, cell: (entry) => size(byteLength(entry)) },
+    { title: "Revision", isNumber: true, cell: (entry) => entry.mod_revision },
+  ];
+  return html`
+    <div class="folder-table"><${Table} label=${`Keys in ${prefix || "the store"}`} rows=${items} rowKey=${nameOf} columns=${columns} /></div>
+    <div class="row folder-footer">
+      <${CopyAsCurl} path="/v1/kv" options=${{ query: { prefix } }} />
+      ${total > items.length && html`<p class="dim small">The first ${count(items.length)} of ${plural(total, "key")}. The tree has all of them.</p>`}
+    </div>
+  `;
+}
+
+/** @param {{ prefix: string }} props */
+const NoKeys = ({ prefix }) => html`<${Empty} icon="key-round" title=${prefix ? `No key begins with ${prefix}` : "Store your first key"}>
+  <p>${prefix
+    ? "If it had keys before, you can bring them back from the history."
+    : "A slash in a name makes a folder. The key appears here as soon as you write it."}</p>
+  <${Command} text=${tenureCommand(`put ${shellQuote(`${prefix || "app/"}greeting`)} hello`)} />
+  <${Button} kind="primary" icon="plus" href=${newKeyLink(prefix)}>Create a key<//>
+<//>`;
+
+/** @param {{ prefixes: string[], keys: string[] }} props */
+export const ReadableParts = ({ prefixes, keys }) => html`<ul class="plain folder-parts" aria-label="What you may read">
+  ${prefixes.map((prefix) => html`<li><a class="mono" href=${folderLink(prefix)}><${Icon} name="folder" />${prefix}</a></li>`)}
+  ${keys.map((key) => html`<li><a class="mono" href=${keyLink(nameOf({ key }))}><${Icon} name="file" />${key}</a></li>`)}
+</ul>`;

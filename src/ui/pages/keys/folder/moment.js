@@ -1,0 +1,56 @@
+// Choosing a moment of the past, and saying which revision it turned out to be.
+import { get } from "../../../core/api.js";
+import { time } from "../../../core/format.js";
+import { html } from "../../../core/html.js";
+import { Field } from "../../../parts/controls.js";
+
+/**
+ * @typedef {{ kind: string, text: string }} Moment `kind` is an age such as `1h`, or `now`, `time` or `revision`.
+ * @typedef {{ revision: number, at?: string, isOldest?: boolean }} PastRevision
+ */
+
+const KINDS = [
+  { value: "5m", title: "5 minutes ago" },
+  { value: "1h", title: "1 hour ago" },
+  { value: "24h", title: "24 hours ago" },
+  { value: "168h", title: "7 days ago" },
+  { value: "time", title: "A date and time" },
+  { value: "revision", title: "A revision" },
+];
+
+/** @type {Moment} */
+export const AN_HOUR_AGO = { kind: "1h", text: "" };
+
+/** Returns a moment as the API takes it, or `undefined` while it is incomplete. @param {Moment} moment */
+export function toPoint({ kind, text }) {
+  if (kind === "revision") return /^[1-9]\d{0,14}$/.test(text.trim()) ? Number(text) : undefined;
+  if (kind === "time") return Number.isNaN(Date.parse(text)) ? undefined : new Date(text).toISOString();
+  return kind;
+}
+
+/** @param {{ label: string, value: Moment, onChange: (moment: Moment) => void, hasNow?: boolean }} props */
+export function MomentFields({ label, value, onChange, hasNow }) {
+  const { kind, text } = value;
+  const options = hasNow ? [{ value: "now", title: "Now" }, ...KINDS] : KINDS;
+  const typed = { value: text, onChange: (/** @type {string} */ text) => onChange({ kind, text }) };
+  const hint = toPoint(value) === undefined && (kind === "time" ? "Enter a date and a time." : "Enter a whole number from 1 on.");
+  return html`
+    <${Field} label=${label} options=${options} value=${kind} onChange=${(/** @type {string} */ kind) => onChange({ kind, text: "" })} />
+    ${kind === "time" && html`<${Field} label="Your local time" type="datetime-local" step="1" hint=${hint} ...${typed} />`}
+    ${kind === "revision" && html`<${Field} label="Revision" inputmode="numeric" hint=${hint} ...${typed} />`}
+  `;
+}
+
+/**
+ * Finds out whether a revision is the oldest one. The member answers with that for any earlier time.
+ * @param {PastRevision} past @param {string} prefix @param {AbortSignal} signal @returns {Promise<PastRevision>}
+ */
+export async function markIfOldest(past, prefix, signal) {
+  /** @type {{ compacted_before: number }} */
+  const { compacted_before } = await get("/v1/log", { prefix, limit: 1, keys_only: true }, signal);
+  return { ...past, isOldest: past.revision <= Math.max(1, compacted_before) };
+}
+
+/** @param {PastRevision} past */
+export const describeRevision = ({ revision, at, isOldest }) =>
+  `revision ${revision}${at ? ` (${time(at)})` : ""}${isOldest ? ", the oldest state that the history has" : ""}`;

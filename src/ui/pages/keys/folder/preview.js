@@ -1,0 +1,57 @@
+// What the previews share. A preview stands still, so that an action does exactly what the user has seen.
+import { useMemo, useState } from "../../../vendor/hooks.js";
+import { get } from "../../../core/api.js";
+import { count } from "../../../core/format.js";
+import { useLoaded } from "../../../core/hooks.js";
+import { html } from "../../../core/html.js";
+import { ChangeList } from "../../../parts/change-list.js";
+import { Button } from "../../../parts/controls.js";
+import { Notice } from "../../../parts/feedback.js";
+import { Badge } from "../../../parts/figures.js";
+import { isConflict } from "./trees.js";
+
+/**
+ * Like `useLoaded`, but keeps its first result until `inputs` change or `reload` is called.
+ * @template T @param {(signal: AbortSignal) => Promise<T>} load @param {unknown[]} inputs
+ * @returns {import("../../../core/hooks.js").Loaded<T>}
+ */
+export function usePreview(load, inputs) {
+  const [round, setRound] = useState(0);
+  const kept = useMemo(() => /** @type {{ data?: T }} */ ({}), [...inputs, round]);
+  const state = useLoaded(async (signal) => (kept.data ??= await load(signal)), [kept]);
+  return { ...state, reload: () => setRound((known) => known + 1) };
+}
+
+/**
+ * Renews the preview if a write is refused because keys have changed.
+ * @template T @param {Promise<T>} write @param {() => void} reload @param {string} verb
+ */
+export const renewOnConflict = (write, reload, verb) =>
+  write.catch((error) => {
+    if (!isConflict(error)) throw error;
+    reload();
+    throw new Error(`Nothing was ${verb}, because keys have changed since the preview. Check the new preview, and try again.`);
+  });
+
+/** Says when keys have changed since a preview. @param {{ prefix: string, revision: number, onRenew: () => void }} props */
+export function OutdatedNotice({ prefix, revision, onRenew }) {
+  const query = { prefix, since: revision, limit: 1, keys_only: true };
+  const { data } = useLoaded((signal) => get("/v1/log", query, signal), [prefix, revision], { watch: prefix });
+  return data?.items.length > 0 && html`<${Notice} tone="warn" title=${`Keys ${prefix && `in ${prefix} `}have changed since this preview`}>
+    <div><${Button} icon="refresh-cw" onClick=${onRenew}>Update the preview<//></div>
+  <//>`;
+}
+
+/**
+ * Counts by kind, and the changes themselves. `total` is the number of changes, which may be more than are listed.
+ * @param {{ counts: { number: number, text: string, tone?: import("../../../parts/figures.js").Tone }[], total: number,
+ *   changes: import("../../../parts/change-list.js").Change[], labels?: import("../../../parts/change-list.js").Labels }} props
+ */
+export const Preview = ({ counts, total, changes, labels }) => html`
+  <div class="row">${counts.map(({ number, text, tone }) => number > 0 && html`<${Badge} tone=${tone}>${count(number)} ${text}<//>`)}</div>
+  ${changes.length > 0 && html`<div class="folder-preview"><${ChangeList} changes=${changes} labels=${labels} /></div>`}
+  ${total > changes.length && html`<p class="dim small">The list has the first ${count(changes.length)} of ${count(total)} keys.</p>`}
+`;
+
+/** Returns what the user has typed as a folder's prefix. @param {string} text */
+export const toFolder = (text) => (text === "" || text.endsWith("/") ? text : `${text}/`);

@@ -1,0 +1,82 @@
+// Makes a folder what it was at an earlier moment.
+import { useState } from "../../../vendor/hooks.js";
+import { toast } from "../../../core/announce.js";
+import { ApiError, ask, jsonBody, problemOf } from "../../../core/api.js";
+import { plural } from "../../../core/format.js";
+import { useDebounced } from "../../../core/hooks.js";
+import { html } from "../../../core/html.js";
+import { FormDialog } from "../../../parts/controls.js";
+import { Loaded, Notice } from "../../../parts/feedback.js";
+import { AN_HOUR_AGO, MomentFields, describeRevision, markIfOldest, toPoint } from "./moment.js";
+import { OutdatedNotice, Preview, renewOnConflict, usePreview } from "./preview.js";
+import { LISTED_MAX } from "./trees.js";
+import { toChange } from "./values.js";
+
+/**
+ * @typedef {{ to: import("./moment.js").PastRevision, unchanged_since: number, written: number, deleted: number,
+ *   left_alone: number, items: import("./values.js").Difference[] }} DryRun
+ * @typedef {Awaited<ReturnType<typeof planRestore>>} RestorePlan
+ */
+
+const LABELS = { added: "Bring back", changed: "Change back", removed: "Delete" };
+
+/** @param {string} prefix @param {object} fields @param {AbortSignal} [signal] */
+const revert = (prefix, fields, signal) => ask("POST", "/v1/revert", { signal, ...jsonBody({ ...(prefix ? { prefix } : { all: true }), ...fields }) });
+
+/** @param {string} prefix @param {string | number} to @param {AbortSignal} signal */
+async function planRestore(prefix, to, signal) {
+  /** @type {DryRun} */
+  const { items, ...plan } = await revert(prefix, { to, dry_run: true }, signal).catch((error) => {
+    const problem = problemOf(error);
+    // A dry run changes nothing, even if its answer is lost.
+    if (problem) delete problem.applied;
+    // Too many keys have no problem code of their own.
+    if (problem?.detail?.startsWith("the revert would ")) {
+      const detail = problem.detail.replace("the revert", "this restore");
+      throw new ApiError({ ...problem, code: "too-large", title: "This is too much for one restore", detail, hint: "Restore one subfolder at a time." });
+    }
+    throw error;
+  });
+  const missing = items.filter(({ before }) => !before).length;
+  return { ...plan, to: await markIfOldest(plan.to, prefix, signal), missing, changes: items.slice(0, LISTED_MAX).map(toChange) };
+}
+
+/** @param {{ prefix: string, moment?: import("./moment.js").Moment, onClose: () => void }} props */
+export function RestoreDialog({ prefix, moment: first = AN_HOUR_AGO, onClose }) {
+  const [moment, setMoment] = useState(first);
+  const point = toPoint(moment);
+  const isSettled = useDebounced(point) === point && point !== undefined;
+  const preview = usePreview(async (signal) => (isSettled ? planRestore(prefix, point, signal) : undefined), [prefix, point, isSettled]);
+  const plan = preview.data;
+  const total = plan ? plan.written + plan.deleted : 0;
+  const restore = async () => {
+    // An age such as "1h" would mean a later revision by now.
+    const to = plan?.to.revision;
+    await renewOnConflict(revert(prefix, { to, unchanged_since: plan?.unchanged_since }), preview.reload, "restored");
+    toast(`Restored ${plural(total, "key")} to revision ${to}.`);
+  };
+  return html`<${FormDialog} wide title=${`Restore ${prefix || "all keys"}`} kind="danger" submit=${total ? `Restore ${plural(total, "key")}` : "Restore"}
+    disabled=${total === 0} onSubmit=${restore} onClose=${onClose}>
+    <div class="row folder-fields"><${MomentFields} label="Restore to" value=${moment} onChange=${setMoment} /></div>
+    ${point !== undefined && html`<${Loaded} state=${preview}>${(/** @type {RestorePlan} */ plan) => html`
+      <${OutdatedNotice} prefix=${prefix} revision=${plan.unchanged_since} onRenew=${preview.reload} />
+      <${RestorePreview} plan=${plan} />
+    `}<//>`}
+  <//>`;
+}
+
+/** @param {{ plan: RestorePlan }} props */
+function RestorePreview({ plan: { to, written, deleted, missing, left_alone, changes } }) {
+  const counts = [
+    { number: missing, text: "to bring back", tone: "good" },
+    { number: written - missing, text: "to change back", tone: "warn" },
+    { number: deleted, text: "to delete", tone: "bad" },
+  ];
+  return html`
+    ${changes.length === 0
+      ? html`<p>There is nothing to restore to ${describeRevision(to)}.</p>`
+      : html`<p>These keys go back to ${describeRevision(to)}. They change all at once, and you can undo it.</p>
+        <${Preview} counts=${counts} total=${written + deleted} changes=${changes} labels=${LABELS} />`}
+    ${left_alone > 0 && html`<${Notice}><p>The restore leaves out ${plural(left_alone, "key")} with a lease or a TTL.</p><//>`}
+  `;
+}

@@ -1,0 +1,162 @@
+// Compares and copies trees of any size, a page at a time. Both trees are read at one revision.
+import { ask, call, get, hasCode, jsonBody } from "../../../core/api.js";
+import { fromBase64, keyAddress } from "../../../core/entries.js";
+import { isSameContent, toChange } from "./values.js";
+
+/**
+ * @typedef {import("../../../core/entries.js").Entry} Entry
+ * @typedef {import("../../../core/entries.js").Named} Named
+ * @typedef {import("../../../parts/change-list.js").Change} Change
+ * @typedef {{ revision: number, items: Entry[], count: number, more: boolean, next?: string }} Listing
+ * @typedef {{ source: string, target: string, revision: number }} Trees
+ * @typedef {{ source?: Entry, target?: Entry }} Pair The entries that have the same name within their trees.
+ * @typedef {{ name: Named, source: Entry, target?: Entry }} Write
+ * @typedef {Trees & { created: number, overwritten: number, unchanged: number, leased: number, steps: number,
+ *   changes: Change[] }} CopyPlan
+ */
+
+/** How many keys a preview lists. */
+export const LISTED_MAX = 1000;
+const TXN_OPS_MAX = 128;
+/** A little less than the default of `max-request-bytes`. */
+const TXN_BYTES_MAX = 1_500_000;
+
+const encoder = new TextEncoder();
+
+/** Returns one character per UTF-8 byte. Such strings sort as the member sorts keys. @param {string} text */
+const toByteString = (text) => (/^[ -~]*$/.test(text) ? text : String.fromCharCode(...encoder.encode(text)));
+
+/** @param {Named} named */
+const keyBytes = ({ key, key_base64 = "" }) => (key === undefined ? atob(key_base64) : toByteString(key));
+
+/** Returns the name that a key of the source has in the target. @param {Named} named @param {Trees} trees @returns {Named} */
+function rename(named, { source, target }) {
+  if (named.key !== undefined) return { key: target + named.key.slice(source.length) };
+  return { key_base64: btoa(toByteString(target) + keyBytes(named).slice(toByteString(source).length)) };
+}
+
+/** @param {string} prefix @param {number} revision @param {AbortSignal} signal */
+async function* readTree(prefix, revision, signal) {
+  const skipped = toByteString(prefix).length;
+  /** @type {string | undefined} */
+  let cursor;
+  do {
+    /** @type {Listing} */
+    const page = await get("/v1/kv", { prefix, revision, cursor }, signal);
+    for (const entry of page.items) yield { entry, suffix: keyBytes(entry).slice(skipped) };
+    cursor = page.next;
+  } while (cursor);
+}
+
+/** @param {Trees} trees @param {AbortSignal} signal @returns {AsyncGenerator<Pair>} */
+async function* readPairs({ source, target, revision }, signal) {
+  const [sources, targets] = [readTree(source, revision, signal), readTree(target, revision, signal)];
+  let [left, right] = [(await sources.next()).value, (await targets.next()).value];
+  while (left || right) {
+    const inSource = left && (!right || left.suffix <= right.suffix) ? left.entry : undefined;
+    const inTarget = right && (!left || right.suffix <= left.suffix) ? right.entry : undefined;
+    yield { source: inSource, target: inTarget };
+    if (inSource) left = (await sources.next()).value;
+    if (inTarget) right = (await targets.next()).value;
+  }
+}
+
+/** @param {string} source @param {string} target @param {AbortSignal} signal @returns {Promise<Trees>} */
+async function pinRevision(source, target, signal) {
+  /** @type {Listing} */
+  const { revision } = await get("/v1/kv", { prefix: source, limit: 1, keys_only: true }, signal);
+  return { source, target, revision };
+}
+
+/** Finds the keys that differ, with `source` as the state before. @param {string} source @param {string} target @param {AbortSignal} signal */
+export async function compareTrees(source, target, signal) {
+  const trees = await pinRevision(source, target, signal);
+  const result = { onlySource: 0, onlyTarget: 0, different: 0, same: 0, changes: /** @type {Change[]} */ ([]) };
+  for await (const { source: before, target: after } of readPairs(trees, signal)) {
+    const kind = !after ? "onlySource" : !before ? "onlyTarget" : isSameContent(before, after) ? "same" : "different";
+    result[kind]++;
+    if (kind === "same" || result.changes.length === LISTED_MAX) continue;
+    const { key, key_base64 } = /** @type {Entry} */ (before ?? after);
+    result.changes.push(toChange({ key, key_base64, before, after }));
+  }
+  return result;
+}
+
+/** Each key is written only if it is still what the preview has shown. @param {Write[]} writes */
+const buildTxn = (writes) => ({
+  if: writes.map(({ name, target }) => ({ ...name, revision: target?.mod_revision ?? 0 })),
+  then: writes.map(({ name, source: { value, value_base64, content_type } }) => ({ put: { ...name, value, value_base64, content_type } })),
+});
+
+/** @param {Write[]} writes */
+const txnBytes = (writes) => encoder.encode(JSON.stringify(buildTxn(writes))).length;
+
+/** Yields the writes of a copy, in groups that fit into one request. @param {Trees} trees @param {AbortSignal} signal */
+async function* readSteps(trees, signal) {
+  /** @type {Write[]} */
+  let step = [];
+  let bytes = 0;
+  for await (const { source, target } of readPairs(trees, signal)) {
+    if (!source || (target && isSameContent(source, target))) continue;
+    const write = { name: rename(source, trees), source, target };
+    const added = txnBytes([write]);
+    if (step.length === TXN_OPS_MAX || (step.length > 0 && bytes + added > TXN_BYTES_MAX)) {
+      yield step;
+      [step, bytes] = [[], 0];
+    }
+    step.push(write);
+    bytes += added;
+  }
+  if (step.length > 0) yield step;
+}
+
+/** @param {string} source @param {string} target @param {AbortSignal} signal @returns {Promise<CopyPlan>} */
+export async function planCopy(source, target, signal) {
+  /** @type {Listing} */
+  const { revision, count } = await get("/v1/kv", { prefix: source, count_only: true }, signal);
+  /** @type {CopyPlan} */
+  const plan = { source, target, revision, created: 0, overwritten: 0, unchanged: count, leased: 0, steps: 0, changes: [] };
+  for await (const step of readSteps(plan, signal)) {
+    plan.steps++;
+    plan.unchanged -= step.length;
+    for (const { name, source: after, target: before } of step) {
+      plan[before ? "overwritten" : "created"]++;
+      if (after.lease || before?.lease) plan.leased++;
+      if (plan.changes.length < LISTED_MAX) plan.changes.push(toChange({ ...name, before, after }));
+    }
+  }
+  return plan;
+}
+
+/** @param {Write[]} step */
+function writeStep(step) {
+  if (step.length > 1 || txnBytes(step) <= TXN_BYTES_MAX) return ask("POST", "/v1/txn", { query: { strict: true }, ...jsonBody(buildTxn(step)) });
+  // A value that is too long as JSON still fits into a request as it is.
+  const [{ name, source, target }] = step;
+  const { path, query } = keyAddress(name);
+  /** @type {Record<string, string>} */
+  const headers = target ? { "if-match": `"${target.mod_revision}"` } : { "if-none-match": "*" };
+  if (source.content_type) headers["content-type"] = source.content_type;
+  return call("PUT", path, { query, headers, body: source.value ?? fromBase64(source.value_base64 ?? "") });
+}
+
+/** Whether a write was refused because its keys are no longer what the preview has shown. @param {unknown} error */
+export const isConflict = (error) => hasCode(error, "txn-not-succeeded", "precondition-failed");
+
+/**
+ * Carries out a plan, in key order. Each step is atomic, and the first failure ends the copy. It does not use
+ * `/v1/import`, which cannot check that the keys it overwrites are still the ones that were shown.
+ * @param {CopyPlan} plan
+ * @param {(written: number) => void} onProgress
+ * @param {AbortSignal} signal Stops the copy between two steps, so that the count stays exact.
+ */
+export async function copyTree(plan, onProgress, signal) {
+  let written = 0;
+  for await (const step of readSteps(plan, signal)) {
+    signal.throwIfAborted();
+    await writeStep(step);
+    onProgress((written += step.length));
+    // Reading on could fail, although the copy is complete.
+    if (written === plan.created + plan.overwritten) return;
+  }
+}

@@ -1,0 +1,109 @@
+// Reading and writing one key. Every write is conditional on the entry that the user has seen.
+import { useEffect, useState } from "../../../vendor/hooks.js";
+import { ask, get, hasCode, jsonBody, problemOf, rephrase } from "../../../core/api.js";
+import { keyAddress, nameOf, parseName } from "../../../core/entries.js";
+import { useLoaded } from "../../../core/hooks.js";
+import { isRoot, readableParts } from "../../../core/rights.js";
+import { identity } from "../../../core/session.js";
+import { bytesOf } from "./text.js";
+
+/**
+ * @typedef {import("../../../core/entries.js").Entry} Entry
+ * @typedef {import("../../../core/entries.js").Valued & { content_type?: string }} Content
+ * @typedef {Content & { type: "put" | "delete", revision: number, version: number, size?: number, at?: string, by?: string,
+ *   reason?: "deleted" | "expired" | "lease_revoked" }} Version
+ * @typedef {{ items: Version[], more: boolean, compacted_before?: number }} History
+ * @typedef {{ entry: Entry | null, latest?: Version, revision: number }} Snapshot
+ *   `latest` is the change that left the key in this state. `revision` orders snapshots.
+ * @typedef {{ put: (content: Content, over: Entry | null) => Promise<Entry>, remove: (entry: Entry) => Promise<void> }} Writer
+ */
+
+const UNWATCHED_EVERY_MS = 3000;
+const OUTDATED = { "precondition-failed": "Somebody else changed this key just before you. Nothing was overwritten." };
+
+/** The options of `useLoaded` that follow one key. @param {string} name */
+export function following(name) {
+  const { key = "" } = parseName(name);
+  const { prefixes, keys } = readableParts(key);
+  const isWatched = prefixes.includes(key) || keys.includes(key);
+  const only = (/** @type {import("../../../core/changes.js").Change} */ change) => nameOf(change) === name;
+  return { watch: key, only, every: isWatched ? undefined : UNWATCHED_EVERY_MS };
+}
+
+/** Returns a handler that turns "no such key" into a result. @template T @param {T} result */
+export const ifMissing = (result) => (/** @type {unknown} */ error) => {
+  if (!hasCode(error, "key-not-found")) throw error;
+  return result;
+};
+
+/** @param {string} name @param {import("../../../core/api.js").Query} options @param {AbortSignal} signal @returns {Promise<History>} */
+export function readHistory(name, options, signal) {
+  const { path, query } = keyAddress(parseName(name), "/v1/history/");
+  return get(path, { ...query, ...options }, signal).catch(ifMissing({ items: [], more: false }));
+}
+
+/** @param {string} name @param {AbortSignal} signal @returns {Promise<Snapshot>} */
+async function readKey(name, signal) {
+  const { path, query } = keyAddress(parseName(name));
+  /** @type {Snapshot} */
+  const found = await get(path, { ...query, format: "json" }, signal).then(
+    (entry) => ({ entry, revision: entry.mod_revision }),
+    (error) => ({ entry: ifMissing(null)(error), revision: Number(problemOf(error)?.revision) }),
+  );
+  const { items } = await readHistory(name, { before: found.revision + 1, limit: 1, keys_only: true }, signal);
+  return { ...found, latest: items[0] };
+}
+
+/** Returns the request that writes over an entry and keeps its TTL, or that creates the key. @param {string} name @param {Content} content @param {Entry | null} over */
+export function putRequest(name, content, over, ttl = "") {
+  const { path, query } = keyAddress(parseName(name));
+  /** @type {Record<string, string>} */
+  const headers = over ? { "If-Match": `"${over.mod_revision}"` } : { "If-None-Match": "*" };
+  if (content.content_type) headers["Content-Type"] = content.content_type;
+  return { path, options: { query: { ...query, keep_ttl: over !== null, ttl: ttl || undefined }, headers, body: content.value ?? bytesOf(content) } };
+}
+
+/**
+ * Follows a key. The user's own write shows at once, and never looks like somebody else's: `ownRevision` names it, and
+ * the snapshot stands still while it is under way.
+ * @param {string} name
+ */
+export function useKey(name) {
+  const loaded = useLoaded((signal) => readKey(name, signal), [name], following(name));
+  const [own, setOwn] = useState(/** @type {{ frozen?: Snapshot, written?: Snapshot, revision?: number }} */ ({}));
+  const isBehind = own.written && loaded.data && loaded.data.revision < own.written.revision;
+  const data = own.frozen ?? (isBehind ? own.written : loaded.data);
+  useEffect(() => void (isBehind || setOwn((now) => ({ ...now, written: undefined }))), [isBehind]);
+
+  /** @param {"PUT" | "DELETE"} method @param {Content} content @param {Entry | null} over */
+  const send = async (method, content, over) => {
+    const { path, options } = putRequest(name, content, over);
+    const sent = method === "PUT" ? options : { query: { ...options.query, keep_ttl: false }, headers: options.headers };
+    setOwn((now) => ({ ...now, frozen: data }));
+    try {
+      /** @type {{ revision: number, version?: number }} */
+      const { revision, version = 0 } = await rephrase(ask(method, path, sent), OUTDATED);
+      const entry = { ...content, create_revision: over?.create_revision ?? revision, mod_revision: revision, version };
+      const change = { revision, version, at: new Date().toISOString(), by: identity.value?.user ?? undefined };
+      /** @type {Snapshot} */
+      const written = { revision, entry: method === "PUT" ? entry : null, latest: { ...change, type: method === "PUT" ? "put" : "delete" } };
+      setOwn({ written, revision });
+      return entry;
+    } catch (error) {
+      setOwn((now) => ({ ...now, frozen: undefined }));
+      throw error;
+    } finally {
+      loaded.reload();
+    }
+  };
+  /** @type {Writer} */
+  const writer = { put: (content, over) => send("PUT", content, over), remove: async (entry) => void (await send("DELETE", {}, entry)) };
+  return { state: { ...loaded, data }, writer, ownRevision: own.revision };
+}
+
+/** Whether the user may write a key. It is true until the member has said otherwise. @param {string} name */
+export function useCanWrite(name) {
+  const question = jsonBody({ action: "write", ...parseName(name) });
+  const { data } = useLoaded(async (signal) => isRoot() || (await ask("POST", "/v1/auth/check", { ...question, signal })).allowed, [name]);
+  return data !== false;
+}

@@ -1,0 +1,57 @@
+// The dialogs that delete a key and restore a version. They act on the entry that they show.
+import { useState } from "../../../vendor/hooks.js";
+import { toast } from "../../../core/announce.js";
+import { count } from "../../../core/format.js";
+import { html } from "../../../core/html.js";
+import { Button, FormDialog } from "../../../parts/controls.js";
+import { Notice } from "../../../parts/feedback.js";
+import { ChangeSentence, Changes } from "./changes.js";
+
+/** @typedef {import("./data.js").Snapshot} Snapshot */
+/** @typedef {{ name: string, snapshot: Snapshot, writer: import("./data.js").Writer, onClose: () => void }} Props */
+
+/** Holds on to the entry that a dialog opened with. A later change blocks the dialog until the user accepts it. @param {Snapshot} snapshot */
+function useShownEntry({ entry, latest }, canGoOn = true) {
+  const [shown, setShown] = useState(entry);
+  const isOutdated = shown?.mod_revision !== entry?.mod_revision;
+  const accept = (/** @type {{ currentTarget: HTMLElement }} */ event) => {
+    // The button is about to disappear, and the focus with it.
+    event.currentTarget.closest("dialog")?.querySelector("button")?.focus();
+    setShown(entry);
+  };
+  const notice = isOutdated && html`<${Notice} tone="warn" title=${html`<${ChangeSentence} version=${latest} />`}>
+    ${entry && html`<${Changes} title="Since you opened this dialog" before=${shown} after=${entry} />`}
+    ${canGoOn && html`<div class="row"><${Button} onClick=${accept}>Continue with the key as it is now<//></div>`}
+  <//>`;
+  return { shown, isOutdated, notice };
+}
+
+/** @param {Props} props */
+export function DeleteDialog({ name, snapshot, writer, onClose }) {
+  const { shown, isOutdated, notice } = useShownEntry(snapshot, snapshot.entry !== null);
+  if (!shown) return null;
+  const remove = () => writer.remove(shown).then(() => toast(`Deleted ${name}.`));
+  return html`<${FormDialog} title="Delete this key?" wide kind="danger" submit="Delete key" disabled=${isOutdated} onSubmit=${remove} onClose=${onClose}>
+    <p>This deletes <strong class="mono">${name}</strong> at revision ${count(shown.mod_revision)}. You can restore it from its history until that is compacted.</p>
+    ${notice}
+    <${Changes} title="What you delete" before=${shown} after=${null} />
+  <//>`;
+}
+
+/** @param {Props & { version: import("./data.js").Version }} props */
+export function RestoreDialog({ name, snapshot, version, writer, onClose }) {
+  const { shown, isOutdated, notice } = useShownEntry(snapshot);
+  const { value, value_base64, content_type, revision } = version;
+  const restore = () => writer.put({ value, value_base64, content_type }, shown).then(() => toast(`Restored revision ${count(revision)} of ${name}.`));
+  return html`<${FormDialog} title=${`Restore revision ${count(revision)}?`} wide kind="danger" submit="Restore" disabled=${isOutdated}
+    onSubmit=${restore} onClose=${onClose}>
+    <p>
+      ${shown
+        ? html`This replaces revision ${count(shown.mod_revision)} of <strong class="mono">${name}</strong> with a new version. The key keeps its TTL, if it has one.`
+        : html`This creates <strong class="mono">${name}</strong> again, without a TTL.`}
+      ${shown && shown.content_type !== content_type && ` Its type changes from ${shown.content_type ?? "none"} to ${content_type ?? "none"}.`}
+    </p>
+    ${notice}
+    <${Changes} title="What changes" before=${shown} after=${version} />
+  <//>`;
+}

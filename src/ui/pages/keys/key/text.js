@@ -1,0 +1,101 @@
+// Values as the editor shows them. Editing and formatting change nothing but what the user asked for.
+import { diff } from "../../../core/diff.js";
+import { fromBase64 } from "../../../core/entries.js";
+import { hex } from "../../../core/format.js";
+
+/** @typedef {import("../../../core/entries.js").Valued} Valued */
+
+/** Control characters other than white space and the escape of terminal colours. */
+const UNPRINTABLE = /[^\P{Cc}\t\n\f\r\u{80}-\u{9f}]/u;
+const ESCAPE = "\x1b";
+const LINE_END = /\r\n?|\n/g;
+const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
+const JSON_COLOURED = /("[^"\\]*(?:\\.[^"\\]*)*"?)(\s*:)?|-?\d[\d.eE+-]*|\b(?:true|false|null)\b/g;
+const INDENT_MAX = 64;
+const CONTEXT_LINES = 3;
+
+/** @param {Valued} valued */
+export const bytesOf = ({ value, value_base64 }) => (value === undefined ? fromBase64(value_base64 ?? "") : new TextEncoder().encode(value));
+
+/** Returns a value as a textarea holds it, with LF line ends, or `null` if it is binary. @param {Valued} valued */
+export const editableText = ({ value }) =>
+  value === undefined || UNPRINTABLE.test(value.replaceAll(ESCAPE, "")) ? null : value.replace(LINE_END, "\n");
+
+/** Returns a value as text or as a hex dump, for a comparison. @param {Valued | null} valued */
+export const comparableText = (valued) => (valued ? (editableText(valued) ?? hex(bytesOf(valued))) : "");
+
+/**
+ * Gives an edited text the line ends of the original. An unchanged line keeps its own, and a new line gets the usual one.
+ * @param {string} text @param {string} original
+ */
+export function restoreLineEnds(text, original) {
+  if (!original.includes("\r")) return text;
+  const ends = original.match(LINE_END) ?? [];
+  const uses = (/** @type {string} */ wanted) => ends.filter((end) => end === wanted).length;
+  const [usual] = ["\r\n", "\n", "\r"].sort((a, b) => uses(b) - uses(a));
+  let [at, result, pending] = [0, "", ""];
+  for (const { kind, text: line } of diff(original.replace(LINE_END, "\n"), text)) {
+    const end = kind === "added" ? usual : (ends[at++] ?? usual);
+    if (kind !== "removed") [result, pending] = [result + pending + line, end];
+  }
+  return result;
+}
+
+/** Whether a value is meant to be JSON. `[section]` begins an INI file. @param {string} text @param {string} [contentType] */
+export const looksLikeJson = (text, contentType = "") => /[/+]json\s*(;|$)/i.test(contentType) || /^\s*(\{|\[(?![a-z][\w .-]*\]))/i.test(text);
+
+/** Returns why a text is not JSON, or `undefined` if it is. @param {string} text */
+export function findJsonError(text) {
+  try {
+    JSON.parse(text);
+  } catch (error) {
+    return /** @type {Error} */ (error).message;
+  }
+}
+
+/** Indents valid JSON. It changes only white space, because parsing would round numbers and reorder names. @param {string} text */
+export function formatJson(text) {
+  let depth = 0;
+  const newLine = () => `\n${"  ".repeat(Math.min(depth, INDENT_MAX))}`;
+  const tokens = (text.match(JSON_TOKEN) ?? []).map((token) => {
+    if (token === "{" || token === "[") {
+      depth++;
+      return token + newLine();
+    }
+    if (token === "}" || token === "]") {
+      depth--;
+      return newLine() + token;
+    }
+    if (token === ",") return token + newLine();
+    if (token === ":") return ": ";
+    return token.startsWith('"') ? token : token.replace(/\s/g, "");
+  });
+  return tokens.join("") + (text.endsWith("\n") ? "\n" : "");
+}
+
+/** Splits a line of JSON, valid or not, into the parts that get a colour and those between them. @param {string} line */
+export function splitJsonLine(line) {
+  /** @type {{ text: string, kind?: "name" | "string" | "literal" }[]} */
+  const parts = [];
+  let at = 0;
+  for (const { 0: whole, 1: string, 2: colon, index } of line.matchAll(JSON_COLOURED)) {
+    const text = string ?? whole;
+    parts.push({ text: line.slice(at, index) }, { text, kind: colon ? "name" : string ? "string" : "literal" });
+    at = index + text.length;
+  }
+  return [...parts, { text: line.slice(at) }];
+}
+
+/** Returns the lines that differ with a few around them. A `gap` stands for `count` unchanged lines. @param {string} before @param {string} after */
+export function foldedDiff(before, after) {
+  const lines = diff(before, after);
+  /** @type {(import("../../../core/diff.js").Line | { kind: "gap", count: number })[]} */
+  const folded = [];
+  lines.forEach((line, at) => {
+    const last = folded.at(-1);
+    if (lines.slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1).some(({ kind }) => kind !== "same")) folded.push(line);
+    else if (last?.kind === "gap") last.count++;
+    else folded.push({ kind: "gap", count: 1 });
+  });
+  return folded;
+}

@@ -1,0 +1,116 @@
+// The tab "Value": the editor, and what the user can do when the key changes under a draft.
+import { useLayoutEffect, useMemo, useRef } from "../../../vendor/hooks.js";
+import { toast } from "../../../core/announce.js";
+import { merge } from "../../../core/diff.js";
+import { count, hex, size } from "../../../core/format.js";
+import { html } from "../../../core/html.js";
+import { Button, useAction } from "../../../parts/controls.js";
+import { CopyAsCurl, CopyButton, saveFile } from "../../../parts/copy.js";
+import { Notice, Problem } from "../../../parts/feedback.js";
+import { Badge } from "../../../parts/figures.js";
+import { ChangeSentence, Changes } from "./changes.js";
+import { CodeEditor } from "./code.js";
+import { putRequest } from "./data.js";
+import { useSaveShortcut } from "./shortcut.js";
+import { bytesOf, editableText, restoreLineEnds } from "./text.js";
+
+/**
+ * @typedef {import("./data.js").Entry} Entry
+ * @typedef {{ base: Entry, text: string }} Draft `text` is an edit of `base`, with LF line ends.
+ * @typedef {(update: (draft: Draft | undefined) => Draft | undefined) => void} UpdateDraft
+ */
+
+const HEX_BYTES_MAX = 64 * 1024;
+
+/**
+ * `source` is the key's entry or, if the key is gone, the one that the draft began with. `news` says who changed it since it was opened.
+ * @param {{ name: string, snapshot: import("./data.js").Snapshot, source: Entry, draft: Draft | undefined, updateDraft: UpdateDraft,
+ *   writer: import("./data.js").Writer, canWrite: boolean, news?: import("../../../core/html.js").Children }} props
+ */
+export function ValueTab({ name, snapshot: { entry, latest }, source, draft, updateDraft, writer, canWrite, news }) {
+  const { run, isBusy, error } = useAction();
+  const root = useRef(/** @type {HTMLElement | null} */ (null));
+  const stored = useMemo(() => editableText(source), [source.value]);
+  const bytes = useMemo(() => bytesOf(source), [source.value, source.value_base64]);
+  const dump = useMemo(() => (stored === null ? hex(bytes.subarray(0, HEX_BYTES_MAX)) : ""), [bytes]);
+  const isBinary = stored === null && !draft;
+  const text = draft?.text ?? stored ?? dump;
+  const hasConflict = draft && entry && (entry.value !== draft.base.value || entry.create_revision !== draft.base.create_revision);
+  const content = { value: draft && restoreLineEnds(draft.text, stored === null ? "" : (source.value ?? "")), content_type: source.content_type };
+
+  // A draft ends when it equals what is stored. During a save, what is stored is about to change.
+  useLayoutEffect(() => void (!isBusy && entry && draft?.text === stored && updateDraft(() => undefined)));
+
+  const edit = (/** @type {string} */ text) => updateDraft((now) => ({ base: now?.base ?? source, text }));
+  const resolve = (/** @type {Draft | undefined} */ next) => {
+    updateDraft(() => next);
+    run(() => {});
+    root.current?.querySelector("textarea")?.focus();
+  };
+  const save = () => {
+    if (!draft || !canWrite) return;
+    if (hasConflict) return toast("Not saved. Choose first what to do with the other change.");
+    run(async () => {
+      const base = await writer.put(content, entry);
+      updateDraft((now) => (now && now.text !== draft.text ? { base, text: now.text } : undefined));
+      if (root.current?.querySelector(".key-actions:focus-within")) root.current.querySelector("textarea")?.focus();
+      toast(`Saved ${name}.`);
+    });
+  };
+  useSaveShortcut(save);
+
+  const download = () => saveFile(name.split("/").findLast(Boolean) ?? "value", new Blob([bytes], { type: "application/octet-stream" }));
+  const status = html`
+    ${source.value?.includes("\r\n") && !isBinary && html`<span class="dim small">· CRLF</span>`}
+    ${draft && html`<${Badge} tone="warn" dot>Not saved<//>`}
+    ${!canWrite && html`<${Badge} icon="lock">Read-only<//>`}
+    <span role="status">${!draft && news && html`<${Badge} tone="accent" icon="refresh-cw"><span>${news}</span><//>`}</span>
+  `;
+  const tools = html`
+    ${!isBinary && html`<${CopyButton} text=${content.value ?? source.value} label="Copy the value" />`}
+    ${entry && html`<${Button} kind="quiet" icon="download" label="Download the stored value" onClick=${download} />`}
+  `;
+  return html`<div class="stack" ref=${root}>
+    ${hasConflict && html`<${Conflict} draft=${draft} entry=${entry} latest=${latest} onResolve=${resolve} />`}
+    ${!entry && html`<${Notice} tone="warn" title=${latest ? html`<${ChangeSentence} version=${latest} />` : "This key does not exist any more"}>
+      <p>Your draft is still here. Saving it creates the key again, without a TTL.</p>
+    <//>`}
+    <${CodeEditor} text=${text} contentType=${source.content_type} isHexDump=${isBinary} status=${status} tools=${tools}
+      onChange=${canWrite && !isBinary ? edit : undefined} />
+    ${isBinary && bytes.length > HEX_BYTES_MAX && html`<p class="dim">The first ${size(HEX_BYTES_MAX)} are shown. Download the value to see all of it.</p>`}
+    ${!canWrite && html`<p class="dim">You cannot change this key: you are missing the right to write <code>${name}</code>.</p>`}
+    <${Problem} error=${error} />
+    ${(draft || (canWrite && !isBinary)) && html`<div class="row key-actions">
+      <${Button} kind="primary" icon="save" disabled=${!draft || hasConflict || !canWrite} aria-busy=${isBusy} aria-keyshortcuts="Control+S Meta+S" onClick=${save}>Save<//>
+      ${draft && html`<${Button} icon="undo-2" onClick=${() => resolve(undefined)}>Discard draft<//>`}
+      ${draft && !hasConflict && html`<${CopyAsCurl} method="PUT" ...${putRequest(name, content, entry)} />`}
+      <span class="key-hint dim small wide-only"><kbd>${navigator.platform.startsWith("Mac") ? "Cmd" : "Ctrl"}</kbd> <kbd>S</kbd> saves</span>
+    </div>`}
+    ${draft && html`<div class="key-columns">
+      <${Changes} title="What you change" before=${hasConflict ? draft.base : entry} after=${content} />
+      ${hasConflict && html`<${Changes} title=${`What they changed, up to revision ${count(entry.mod_revision)}`} before=${draft.base} after=${entry} />`}
+    </div>`}
+  </div>`;
+}
+
+/**
+ * Offers the ways to go on from the new entry. None of them writes anything.
+ * @param {{ draft: Draft, entry: Entry, latest?: import("./data.js").Version, onResolve: (draft: Draft) => void }} props
+ */
+function Conflict({ draft, entry, latest, onResolve }) {
+  const merged = useMemo(() => {
+    const theirs = editableText(entry);
+    return theirs === null ? null : merge(editableText(draft.base) ?? "", draft.text, theirs);
+  }, [draft, entry.value]);
+  return html`<${Notice} tone="warn" title=${html`<${ChangeSentence} version=${latest} />`}>
+    <p>
+      ${merged === null
+        ? "Both changes touch the same lines. Copy what you need from theirs, shown below, into your draft."
+        : "Your draft is untouched. The two changes, shown below, touch different lines: merge them, then save."}
+    </p>
+    <div class="row">
+      ${merged !== null && html`<${Button} kind="primary" icon="git-compare" onClick=${() => onResolve({ base: entry, text: merged })}>Merge both changes<//>`}
+      <${Button} onClick=${() => onResolve({ base: entry, text: draft.text })}>Keep only my draft<//>
+    </div>
+  <//>`;
+}

@@ -1,0 +1,42 @@
+// What Overview and Members both load and show of the cluster.
+import { get } from "../../core/api.js";
+import { plural } from "../../core/format.js";
+import { useLoaded } from "../../core/hooks.js";
+import { html } from "../../core/html.js";
+import { isClusterUser } from "../../core/rights.js";
+import { Badge } from "../../parts/figures.js";
+import { isUp } from "./health.js";
+
+/** @typedef {import("./health.js").Member} Member */
+
+/** The leaders that this tab has seen, newest first. @type {{ at: number, term: number, leader: string | null }[]} */
+export const leaders = [];
+export const LEADERS_MAX = 20;
+
+export const useCluster = () => useLoaded(async (signal) => {
+  /** @type {import("./health.js").Cluster} */
+  const cluster = await get("/v1/cluster", {}, signal);
+  const { term, leader, members } = cluster;
+  members.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
+  if (leaders[0]?.leader !== leader || (leader && leaders[0].term !== term)) leaders.unshift({ at: Date.now(), term, leader });
+  leaders.splice(LEADERS_MAX);
+  return cluster;
+}, [], { every: 2000 });
+
+/** Loads each member's own status, apart from `useCluster` because a silent member delays it. @returns {import("../../core/hooks.js").Loaded<import("./health.js").Report[]>} */
+export const useReports = () =>
+  useLoaded(async (signal) => (isClusterUser() ? (await get("/v1/cluster/status", {}, signal)).members : []), [], { every: 3000 });
+
+/** @param {{ member: Member }} props */
+export function StateBadge({ member }) {
+  if (!isUp(member)) return html`<${Badge} tone="bad" dot>Unreachable<//>`;
+  if (member.state === "leader") return html`<${Badge} tone="accent" icon="crown">Leader<//>`;
+  if (member.state === "candidate") return html`<${Badge} tone="warn" dot>Has no leader<//>`;
+  return html`<${Badge} tone="good" dot>${member.role === "learner" ? "Learner" : "Follower"}<//>`;
+}
+
+/** @param {Member} member */
+export function describeLag(member) {
+  if (member.lag_entries) return `${plural(member.lag_entries, "entry", "entries")} behind`;
+  return member.lag_entries === 0 && isUp(member) ? "Up to date" : "Unknown";
+}

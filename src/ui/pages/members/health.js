@@ -1,0 +1,48 @@
+// The state of a cluster in words.
+
+/**
+ * @typedef {{ id: string, name: string, role: string, state: string, client_url: string, peer_url: string, version: string | null,
+ *   lag_entries: number | null, last_contact_ms: number | null, db_bytes: number | null }} Member
+ * @typedef {{ name: string, term: number, leader: string | null, quorum: number, members: Member[] }} Cluster
+ * @typedef {{ name: string, revision: number, keys: number, leases: number, watchers: number, db_bytes_in_use: number, quota_bytes: number,
+ *   disk_free_bytes?: number, disk_total_bytes?: number, uptime_ms: number, time: string, alarms: string[] }} Status
+ * @typedef {{ name: string, status?: Status, memory_bytes?: number, problem?: string }} Report
+ */
+
+/** @type {Record<string, string>} */
+const ALARMS = {
+  "storage-full": "The store is full, so writes that add data are refused. Delete, compact, or make room.",
+  "disk-low": "The disk is nearly full. Free some space before it runs out.",
+  corrupt: "The member's data differs from the majority's. It fetches a good copy by itself.",
+  "clock-skew": "The clock differs from the other members'. Run NTP.",
+  "slow-disk": "The disk does not answer. Look at the host's kernel log.",
+  "snapshot-failed": "A snapshot could not be written, and the log grows until one can.",
+  certificate: "A certificate expires soon, or a newer one could not be read.",
+  "split-restore": "One restore has made two clusters, and both take writes. Keep only one.",
+  "wrong-cluster": "This server runs at the address of another cluster's member, without that cluster's data.",
+  "namespace-stopped": "A namespace is damaged. It is read-only until you restore a backup there.",
+  "backup-behind": "The backup is behind, or its key needs attention.",
+};
+
+/** @param {string} alarm */
+export const explainAlarm = (alarm) => ALARMS[alarm] ?? "Run tenure doctor to learn more.";
+
+/** Returns each alarm with the members that have raised it. @param {(Status | undefined)[]} statuses */
+export function listAlarms(statuses) {
+  const alarms = new Set(statuses.flatMap((status) => status?.alarms ?? []));
+  return [...alarms].map((alarm) => ({ alarm, names: [...new Set(statuses.flatMap((status) => (status?.alarms.includes(alarm) ? status.name : [])))] }));
+}
+
+/** @param {Member} member */
+export const isUp = ({ state }) => state !== "unreachable";
+
+/** @param {Cluster} cluster @returns {{ tone: "good" | "warn" | "bad", sentence: string }} */
+export function judgeQuorum({ members, quorum, leader }) {
+  const voters = members.filter(({ role }) => role === "voter");
+  const up = voters.filter(isUp).length;
+  const shown = `${up} of ${voters.length} voter${voters.length === 1 ? "" : "s"} up`;
+  if (up < quorum) return { tone: "bad", sentence: `${shown}: no quorum, writes are refused` };
+  if (!leader) return { tone: "bad", sentence: `${shown}: a leader is being elected` };
+  const margin = up === quorum ? "the next loss stops it" : `tolerates ${up - quorum} more loss${up - quorum === 1 ? "" : "es"}`;
+  return { tone: members.every(isUp) ? "good" : "warn", sentence: `${shown}: serving, ${margin}` };
+}

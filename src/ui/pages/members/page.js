@@ -1,0 +1,77 @@
+// Members: each member in detail, the doctor's advice, and who has led.
+import { useState } from "../../vendor/hooks.js";
+import { toast } from "../../core/announce.js";
+import { isRefusal } from "../../core/api.js";
+import { plural, time } from "../../core/format.js";
+import { html } from "../../core/html.js";
+import { hasAction, isClusterUser } from "../../core/rights.js";
+import { Button, useAction } from "../../parts/controls.js";
+import { CopyAsCurl } from "../../parts/copy.js";
+import { Empty, Loaded, Notice, Problem } from "../../parts/feedback.js";
+import { Ago } from "../../parts/figures.js";
+import { Card, PageHeader } from "../../parts/layout.js";
+import { MemberCard } from "./card.js";
+import { LEADERS_MAX, leaders, useCluster, useReports } from "./cluster.js";
+import { AddMemberDialog, MakeLeaderDialog } from "./dialogs.js";
+import { Findings, examine, isOnCall, useDoctor } from "./doctor.js";
+import { judgeQuorum } from "./health.js";
+
+export default function Members() {
+  const cluster = useCluster();
+  const reports = useReports();
+  const [isAdding, setAdding] = useState(false);
+  const [nextLeader, setNextLeader] = useState(/** @type {import("./health.js").Member | null} */ (null));
+  const canAdd = isClusterUser() && hasAction("operate");
+  const reportOf = (/** @type {string} */ name) => (reports.error ? undefined : reports.data?.find((report) => report.name === name));
+  return html`
+    <${PageHeader} title="Members" about="The servers of this cluster, how they are doing, and what needs your attention.">
+      <${CopyAsCurl} path=${isClusterUser() ? "/v1/cluster/status" : "/v1/cluster"} />
+      ${canAdd && html`<${Button} kind="primary" icon="plus" onClick=${() => setAdding(true)}>Add a member<//>`}
+    <//>
+    <${Loaded} state=${cluster}>${(/** @type {import("./health.js").Cluster} */ data) => html`
+      ${!cluster.error && html`<${Notice} tone=${judgeQuorum(data).tone} title=${judgeQuorum(data).sentence} />`}
+      ${(!cluster.error || isRefusal(reports.error)) && html`<${Problem} error=${reports.error} />`}
+      <div class="grid">
+        ${data.members.map((member) => html`<${MemberCard} key=${member.id} member=${member} report=${reportOf(member.name)}
+          onMakeLeader=${isOnCall() ? () => setNextLeader(member) : undefined} />`)}
+      </div>
+      <div class="columns">${isOnCall() ? html`<${Advice} />` : html`<${MissingRights} />`}<${Leaders} /></div>
+      ${isOnCall() && !canAdd && html`<p class="dim">To add a member, you need the role operator or root.</p>`}
+    `}<//>
+    ${isAdding && html`<${AddMemberDialog} onChange=${cluster.reload} onClose=${() => setAdding(false)} />`}
+    ${nextLeader && html`<${MakeLeaderDialog} member=${nextLeader} onChange=${cluster.reload} onClose=${() => setNextLeader(null)} />`}
+  `;
+}
+
+const MissingRights = () => html`<${Notice} title="You are missing a right to see more">
+  ${!isClusterUser() && html`<p>Uptime, disk, memory and alarms of all members need a user of the namespace default. Your account belongs to another namespace.</p>`}
+  <p>The doctor's advice and moving leadership need the cluster's role on-call, operator or root. Adding a member needs operator or root.</p>
+<//>`;
+
+function Advice() {
+  const state = useDoctor();
+  const { run, isBusy } = useAction();
+  const checkAgain = () => run(async () => {
+    const { findings } = await examine(0).finally(state.reload);
+    toast(`The doctor has ${plural(findings.length, "finding")}.`);
+  });
+  const { data } = state;
+  const skipped = data?.members.filter(({ examined }) => !examined).map(({ name }) => name) ?? [];
+  const about = data && html`What <code>tenure doctor</code> found <${Ago} at=${data.at} />.${skipped.length > 0 && ` It could not examine ${skipped.join(", ")}.`}`;
+  const actions = html`<${Button} icon="refresh-cw" aria-busy=${isBusy} aria-disabled=${isBusy} onClick=${checkAgain}>Check again<//>`;
+  return html`<${Card} flush title="Advice" icon="stethoscope" about=${about} actions=${actions}>
+    <${Loaded} state=${state}>${(/** @type {import("./doctor.js").Examination} */ { findings }) => findings.length > 0
+      ? html`<${Findings} findings=${findings} />`
+      : html`<${Empty} icon="circle-check" title="Nothing needs doing">The doctor checks quorum, disks, clocks, certificates, backups and settings.<//>`}<//>
+  <//>`;
+}
+
+const Leaders = () => html`<${Card} title="Leader changes" icon="vote" about="Seen by this tab on Overview and Members.">
+  <ol class="plain leaders" aria-label="Leader changes">
+    ${leaders.map(({ at, term, leader }) => html`<li>
+      <span class="grow">${leader ? html`<strong>${leader}</strong> leads` : "No leader"} in term ${term}</span> <time class="dim small">${time(at)}</time>
+    </li>`)}
+  </ol>
+  ${leaders.length === 1 && html`<p class="dim small">No change since then.</p>`}
+  ${leaders.length === LEADERS_MAX && html`<p class="dim small">Only the last ${LEADERS_MAX} are kept.</p>`}
+<//>`;

@@ -1,0 +1,71 @@
+// The dialogs that create, edit and delete a namespace.
+import { useState } from "../../vendor/hooks.js";
+import { ask, jsonBody, rephrase } from "../../core/api.js";
+import { plural, size } from "../../core/format.js";
+import { html } from "../../core/html.js";
+import { chooseNamespace, namespace } from "../../core/session.js";
+import { Field, FormDialog } from "../../parts/controls.js";
+import { Notice } from "../../parts/feedback.js";
+import { FIELDS, parseChanges, toTexts } from "./limits.js";
+
+/**
+ * @typedef {import("./limits.js").Namespace} Namespace
+ * @typedef {{ onClose: () => void, onDone: (message: string) => void, now?: Namespace }} DialogProps `now` is the newest state.
+ */
+
+const MESSAGES = {
+  "namespace-exists": "A namespace with this name exists already.",
+  "namespace-not-found": "Somebody has deleted this namespace meanwhile.",
+};
+
+/** Without a `shown` namespace it creates one. @param {DialogProps & { shown?: Namespace }} props */
+export function EditNamespace({ shown, now, onClose, onDone }) {
+  const before = toTexts(shown ?? {});
+  const [name, setName] = useState(shown?.name ?? "");
+  const [texts, setTexts] = useState(before);
+  const save = async () => {
+    const changes = parseChanges(before, texts);
+    if (!shown) await rephrase(ask("POST", "/v1/namespaces", jsonBody({ name, ...changes })), MESSAGES);
+    else if (Object.keys(changes).length > 0) await rephrase(ask("PATCH", `/v1/namespaces/${name}`, jsonBody(changes)), MESSAGES);
+    onDone(`${shown ? "Saved" : "Created"} the namespace ${name}.`);
+  };
+  const field = (/** @type {keyof typeof FIELDS} */ limit) => html`<${Field} label=${FIELDS[limit].label} placeholder=${FIELDS[limit].placeholder}
+    hint=${FIELDS[limit].hint} value=${texts[limit]} onChange=${(/** @type {string} */ text) => setTexts((known) => ({ ...known, [limit]: text }))} />`;
+  return html`<${FormDialog} title=${shown ? `Edit ${name}` : "New namespace"} submit=${shown ? "Save" : "Create"} onSubmit=${save} onClose=${onClose}>
+    ${shown && !now && html`<${Notice} tone="warn" title="This namespace does not exist any more" />`}
+    ${now && JSON.stringify(toTexts(now)) !== JSON.stringify(before) && html`<${Notice} title="Somebody has changed this namespace meanwhile">
+      <p>Saving applies only what you change here.</p>
+    <//>`}
+    ${!shown && html`<${Field} label="Name" required hint="Lower-case letters, digits and hyphens." value=${name} onChange=${setName} />`}
+    ${field("hosts")}
+    <div>
+      <h3>Limits</h3>
+      <p class="dim small">
+        Writes beyond a limit are refused, and no key is deleted. Only a history limit removes something: older versions.
+        ${!shown && " Without a size, the namespace gets that of default."}
+      </p>
+    </div>
+    <div class="limits">${/** @type {const} */ (["max_keys", "max_bytes", "max_leases", "max_history", "max_requests", "max_watches"]).map(field)}</div>
+  <//>`;
+}
+
+/** @param {DialogProps & { shown: Namespace }} props */
+export function DeleteNamespace({ shown, now, onClose, onDone }) {
+  const { name, keys, bytes, leases } = now ?? shown;
+  const [typed, setTyped] = useState("");
+  const remove = async () => {
+    await rephrase(ask("DELETE", `/v1/namespaces/${name}`, { query: { confirm: typed } }), MESSAGES);
+    onDone(`Deleted the namespace ${name}.`);
+    if (namespace.value === name) chooseNamespace("");
+  };
+  return html`<${FormDialog} title=${`Delete ${name}?`} kind="danger" submit="Delete namespace" disabled=${typed !== name || !now}
+    onSubmit=${remove} onClose=${onClose}>
+    ${now
+      ? html`<p>
+          This deletes <strong>${plural(keys, "key")}</strong> (${size(bytes)}) with their history, ${plural(leases, "lease")}, and all
+          its locks, users, roles and tokens. It cannot be undone.
+        </p>`
+      : html`<p>This namespace does not exist any more.</p>`}
+    <${Field} label=${`Type ${name} to confirm`} value=${typed} onChange=${setTyped} />
+  <//>`;
+}

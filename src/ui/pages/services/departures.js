@@ -1,0 +1,49 @@
+// The instances that have left recently, with when and why.
+import { shorten, time } from "../../core/format.js";
+import { html } from "../../core/html.js";
+import { linkTo } from "../../core/route.js";
+import { Ago, Badge } from "../../parts/figures.js";
+import { Card, Table } from "../../parts/layout.js";
+import { Bounded } from "../../parts/lists.js";
+import { RECENT_HOURS } from "./registry.js";
+
+/** @typedef {import("./model.js").Departure} Departure */
+
+const DEPARTURES_SHOWN = 10;
+
+/** @param {Departure} departure */
+export function explainDeparture({ reason, by }) {
+  if (!reason) return "It may have left earlier: the history does not tell when or why";
+  if (reason === "expired") return "Its lease expired: it stopped renewing";
+  if (reason === "lease_revoked") return "Its lease was revoked: it stopped, failed its check, or was removed";
+  return by ? `Its key was deleted by ${by}` : "Its key was deleted";
+}
+
+/** @param {{ services: import("./model.js").Service[], completeSince?: string }} props */
+export function Departures({ services, completeSince }) {
+  const departures = services.flatMap((service) => service.departures).sort((a, b) => b.revision - a.revision);
+  const isCut = completeSince !== undefined && Date.now() - Date.parse(completeSince) < RECENT_HOURS * 3_600_000;
+  if (departures.length === 0 && !isCut) return null;
+  const present = new Set(services.flatMap(({ instances }) => instances.map(({ key }) => key)));
+  /** @type {{ title: string, cell: (departure: Departure) => import("../../core/html.js").Children }[]} */
+  const columns = [
+    {
+      title: "Instance",
+      cell: ({ key, service, name }) => html`<span class="row">
+        <a href=${linkTo("services", service)}>${service}/${name}</a>${present.has(key) && html`<${Badge} tone="good">Back<//>`}
+      </span>`,
+    },
+    { title: "Address", cell: ({ address }) => address && html`<code>${shorten(address)}</code>` },
+    { title: "Left", cell: ({ at }) => at && html`<${Ago} at=${at} />` },
+    { title: "Why", cell: explainDeparture },
+  ];
+  const about = isCut
+    ? `Since ${time(completeSince)}. There were too many changes to look further back.`
+    : `In the last ${RECENT_HOURS} hours, as far as the history goes back.`;
+  return html`<${Card} flush class="departures" icon="log-out" title="Left recently" about=${about}>
+    ${departures.length === 0 ? html`<p class="none dim">No instance has left since then.</p>` : html`
+      <${Bounded} rows=${departures} step=${DEPARTURES_SHOWN} noun="departures">${(/** @type {Departure[]} */ shown) =>
+        html`<${Table} label="Left recently" columns=${columns} rows=${shown} rowKey=${(/** @type {Departure} */ { key }) => key} />`}<//>
+    `}
+  <//>`;
+}

@@ -1,0 +1,81 @@
+// Turns the keys below `services/` into services and instances, and judges their health.
+import { isOverdue } from "../../core/lease-times.js";
+
+/**
+ * @typedef {import("../../core/entries.js").Entry} Entry
+ * @typedef {"healthy" | "overdue" | "unchecked"} Health `healthy`: its lease lives, and is not known to be overdue.
+ * @typedef {{ key: string, service: string, name: string, address?: string, node?: string, meta: Record<string, unknown>,
+ *   flaw?: string }} Registration `flaw` says why `tenure discover` skips it.
+ * @typedef {Registration & { lease?: string, ttlMs?: number, since: import("../../parts/leases.js").Since | null }} Registered
+ * @typedef {Registered & { health: Health, remainingMs?: number }} Instance
+ * @typedef {Registration & { revision: number, at?: string, reason?: "deleted" | "expired" | "lease_revoked", by?: string }} Departure
+ *   Without a `reason` it is not in the history, and `at` is when the page noticed it.
+ * @typedef {{ name: string, instances: Instance[], departures: Departure[], counts: Record<Health, number> }} Service
+ */
+
+export const ROOT = "services/";
+
+const NAME = /^[\w.:-]{1,200}$/;
+const PLAIN_WORD = /^[\p{L}\p{N}._~:/?[\]@+,=%&-]+$/u;
+const HOST = String.raw`(\[[\da-fA-F:.]+\]|[\p{L}\p{N}._-]+)`;
+const ADDRESS = new RegExp(String.raw`^(https?://${HOST}|([^/]*://)?${HOST}:\d{1,5})([/?].*)?$`, "u");
+
+const compareNames = new Intl.Collator("en", { numeric: true }).compare;
+
+/** @param {unknown} value @returns {value is Record<string, unknown>} */
+const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
+
+/** A value is a JSON object, or else just the address. @param {string} text @returns {Record<string, unknown>} */
+function parseValue(text) {
+  try {
+    const parsed = JSON.parse(text);
+    return isObject(parsed) ? parsed : { address: text.trim() };
+  } catch {
+    return { address: text.trim() };
+  }
+}
+
+/**
+ * Reads a key as `tenure discover` does. Returns `null` unless it is named `services/NAME/INSTANCE`.
+ * @param {{ key?: string, value?: string }} entry
+ * @returns {Registration | null}
+ */
+export function parseRegistration({ key = "", value }) {
+  const [, service, name] = /^services\/([^/]+)\/(.+)$/s.exec(key) ?? [];
+  if (!service) return null;
+  const { address, node, meta } = value === undefined ? {} : parseValue(value);
+  const isAddress = typeof address === "string" && PLAIN_WORD.test(address) && ADDRESS.test(address);
+  let flaw;
+  if (!NAME.test(service) || !NAME.test(name)) flaw = "its name has characters that are not allowed";
+  else if (value === undefined) flaw = "its value is not text";
+  else if (!isAddress && address !== undefined && address !== null) flaw = "its address is not HOST:PORT or a URL";
+  const asText = (/** @type {unknown} */ field) => (typeof field === "string" && field ? field : undefined);
+  return { key, service, name, address: asText(address), node: asText(node), meta: isObject(meta) ? meta : {}, flaw };
+}
+
+/**
+ * Groups instances by service. A service without instances stays while one of its departures is known.
+ * Such services come first.
+ * @param {Registered[]} registered @param {Departure[]} departures @param {Map<string, number>} [remainingTimes]
+ * @returns {Service[]}
+ */
+export function groupServices(registered, departures, remainingTimes) {
+  /** @type {Map<string, Service>} */
+  const services = new Map();
+  const serviceNamed = (/** @type {string} */ name) => {
+    const service = services.get(name) ?? { name, instances: [], departures: [], counts: { healthy: 0, overdue: 0, unchecked: 0 } };
+    services.set(name, service);
+    return service;
+  };
+  for (const instance of registered.toSorted((a, b) => compareNames(a.name, b.name))) {
+    const remainingMs = instance.lease === undefined ? undefined : remainingTimes?.get(instance.lease);
+    const isLate = remainingMs !== undefined && isOverdue(remainingMs, instance.ttlMs ?? 0);
+    const health = instance.lease === undefined ? "unchecked" : isLate ? "overdue" : "healthy";
+    const service = serviceNamed(instance.service);
+    service.instances.push({ ...instance, health, remainingMs });
+    service.counts[health]++;
+  }
+  for (const departure of departures) serviceNamed(departure.service).departures.push(departure);
+  const isUp = (/** @type {Service} */ { instances }) => Number(instances.length > 0);
+  return [...services.values()].sort((a, b) => isUp(a) - isUp(b) || compareNames(a.name, b.name));
+}

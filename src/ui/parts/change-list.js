@@ -1,0 +1,55 @@
+// A list of keys that differ. Each one opens to show its lines before and after.
+import { useState } from "../vendor/hooks.js";
+import { count, oneLine } from "../core/format.js";
+import { html } from "../core/html.js";
+import { Button } from "./controls.js";
+import { Diff } from "./diff.js";
+import { Badge } from "./figures.js";
+import { Icon } from "./icon.js";
+import { useFirstRows } from "./lists.js";
+
+/**
+ * @typedef {{ name: string, before?: string, after?: string, note?: string }} Change
+ *   An added key has no `before`, and a removed one has no `after`. `note` says what the two texts do not show.
+ * @typedef {{ added: string, changed: string, removed: string }} Labels
+ */
+
+const ROWS_STEP = 50;
+const TONES = /** @type {const} */ ({ added: "good", changed: "warn", removed: "bad" });
+
+/** @type {Labels} */
+const LABELS = { added: "Added", changed: "Changed", removed: "Removed" };
+
+/** @param {{ changes: Change[], labels?: Labels }} props */
+export function ChangeList({ changes, labels = LABELS }) {
+  const { shown, hasMore, showMore } = useFirstRows(changes, ROWS_STEP);
+  if (changes.length === 0) return null;
+  return html`<div class="change-list">
+    <ul class="plain" aria-label="Changes">
+      ${shown.map((change) => html`<${ChangeRow} key=${change.name} change=${change} labels=${labels} />`)}
+    </ul>
+    ${hasMore && html`<div class="row changes-more">
+      <span class="dim small grow">Showing ${count(shown.length)} of ${count(changes.length)}</span>
+      <${Button} kind="quiet" onClick=${showMore}>Show more<//>
+    </div>`}
+  </div>`;
+}
+
+/** @param {{ change: Change, labels: Labels }} props */
+function ChangeRow({ change: { name, before, after, note }, labels }) {
+  const [isOpen, setOpen] = useState(false);
+  const kind = before === undefined ? "added" : after === undefined ? "removed" : "changed";
+  return html`<li><details onToggle=${(/** @type {{ currentTarget: HTMLDetailsElement }} */ event) => setOpen(event.currentTarget.open)}>
+    <summary>
+      <${Icon} name=${isOpen ? "chevron-down" : "chevron-right"} />
+      <code>${name}</code>
+      <span class="mono dim truncate grow changes-value">${oneLine(after ?? before ?? "")}</span>
+      <${Badge} tone=${TONES[kind]}>${labels[kind]}<//>
+    </summary>
+    ${isOpen && html`<div class="changes-detail">
+      ${note && html`<p class="dim small">${note}</p>`}
+      ${before !== after && html`<${Diff} before=${before ?? ""} after=${after ?? ""} />`}
+      ${before === after && !note && html`<p class="dim small">The text is the same.</p>`}
+    </div>`}
+  </details></li>`;
+}

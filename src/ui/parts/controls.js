@@ -1,0 +1,120 @@
+// Buttons, fields, forms and dialogs.
+import { useId, useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
+import { useUnmountSignal } from "../core/hooks.js";
+import { html } from "../core/html.js";
+import { Problem } from "./feedback.js";
+import { Icon } from "./icon.js";
+
+/** @typedef {import("../core/html.js").Children} Children */
+/** @typedef {"primary" | "danger" | "quiet" | "quiet danger"} Kind */
+
+/**
+ * A button, or with `href` a link that looks like one. Without children it shows only its icon, and needs a `label`.
+ * @param {{ kind?: Kind, icon?: import("./icon.js").IconName, label?: string, href?: string, children?: Children, [attribute: string]: unknown }} props
+ */
+export function Button({ kind, icon, label, href, children, ...attributes }) {
+  const shared = { class: `button ${kind ?? ""} ${children ? "" : "square"}`, "aria-label": label, title: children ? undefined : label, ...attributes };
+  const content = html`${icon && html`<${Icon} name=${icon} />`}${children}`;
+  return href ? html`<a href=${href} ...${shared}>${content}</a>` : html`<button type="button" ...${shared}>${content}</button>`;
+}
+
+/** Runs what the user has asked for, one call at a time, and keeps its error for a `Problem`. */
+export function useAction() {
+  const [state, setState] = useState(/** @type {{ isBusy?: boolean, error?: Error }} */ ({}));
+  const isRunning = useRef(false);
+  /** @param {() => unknown} action */
+  const run = async (action) => {
+    if (isRunning.current) return;
+    isRunning.current = true;
+    setState({ isBusy: true });
+    try {
+      await action();
+      setState({});
+    } catch (error) {
+      setState({ error: /** @type {Error} */ (error) });
+    } finally {
+      isRunning.current = false;
+    }
+  };
+  return { run, isBusy: state.isBusy ?? false, error: state.error };
+}
+
+/**
+ * A labelled input. With `options` it is a list to choose from.
+ * @param {{ label: string, value: string, onChange: (value: string) => void, hint?: Children, hideLabel?: boolean,
+ *   options?: { value: string, title: string }[], [attribute: string]: unknown }} props
+ */
+export function Field({ label, value, onChange, hint, hideLabel, options, ...attributes }) {
+  const id = useId();
+  const onInput = (/** @type {{ currentTarget: HTMLInputElement }} */ event) => onChange(event.currentTarget.value);
+  const shared = { id, value, onInput, "aria-describedby": hint ? `${id}-hint` : undefined, ...attributes };
+  return html`<div class="field">
+    <label for=${id} class=${hideLabel ? "visually-hidden" : undefined}>${label}</label>
+    ${options
+      ? html`<select ...${shared}>${options.map(({ value, title }) => html`<option key=${value} value=${value}>${title}</option>`)}</select>`
+      : html`<input spellcheck=${false} autocapitalize="off" autocomplete="off" ...${shared} />`}
+    ${hint && html`<span id=${`${id}-hint`} class="dim small">${hint}</span>`}
+  </div>`;
+}
+
+/** The page's search field, which `/` goes to. @param {{ label: string, value: string, onChange: (value: string) => void, [attribute: string]: unknown }} props */
+export const SearchField = ({ label, ...rest }) => html`<div class="search">
+  <${Icon} name="search" /><${Field} type="search" hideLabel data-search label=${label} placeholder=${label} ...${rest} /><kbd aria-hidden="true">/</kbd>
+</div>`;
+
+/** @param {{ checked: boolean, onChange: (checked: boolean) => void, type?: "checkbox" | "radio", children?: Children, [attribute: string]: unknown }} props */
+export const Checkbox = ({ checked, onChange, type = "checkbox", children, ...attributes }) => html`<label class="check">
+  <input type=${type} checked=${checked} ...${attributes} onChange=${(/** @type {{ currentTarget: HTMLInputElement }} */ event) => onChange(event.currentTarget.checked)} />
+  <span>${children}</span>
+</label>`;
+
+/**
+ * A form that shows the error of `onSubmit` above its buttons. `actions` go beside the submit button.
+ * @param {{ submit: string, onSubmit: () => unknown, kind?: Kind, disabled?: boolean, actions?: Children, children?: Children }} props
+ */
+export function Form({ submit, onSubmit, kind = "primary", disabled, actions, children }) {
+  const { run, isBusy, error } = useAction();
+  const send = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    if (!disabled) run(onSubmit);
+  };
+  return html`<form class="stack" onSubmit=${send}>
+    ${children}
+    <${Problem} error=${error} />
+    <div class="row form-actions"><${Button} type="submit" kind=${kind} disabled=${disabled} aria-busy=${isBusy}>${submit}<//>${actions}</div>
+  </form>`;
+}
+
+/**
+ * A modal dialog, open for as long as it is rendered. The focus goes back to where it was.
+ * @param {{ title: string, onClose: () => void, wide?: boolean, children?: Children }} props
+ */
+export function Dialog({ title, onClose, wide, children }) {
+  const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
+  useLayoutEffect(() => {
+    const element = /** @type {HTMLDialogElement} */ (dialog.current);
+    element.showModal();
+    /** @type {HTMLElement | null} */ (element.querySelector("input:not([readonly]), select, textarea"))?.focus();
+    return () => element.close();
+  }, []);
+  return html`<dialog ref=${dialog} class=${wide ? "wide" : undefined} aria-label=${title} onClose=${() => dialog.current && onClose()}>
+    <header><h2>${title}</h2><${Button} kind="quiet" icon="x" label="Close" onClick=${onClose} /></header>
+    <div class="stack">${children}</div>
+  </dialog>`;
+}
+
+/**
+ * A dialog with a form. It closes when `onSubmit` has succeeded.
+ * @param {Parameters<typeof Dialog>[0] & Parameters<typeof Form>[0]} props
+ */
+export function FormDialog({ title, onClose, wide, onSubmit, actions, ...form }) {
+  const closed = useUnmountSignal();
+  const submit = async () => {
+    await onSubmit();
+    // The user may have opened another dialog by now, which must stay open.
+    if (!closed.aborted) onClose();
+  };
+  return html`<${Dialog} title=${title} wide=${wide} onClose=${onClose}>
+    <${Form} ...${form} actions=${html`<${Button} onClick=${onClose}>Cancel<//>${actions}`} onSubmit=${submit} />
+  <//>`;
+}
