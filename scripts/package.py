@@ -42,7 +42,7 @@ def archive(release: Release, program: Path, common: Content) -> bytes:
         "tenure.service": "deploy/systemd/tenure.service",
     }.items():
         content.add(name, (release.root / source).read_bytes())
-    for page in sorted((release.root / "docs").glob("*.md")):
+    for page in sorted((release.root / "docs").iterdir()):
         content.add(f"docs/{page.name}", page.read_bytes())
     return tarred(directories(content.under(release.name)), release.epoch)
 
