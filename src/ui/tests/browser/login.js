@@ -31,7 +31,7 @@ async function logIn(page, user, { password = `${user}pw`, ns = "" } = {}) {
 }
 
 async function expectSession(page, user, namespace) {
-  await page.getByRole("navigation", { name: "Pages" }).getByText(user, { exact: true }).waitFor();
+  await page.getByRole("banner").getByText(user, { exact: true }).waitFor();
   const shown = await page.locator(".namespace").evaluate((box) => box.querySelector("select")?.value ?? box.textContent);
   assert.equal(shown, namespace);
 }
