@@ -1,0 +1,260 @@
+"""Acquires, renews and releases one claim on a lock, semaphore or election.
+
+Invariants: only this host's clock counts. A claim is safe for one TTL after the last acknowledged renewal was *sent*. A
+renewal names the claim's token, so a lost claim is never replaced unnoticed. A claim that counts as lost is no longer
+renewed, but it is released only when its scope ends, because the work may still be running.
+
+Members of release 0.2.0 do not have the `PUT` that does all of this. They get the calls that it replaces.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import os
+import secrets
+import socket
+from dataclasses import dataclass, replace
+from urllib.parse import quote
+
+from .._errors import Held, Invalid, Unavailable
+from .._values import Json, to_bytes
+from .calls import Body, Fence, Fences, write
+from .engine import Job
+from .failure import Failure, Kind
+from .request import Request, format_duration, named_request
+from .timing import Deadline, check_seconds, now, sleep_until
+from .transport import HEDGE_DELAY, ONE_ROUND, Patience, Transport
+
+# How long the last request of a wait may be late.
+WAIT_GRACE = 1.0
+WAIT_STEP_MAX = 60.0
+# How long each call may take between the end of a wait and its error.
+GIVE_UP_TIMEOUT = 2.0
+FENCE_PREFIXES = {"lock": "", "semaphore": "sem:", "election": "election:"}
+
+
+def before_expiry(safe_until: float, ttl: float) -> float:
+    """The last tenth of the TTL is for the work to stop, and for clocks that run at different speeds."""
+    return safe_until - ttl / 10
+
+
+@dataclass(frozen=True)
+class ClaimPlan:
+    kind: str
+    name: str
+    ttl: float
+    wait: float | None
+    owner: str | None
+    limit: int | None = None
+    permits: int | None = None
+    value: str | None = None
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.name, str) or not self.name:
+            raise Invalid(f"the `name` of a {self.kind} must be a str that is not empty")
+        check_seconds("ttl", self.ttl, 1)
+        if self.wait is not None:
+            check_seconds("wait", self.wait, 0)
+
+    def request(self, method: str, rest: str = "") -> Request:
+        return named_request(method, f"/v1/{self.kind}s", self.name, rest)
+
+    async def keep(self, transport: Transport, job: Job[Claim]) -> None:
+        """Owns the claim from before it is sent until it is released, which stopping the job does."""
+        await Claim(self, transport).keep(job)
+
+
+class Claim:
+    def __init__(self, plan: ClaimPlan, transport: Transport) -> None:
+        self.plan, self._transport = plan, transport
+        self._owner = plan.owner or f"{socket.gethostname()}:{os.getpid()}"
+        # The id of the claim, which is also that of its lease.
+        self._lease = f"{secrets.randbits(63) or 1:016x}"
+        self._is_held = False
+        self._safe_until = self._next_renewal = now()
+        self.token, self.deadline = 0, Deadline()
+
+    def fence(self) -> Fence:
+        return Fence(f"{FENCE_PREFIXES[self.plan.kind]}{quote(self.plan.name, safe='')}={self.token}", self.deadline)
+
+    def publish(self, fences: Fences, value: str) -> Body[None]:
+        return write(fences, replace(self._request("PUT"), body=to_bytes("value", value)), lambda _: None)
+
+    async def keep(self, job: Job[Claim]) -> None:
+        try:
+            is_acquired = await self._acquire()
+        except asyncio.CancelledError:
+            await self._withdraw(self._transport.patience())
+            raise
+        except Failure as failure:
+            if failure.code not in ("lock-held", "leader-exists"):
+                await self._withdraw(self._transport.patience(GIVE_UP_TIMEOUT))
+            # A claim that may exist has been withdrawn, or expires.
+            raise Unavailable(str(failure)) if failure.kind is Kind.OUTCOME_UNKNOWN else failure from None
+        if not is_acquired:
+            await self._withdraw(self._transport.patience(GIVE_UP_TIMEOUT))
+            raise await self._describe_holder()
+        try:
+            self.deadline = Deadline(before_expiry(self._safe_until, self.plan.ttl))
+            job.publish(self)
+            while await self._renew_when_due() and self.deadline.extend(before_expiry(self._safe_until, self.plan.ttl)):
+                pass
+            self.deadline.end()
+            await asyncio.Event().wait()
+        finally:
+            self.deadline.end()
+            await self._release(self._transport.patience())
+
+    async def release_again(self, _: Transport, job: Job[None]) -> None:
+        await self._release(self._transport.patience())
+        job.publish(None)
+
+    async def _acquire(self) -> bool:
+        """Returns false if the wait has run out."""
+        plan = self.plan
+        until = math.inf if plan.wait is None else now() + plan.wait
+        await self._create()
+        while not self._is_held:
+            if (left := until - now()) < 0.001:
+                return False
+            # A member that is paused during the wait stops renewing, so another must be asked well within the TTL.
+            step = min(left, plan.ttl / 3, WAIT_STEP_MAX)
+            try:
+                await self._wait(step, self._patience_until(now() + min(plan.ttl, left + WAIT_GRACE)))
+            except Failure as failure:
+                if failure.is_transient and until <= now():
+                    return False
+                raise
+        # A late answer leaves too little time to use the claim.
+        if now() >= self._next_renewal:
+            await self._renew(self._patience_until(now() + plan.ttl))
+        return True
+
+    async def _create(self) -> None:
+        if self.plan.wait != 0:
+            try:
+                return await self._put(self._wait_request(0), self._transport.patience())
+            except Failure as failure:
+                if not is_from_old_member(failure):
+                    raise
+            # An earlier attempt may have created a claim at a newer member. We would wait behind it.
+            await self._withdraw(ONE_ROUND)
+        posting = asyncio.ensure_future(self._create_by_post())
+        try:
+            await asyncio.shield(posting)
+        except asyncio.CancelledError:
+            # Only the answer names the claim that has to be withdrawn.
+            await asyncio.wait([posting], timeout=GIVE_UP_TIMEOUT)
+            posting.cancel()
+            await asyncio.gather(posting, return_exceptions=True)
+            raise
+
+    async def _create_by_post(self) -> None:
+        """This must not be repeated, even with an `Idempotency-Key`.
+
+        A member of release 0.2.0 withdraws the claim when the first attempt's connection closes, although the second
+        attempt was told that it is held.
+        """
+        request = self._with_terms(self.plan.request("POST"))
+        request = request.with_query(owner=self._owner, enqueue=self.plan.wait != 0, value=self.plan.value)
+        answer = await self._transport.send_once(request)
+        self._record_status(answer.json, answer.sent)
+
+    async def _wait(self, step: float, patience: Patience) -> None:
+        try:
+            return await self._put(self._wait_request(step), patience)
+        except Failure as failure:
+            if not is_from_old_member(failure):
+                raise
+        sent = await self._renew_lease(patience)
+        request = replace(self._request("GET").with_query(wait=format_duration(step)), wait=step)
+        self._record_status((await self._transport.send(request, patience)).json, sent)
+
+    async def _renew_when_due(self) -> bool:
+        """Returns false if the claim is lost: a member says so, or its time has run out."""
+        while True:
+            await sleep_until(min(self._next_renewal, self._safe_until))
+            if self.deadline.has_passed():
+                return False
+            try:
+                await self._renew(self._patience_until(self._safe_until))
+                return True
+            except Failure as failure:
+                if failure.kind is Kind.NOT_FOUND or failure.code == "claim-lost":
+                    return False
+                self._next_renewal = now() + self.plan.ttl / 10
+
+    async def _renew(self, patience: Patience) -> None:
+        try:
+            # It has no `value`, which would undo one that was published since.
+            await self._put(self._with_terms(self._request("PUT")).with_query(token=self.token), patience)
+        except Failure as failure:
+            if not is_from_old_member(failure):
+                raise
+            self._record_renewal(await self._renew_lease(patience), self.plan.ttl)
+
+    async def _renew_lease(self, patience: Patience) -> float:
+        return (await self._transport.send(Request("POST", f"/v1/leases/{self._lease}/keepalive"), patience)).sent
+
+    async def _release(self, patience: Patience) -> None:
+        try:
+            try:
+                await self._transport.send(self._request("DELETE"), patience)
+            except Failure as failure:
+                if failure.kind is not Kind.DENIED:
+                    raise
+                # The owner of a lease may still revoke it.
+                await self._transport.send(Request("DELETE", f"/v1/leases/{self._lease}"), patience)
+        except Failure as failure:
+            if failure.kind is not Kind.NOT_FOUND:
+                raise
+
+    async def _withdraw(self, patience: Patience) -> None:
+        """Leaves the queue. If that fails, the claim expires with its TTL."""
+        releasing = asyncio.ensure_future(self._release(patience))
+        releasing.add_done_callback(lambda task: task.cancelled() or task.exception())
+        # Unlike a plain `await`, this lets the request finish if the job is stopped now.
+        await asyncio.wait([releasing])
+
+    async def _describe_holder(self) -> Held:
+        plan, state = self.plan, {}
+        with contextlib.suppress(Failure):
+            state = (await self._transport.send(plan.request("GET"), self._transport.patience(GIVE_UP_TIMEOUT))).json
+        owner = (state.get("holder") or state.get("leader") or (state.get("holders") or [{}])[0]).get("owner")
+        by = f" by {owner}" if owner else ""
+        return Held(f"{plan.kind} {plan.name!r} is still held{by} after {plan.wait} s", owner)
+
+    async def _put(self, request: Request, patience: Patience) -> None:
+        answer = await self._transport.send(replace(request, is_like_read=True), patience)
+        self._record_status(answer.json, answer.sent)
+
+    def _record_status(self, status: Json, sent: float) -> None:
+        self._is_held, self.token, self._lease = status["state"] == "held", status.get("token", 0), status["lease"]
+        # The member's clock may be faster than ours, but it cannot have renewed in our future.
+        renewed = min(now(), sent + min(status.get("waited_ms", 0) / 1000, WAIT_STEP_MAX))
+        self._record_renewal(renewed, min(status["ttl_ms"] / 1000, self.plan.ttl))
+
+    def _record_renewal(self, sent: float, ttl: float) -> None:
+        self._safe_until, self._next_renewal = sent + ttl, sent + ttl / 3
+
+    def _patience_until(self, until: float) -> Patience:
+        return Patience(min(HEDGE_DELAY, self.plan.ttl / 10), until)
+
+    def _request(self, method: str) -> Request:
+        return self.plan.request(method, f"/claims/{self._lease}")
+
+    def _with_terms(self, request: Request) -> Request:
+        return request.with_query(ttl=format_duration(self.plan.ttl), permits=self.plan.permits, limit=self.plan.limit)
+
+    def _wait_request(self, wait: float) -> Request:
+        request = replace(self._with_terms(self._request("PUT")), wait=wait)
+        return request.with_query(owner=self._owner, value=self.plan.value, wait=format_duration(wait))
+
+
+def is_from_old_member(failure: Failure) -> bool:
+    """Whether the member lacks the `PUT` of a claim. For an election it has one that takes none of its parameters."""
+    return failure.code == "method-not-allowed" or (
+        failure.refuses_parameter("ttl") and "not known here" in str(failure)
+    )

@@ -1,0 +1,173 @@
+"""Follows keys through whichever member is in touch with the cluster, and delivers whole revisions.
+
+A member serves watches from its own state, even while it is cut off. So this also asks the cluster for its revision
+every few seconds, and leaves a member that does not get there.
+
+Invariants: a watch starts no earlier than the cluster's revision when it was opened. Each revision and each snapshot is
+delivered once and whole, however often the connection breaks. Compaction gives an error or a snapshot, never a gap.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections import deque
+from collections.abc import Awaitable
+from typing import Callable
+
+from .._errors import Invalid
+from .._values import Change, Revision, decode_field
+from .engine import Job
+from .failure import Failure, Kind
+from .request import Request
+from .timing import Signal, now, race, time_limit
+from .transport import ONE_ROUND, Stream, Transport
+
+# A member sends a bookmark twice in this time.
+PROBE_INTERVAL = 2.0
+SILENCE_MAX = 20.0
+OPEN_TIMEOUT_FIRST, OPEN_TIMEOUT_MAX = 2.0, 10.0
+PAUSE_FIRST, PAUSE_MAX = 0.1, 2.0
+# How many revisions may wait for the program before the connection is no longer read.
+BACKLOG_MAX = 32
+
+Deliver = Callable[[Revision], Awaitable[None]]
+
+
+class Follower:
+    def __init__(self, transport: Transport, parameter: str, target: bytes, initial: bool, after: int | None) -> None:
+        self._transport, self._initial = transport, initial
+        self._request = Request("GET", "/v1/watch", {"bookmarks": "1s", parameter: target})
+        # The cheapest linearizable read that the right to watch the target allows.
+        start = target or b"-"
+        self._probe_request = Request("GET", "/v1/kv", {"start": start, "end": start + b"\0", "count_only": True})
+        # The revision up to which everything has been delivered.
+        self._after = after
+        self._stream: Stream | None = None
+        self._is_delivering = False
+        self._pause, self._open_timeout = PAUSE_FIRST, OPEN_TIMEOUT_FIRST
+
+    async def run(self, deliver: Deliver, on_open: Callable[[], None] = lambda: None) -> None:
+        """Opens the watch within the timeout. After that it ends only with an error that a retry cannot fix."""
+        try:
+            await self._open()
+            on_open()
+            await race(self._follow(deliver), self._probe())
+        finally:
+            self._disconnect()
+
+    async def _open(self) -> None:
+        patience = self._transport.patience()
+        while True:
+            revision = (await self._transport.send(self._probe_request, patience)).json["revision"]
+            self._request = self._request.with_query(min_revision=revision)
+            try:
+                return await self._connect()
+            except Failure as failure:
+                if not failure.is_transient or now() >= patience.until:
+                    raise
+            await asyncio.sleep(PAUSE_FIRST)
+
+    async def _connect(self) -> None:
+        timeout, self._open_timeout = self._open_timeout, min(self._open_timeout * 1.5, OPEN_TIMEOUT_MAX)
+        request = self._request.with_query(initial=self._initial, after=self._after)
+        self._stream = await self._transport.open_stream(request, timeout)
+        self._open_timeout = OPEN_TIMEOUT_FIRST
+        # Resume from where the first stream started, even if it breaks before it sends anything.
+        if not self._initial and self._after is None:
+            self._after = self._stream.revision
+
+    def _disconnect(self) -> None:
+        if self._stream:
+            self._stream.close()
+        self._stream = None
+
+    async def _follow(self, deliver: Deliver) -> None:
+        while True:
+            try:
+                if self._stream:
+                    await self._read(self._stream, deliver)
+                else:
+                    await asyncio.sleep(self._pause)
+                    self._pause = min(self._pause * 2, PAUSE_MAX)
+                    await self._connect()
+            except asyncio.TimeoutError:
+                self._disconnect()
+                self._transport.leave(self._transport.current)
+            except Failure as failure:
+                self._disconnect()
+                if failure.kind is not Kind.UNAVAILABLE and not failure.problem.get("retryable"):
+                    raise
+
+    async def _read(self, stream: Stream, deliver: Deliver) -> None:
+        snapshot: list[Change] = []
+        changes: list[Change] = []
+        while True:
+            async with time_limit(SILENCE_MAX):
+                line = await stream.read_line()
+            self._pause, kind, whole = PAUSE_FIRST, line.get("type"), None
+            if kind in ("put", "delete"):
+                change = Change(decode_field("key", line), decode_field("value", line) if kind == "put" else None)
+                (snapshot if line.get("initial") else changes).append(change)
+                if not line.get("initial") and not line.get("partial"):
+                    whole, changes = Revision(line["revision"], False, changes), []
+            elif kind == "synced":
+                whole, snapshot = Revision(line["revision"], True, snapshot), []
+            elif kind == "bookmark":
+                self._after = line["revision"]
+            elif kind == "reset":
+                # There is no revision to resume from until the snapshot is complete.
+                self._after, self._initial, snapshot = None, True, []
+            if whole:
+                self._after, self._is_delivering = whole.number, True
+                await deliver(whole)
+                self._is_delivering = False
+
+    async def _probe(self) -> None:
+        """Reconnects if the watch was behind the cluster at the last probe, and has not moved since."""
+        lagged_at = None
+        while True:
+            await asyncio.sleep(PROBE_INTERVAL)
+            with contextlib.suppress(Failure):
+                revision = (await self._transport.send(self._probe_request, ONE_ROUND)).json["revision"]
+                # A slow reader must not look like a lagging member.
+                position = None if self._is_delivering else self._after
+                if position is not None and position == lagged_at:
+                    self._disconnect()
+                lagged_at = position if position is not None and position < revision else None
+
+
+class Backlog:
+    """The revisions of a watch that the program has not taken yet. Taking one is atomic, so cancelling loses none."""
+
+    def __init__(self, parameter: str, target: bytes, initial: bool, after: int | None) -> None:
+        self._plan = (parameter, target, initial, after)
+        self._revisions: deque[Revision] = deque()
+        self._room = Signal()
+
+    async def fill(self, transport: Transport, job: Job[None]) -> None:
+        async def deliver(revision: Revision) -> None:
+            self._revisions.append(revision)
+            job.notify()
+            if len(self._revisions) >= BACKLOG_MAX:
+                await self._room.wait_async(lambda: len(self._revisions) <= BACKLOG_MAX // 2)
+
+        await Follower(transport, *self._plan).run(deliver, lambda: job.publish(None))
+
+    def can_take(self, job: Job[None]) -> bool:
+        return bool(self._revisions) or job.is_done()
+
+    def take(self, job: Job[None]) -> Revision | None:
+        """Returns `None` if nothing is waiting. Raises the error that ended the watch after its last revision."""
+        if job.is_inherited:
+            raise Invalid("this watch belongs to the parent process: open another one after the fork")
+        error = job.error
+        try:
+            revision = self._revisions.popleft()
+        except IndexError:
+            if error:
+                raise error from None
+            return None
+        if len(self._revisions) == BACKLOG_MAX // 2:
+            self._room.notify()
+        return revision

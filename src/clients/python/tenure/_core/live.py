@@ -1,0 +1,198 @@
+"""Values that follow a prefix: the instances of a service, and typed configuration with a last known good copy.
+
+Invariants: every published value is the state at one revision, so an outage never looks as if keys had disappeared. The
+file only ever holds a state that fits the schema, and is replaced as a whole.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import json
+import os
+import tempfile
+import weakref
+from pathlib import Path
+from typing import Generic, TypeVar
+
+from .._errors import Invalid
+from .._values import Instance, Revision, to_bytes
+from .calls import Body
+from .engine import Engine, Job, log, run_blocking
+from .failure import Failure, Kind
+from .follow import Deliver, Follower
+from .instance import decode_instance, service_prefix
+from .settings import File
+from .timing import race
+from .transport import Transport, parse_object
+from .tree import check_schema, read_tree
+
+T = TypeVar("T")
+
+RETRY_DELAY = 1.0
+
+
+async def follow_prefix(transport: Transport, prefix: bytes, deliver: Deliver, job: Job[T]) -> None:
+    """Raises if there is no first value within the timeout. After that, only a lost permission ends it."""
+
+    async def follow() -> None:
+        while True:
+            try:
+                await Follower(transport, "prefix", prefix, True, None).run(deliver)
+            except Failure as failure:
+                if not job.is_ready():
+                    raise
+                if failure.kind is Kind.DENIED:
+                    log.error("the keys below %r are no longer followed: %s", prefix, failure)
+                    raise
+                log.warning("keeping the last known keys below %r: %s", prefix, failure)
+            await asyncio.sleep(RETRY_DELAY)
+
+    async def limit_first_value() -> None:
+        # The extra time lets the more precise error of opening the watch come first.
+        if not await job.wait_async(job.is_ready, transport.timeout + RETRY_DELAY):
+            raise Failure.from_silence("the members", True, "timed out")
+        await asyncio.Event().wait()
+
+    await race(follow(), limit_first_value())
+
+
+def follow_services(name: str) -> Body[list[Instance]]:
+    prefix = service_prefix(name).encode()
+
+    async def body(transport: Transport, job: Job[list[Instance]]) -> None:
+        instances: dict[bytes, Instance] = {}
+
+        async def deliver(revision: Revision) -> None:
+            if revision.is_snapshot:
+                instances.clear()
+            for change in revision.changes:
+                instances.pop(change.key, None)
+                if change.value is not None:
+                    try:
+                        instances[change.key] = decode_instance(change.key, change.value)
+                    except Invalid as error:
+                        log.warning("ignoring %r: %s", change.name, error)
+            publish_if_new(job, [instances[key] for key in sorted(instances)])
+
+        await follow_prefix(transport, prefix, deliver, job)
+
+    return body
+
+
+def publish_if_new(job: Job[T], value: T) -> None:
+    if not job.is_ready() or job.result() != value:
+        job.publish(value)
+
+
+class ConfigSource(Generic[T]):
+    def __init__(self, prefix: str, schema: type[T], file: File | None) -> None:
+        check_schema(schema)
+        self._prefix, self._raw_prefix, self._schema = prefix, to_bytes("prefix", prefix), schema
+        self._file = None if file is None else Path(file).absolute()
+
+    async def follow(self, transport: Transport, job: Job[T]) -> None:
+        values: dict[str, str] = {}
+
+        async def deliver(revision: Revision) -> None:
+            if revision.is_snapshot:
+                values.clear()
+            for change in revision.changes:
+                name, text = change.key[len(self._raw_prefix) :].decode(errors="replace"), change.text
+                if text is None:
+                    values.pop(name, None)
+                else:
+                    values[name] = text
+            try:
+                # The program's validators and the disk must not delay renewals.
+                publish_if_new(job, await run_blocking(functools.partial(self._read_and_save, dict(values))))
+            except Invalid as error:
+                if job.is_ready():
+                    log.warning("keeping the last good configuration: %s", error)
+                else:
+                    await self._start_from_file(job, error)
+
+        try:
+            await follow_prefix(transport, self._raw_prefix, deliver, job)
+        except Failure as failure:
+            if failure.kind is not Kind.UNAVAILABLE:
+                raise
+            await self._start_from_file(job, failure)
+            await follow_prefix(transport, self._raw_prefix, deliver, job)
+
+    async def _start_from_file(self, job: Job[T], error: Exception) -> None:
+        saved = await run_blocking(self._load)
+        if saved is None:
+            raise error
+        log.warning("starting from the last known good configuration in %s: %s", self._file, error)
+        job.publish(saved)
+
+    def _load(self) -> T | None:
+        with contextlib.suppress(OSError, Invalid):
+            values = parse_object(self._file.read_bytes()) if self._file else None
+            if values is not None and all(isinstance(text, str) for text in values.values()):
+                return read_tree(self._schema, self._prefix, values)
+        return None
+
+    def _read_and_save(self, values: dict[str, str]) -> T:
+        value = read_tree(self._schema, self._prefix, values)
+        if self._file:
+            try:
+                save(self._file, values)
+            except OSError as error:
+                log.warning("cannot save the configuration in %s: %s", self._file, error)
+        return value
+
+
+def save(file: Path, values: dict[str, str]) -> None:
+    # Several processes may share the file. `mkstemp` makes it readable only by its owner.
+    descriptor, temporary = tempfile.mkstemp(prefix=f"{file.name}.", dir=file.parent)
+    try:
+        with open(descriptor, "wb") as output:
+            output.write(json.dumps(values, indent=2, sort_keys=True, ensure_ascii=False).encode())
+            output.flush()
+            os.fsync(descriptor)
+        os.replace(temporary, file)
+    except OSError:
+        os.unlink(temporary)
+        raise
+
+
+class Subscription(Generic[T]):
+    """The program's side of a live value. It stops the job when it is collected, and starts another after a fork."""
+
+    def __init__(self, engine: Engine, body: Body[T], job: Job[T]) -> None:
+        self._engine, self._body, self._job = engine, body, job
+        self._seen = job.result()
+        self._stop = weakref.finalize(self, job.stop)
+
+    @property
+    def job(self) -> Job[T]:
+        if self._job.is_inherited and self._stop.alive and not self._engine.is_closed:
+            self._job = self._engine.start(self._body, first=(self._job.result(),))
+            self._stop = weakref.finalize(self, self._job.stop)
+        return self._job
+
+    def take(self) -> T:
+        self._seen = self.job.result()
+        return self._seen
+
+    def has_changed(self) -> bool:
+        return self.job.result() is not self._seen
+
+    def is_settled(self) -> bool:
+        return self.has_changed() or self.job.is_done()
+
+    def report_change(self) -> bool:
+        """Marks a new value as seen. Raises the error that has ended the updates, once there is no new value."""
+        if self.has_changed():
+            self.take()
+            return True
+        if self.job.error:
+            raise self.job.error
+        return False
+
+    def stop(self) -> Job[T]:
+        self._stop()
+        return self._job

@@ -1,0 +1,298 @@
+"""Sends requests, and decides when to fail over. This is the only module that knows the HTTP library.
+
+A slow attempt is not cancelled. Another one starts beside it, and the first answer wins. So a paused member costs only
+a short delay, and a cluster that is slow everywhere still gets its time.
+
+Invariant: a write is reported as not applied only if no attempt may have applied it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import io
+import json
+import math
+import socket
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import Any, Callable
+
+import aiohttp
+from yarl import URL
+
+from .._values import Json
+from .failure import Failure, Kind
+from .request import Request
+from .settings import Settings
+from .timing import now, time_limit
+
+HEDGE_DELAY = 1.0
+# The pause after every endpoint has failed once. It doubles up to the hedge delay.
+ROUND_PAUSE = 0.05
+# Extra time after the timeout, so that the member's more precise error can arrive first.
+GRACE = 1.0
+CONNECT_TIMEOUT = 2.0
+# aiohttp warns about larger bodies unless they come as a file.
+INLINE_BYTES_MAX = 1 << 20
+# An entry of the largest request (64 MiB) with every byte escaped, plus its field names.
+LINE_BYTES_MAX = 385 << 20
+
+
+@dataclass(frozen=True)
+class Patience:
+    # How long an attempt may take, on top of the request's `wait`, before the next one starts.
+    hedge_after: float = HEDGE_DELAY
+    # When to give up. Infinity tries each endpoint once.
+    until: float = math.inf
+
+
+ONE_ROUND = Patience()
+
+
+@dataclass(frozen=True)
+class Answer:
+    status: int
+    json: Json
+    # When the attempt that got this answer was sent. A lease's time counts from then.
+    sent: float
+
+
+def parse_object(raw: bytes | bytearray) -> Json | None:
+    try:
+        parsed = json.loads(raw)
+    except (ValueError, RecursionError):
+        return None
+    return parsed if isinstance(parsed, dict) else None
+
+
+def parse_answer(endpoint: str, raw: bytes | bytearray) -> Json:
+    parsed = parse_object(raw)
+    if parsed is None:
+        raise Failure(Kind.OTHER, f"{endpoint} does not answer as a Tenure member: the answer is not the expected JSON")
+    return parsed
+
+
+@contextlib.contextmanager
+def classifying_errors(endpoint: str, is_read: bool) -> Iterator[None]:
+    """Turns network errors into failures, by whether anything may have been sent."""
+    try:
+        yield
+    except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
+        raise Failure(Kind.UNAVAILABLE, f"cannot reach {endpoint}: {error.__cause__ or error}") from None
+    except (aiohttp.ClientError, OSError, asyncio.TimeoutError) as error:
+        raise Failure.from_silence(endpoint, is_read, str(error) or "timed out") from None
+
+
+class Stream:
+    """An answer of one JSON object per line."""
+
+    def __init__(self, endpoint: str, response: aiohttp.ClientResponse) -> None:
+        self._endpoint, self._response, self._buffer = endpoint, response, bytearray()
+        revision = response.headers.get("Tenure-Revision", "")
+        self.revision = int(revision) if revision.isdecimal() else None
+
+    async def read_line(self) -> Json:
+        """Raises a failure at the end too, because these streams end only when their member goes away."""
+        searched = 0
+        while (end := self._buffer.find(b"\n", searched)) <= 0:
+            if end == 0:
+                del self._buffer[0]
+                continue
+            searched = len(self._buffer)
+            if searched > LINE_BYTES_MAX:
+                raise Failure(Kind.OTHER, f"{self._endpoint} has sent a line of more than {LINE_BYTES_MAX} bytes")
+            with classifying_errors(self._endpoint, True):
+                chunk = b"" if self._response.content.at_eof() else await self._response.content.readany()
+            if not chunk:
+                raise Failure.from_silence(self._endpoint, True, "the stream has ended")
+            self._buffer += chunk
+        line = parse_answer(self._endpoint, self._buffer[:end])
+        del self._buffer[: end + 1]
+        if line.get("type") == "problem":
+            raise Failure.from_problem(line.get("problem", line), True)
+        return line
+
+    def close(self) -> None:
+        self._response.close()
+
+
+class Transport:
+    def __init__(self, settings: Settings, on_socket: Callable[[socket.socket], None]) -> None:
+        def create_socket(address: Any) -> socket.socket:
+            created = socket.socket(*address[:3])
+            on_socket(created)
+            return created
+
+        self.timeout, self._settings, self._endpoints = settings.timeout, settings, settings.endpoints
+        # The index of the endpoint to try first, normally the last one that answered.
+        self.current = 0
+        connector = aiohttp.TCPConnector(
+            limit=0, ssl=settings.tls or True, socket_factory=create_socket, resolver=aiohttp.ThreadedResolver()
+        )
+        self._session = aiohttp.ClientSession(
+            connector=connector,
+            headers={"Authorization": settings.authorization} if settings.authorization else None,
+            skip_auto_headers=("Content-Type", "Accept-Encoding"),
+            cookie_jar=aiohttp.DummyCookieJar(),
+            timeout=aiohttp.ClientTimeout(connect=min(self.timeout, CONNECT_TIMEOUT)),
+            trust_env=False,
+        )
+
+    async def close(self) -> None:
+        await self._session.close()
+
+    def leave(self, index: int) -> None:
+        """Starts later requests elsewhere, unless another endpoint has answered since."""
+        if self.current == index:
+            self.current = (index + 1) % len(self._endpoints)
+
+    def patience(self, timeout: float | None = None) -> Patience:
+        timeout = timeout or self.timeout
+        return Patience(min(HEDGE_DELAY, timeout / 4), now() + timeout)
+
+    async def _open(self, endpoint: str, request: Request) -> aiohttp.ClientResponse:
+        async def send_once(sent: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+            # aiohttp repeats a PUT or DELETE after a broken connection, and reports only the second error. That would
+            # hide an attempt that may have been applied. It does not repeat after an error that it does not know.
+            with classifying_errors(endpoint, request.is_read):
+                return await send(sent)
+
+        response = await self._session.request(
+            request.method,
+            URL(endpoint + request.with_query(ns=self._settings.namespace).target(), encoded=True),
+            headers=request.headers,
+            data=io.BytesIO(request.body) if request.body and len(request.body) > INLINE_BYTES_MAX else request.body,
+            allow_redirects=False,
+            middlewares=(send_once,),
+        )
+        if response.status < 300 or response.status == 304:
+            return response
+        failure = await read_refusal(endpoint, request, response)
+        if request.legacy_path and failure.refuses_parameter("name_encoding"):
+            legacy = replace(request.with_query(name_encoding=None), path=request.legacy_path, legacy_path=None)
+            return await self._open(endpoint, legacy)
+        raise failure
+
+    async def _attempt(self, index: int, request: Request) -> Answer:
+        endpoint, sent = self._endpoints[index], now()
+        with classifying_errors(endpoint, request.is_read):
+            async with time_limit(self.timeout + request.wait + GRACE), await self._open(endpoint, request) as response:
+                body = await response.read()
+        if response.status in (204, 304):
+            return Answer(response.status, {}, sent)
+        return Answer(response.status, parse_answer(endpoint, body), sent)
+
+    def _round(self) -> list[int]:
+        return [(self.current + step) % len(self._endpoints) for step in range(len(self._endpoints))]
+
+    async def send_once(self, request: Request) -> Answer:
+        """Tries the next endpoint only if the request has certainly had no effect."""
+        failure = None
+        for index in self._round():
+            try:
+                answer = await self._attempt(index, request)
+            except Failure as error:
+                if error.kind is Kind.OUTCOME_UNKNOWN:
+                    self.leave(index)
+                if not error.can_fail_over:
+                    raise
+                failure = more_telling(failure, error)
+            else:
+                self.current = index
+                return answer
+        assert failure
+        raise failure
+
+    async def open_stream(self, request: Request, timeout: float) -> Stream:
+        """Tries each endpoint once. It gives up after one has been silent for `timeout`, and leaves that one."""
+        failure = None
+        for index in self._round():
+            endpoint = self._endpoints[index]
+            try:
+                async with time_limit(timeout):
+                    response = await self._open(endpoint, request)
+            except asyncio.TimeoutError:
+                self.leave(index)
+                raise Failure.from_silence(endpoint, True, "timed out") from None
+            except Failure as error:
+                if not error.can_fail_over:
+                    raise
+                failure = more_telling(failure, error)
+            else:
+                self.current = index
+                return Stream(endpoint, response)
+        assert failure
+        raise failure
+
+    async def send(self, request: Request, patience: Patience | None = None) -> Answer:
+        """Sends a read, or a write that has the same effect however often it arrives, until a member answers."""
+        patience, order = patience or self.patience(), self._round()
+        running: dict[asyncio.Task[Answer], int] = {}
+        started, next_start, pause = 0, now(), ROUND_PAUSE
+        failure: Failure | None = None
+        uncertain: Failure | None = None
+        try:
+            while True:
+                if ended := next((task for task in running if task.done()), None):
+                    index = running.pop(ended)
+                    error = ended.exception()
+                    if not isinstance(error, Failure):
+                        self.current = index
+                        return ended.result()
+                    if error.kind is Kind.OUTCOME_UNKNOWN:
+                        uncertain = error
+                    elif error.can_fail_over:
+                        failure = more_telling(failure, error)
+                    else:
+                        self.current, failure = index, error
+                        if request.is_read or error.is_result_of_write:
+                            raise error
+                        break
+                    next_start = now()
+                    if started % len(order) == 0:
+                        next_start += pause
+                        pause = min(pause * 2, max(patience.hedge_after, ROUND_PAUSE))
+                    continue
+                # One more than there are endpoints, so that a single proxy in front of several members is asked again.
+                may_start = len(running) <= len(order) and (patience.until < math.inf or started < len(order))
+                if now() >= patience.until or not (may_start or running):
+                    break
+                if may_start and now() >= next_start:
+                    index = order[started % len(order)]
+                    running[asyncio.ensure_future(self._attempt(index, request))] = index
+                    started, next_start = started + 1, now() + request.wait + patience.hedge_after
+                left = min(patience.until, next_start if may_start else now() + HEDGE_DELAY) - now()
+                if running:
+                    await asyncio.wait(running, timeout=left, return_when=asyncio.FIRST_COMPLETED)
+                else:
+                    await asyncio.sleep(left)
+        finally:
+            for task in running:
+                task.cancel()
+            await asyncio.gather(*running, return_exceptions=True)
+        endpoint = self._endpoints[order[0]]
+        if running and not request.is_read:
+            uncertain = uncertain or Failure.from_silence(endpoint, False, "timed out")
+        raise uncertain or failure or Failure.from_silence(endpoint, True, "timed out")
+
+
+def more_telling(earlier: Failure | None, later: Failure) -> Failure:
+    """A member's own error says more than another endpoint being unreachable."""
+    return earlier if earlier and earlier.problem else later
+
+
+async def read_refusal(endpoint: str, request: Request, response: aiohttp.ClientResponse) -> Failure:
+    status, body = response.status, b""
+    # The status already gives the outcome. A truncated body only loses the explanation.
+    with contextlib.suppress(aiohttp.ClientError, OSError, asyncio.TimeoutError):
+        async with response, time_limit(GRACE):
+            body = await response.read()
+    problem = parse_object(body) or {}
+    if not problem.get("code"):
+        # The answer may be a proxy's, so the outcome of a write is unknown.
+        problem = {"detail": f"HTTP status {status} from {endpoint}", "applied": "unknown" if status >= 500 else None}
+    # A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
+    if status in (502, 503, 504) and "Tenure-Served-By" not in response.headers and not problem.get("retryable"):
+        return Failure.from_silence(endpoint, request.is_read, f"a proxy answered with status {status}")
+    return Failure.from_problem({**problem, "status": status}, request.is_read)

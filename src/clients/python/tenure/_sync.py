@@ -1,0 +1,458 @@
+"""The blocking API. It only starts jobs of the core and waits for them, and must not know the protocols."""
+
+from __future__ import annotations
+
+import builtins
+import time
+import weakref
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Callable, Generic, TypeVar
+
+from ._base import ABANDON_TIMEOUT, CAMPAIGN_PAUSE, DEFAULT_TTL, ClaimScope, Handle, RegistrationScope, Root, Scope
+from ._core import calls
+from ._core.calls import Body
+from ._core.claim import Claim, ClaimPlan
+from ._core.engine import Engine, Job, log
+from ._core.follow import Backlog
+from ._core.live import ConfigSource, Subscription, follow_services
+from ._core.register import Registrar
+from ._core.settings import File
+from ._core.timing import Signal
+from ._errors import Fenced, Invalid, TenureError, Unavailable
+from ._values import Compare, Data, Entry, Instance, Op, Revision, TxnResult, to_bytes
+
+T = TypeVar("T")
+Self = TypeVar("Self")
+
+
+def start(engine: Engine, body: Body[T], is_abandoned: Callable[[], bool] = lambda: False) -> Job[T]:
+    """Returns the job once it has a value. An interrupt stops it."""
+    job = engine.start(body)
+    try:
+        job.wait(lambda: job.is_ready() or is_abandoned())
+        job.result()
+    except BaseException:
+        finish(job, ABANDON_TIMEOUT)
+        raise
+    return job
+
+
+def finish(job: Job[Any], timeout: float | None = None) -> None:
+    job.stop()
+    job.wait(job.is_done, timeout)
+
+
+class Client(Handle):
+    """The calls that `Tenure`, `Lock` and `Leadership` share. Any thread may make them.
+
+    Keys and values are `str` or `bytes`, and times are seconds. A read reflects every write that was acknowledged
+    before it began.
+    """
+
+    def _call(self, body: Body[T]) -> T:
+        return start(self._engine, body).result()
+
+    def get(self, key: Data) -> Entry | None:
+        """Returns a key's entry, or `None` if the key does not exist."""
+        return self._call(calls.get(key))
+
+    def list(self, prefix: Data) -> builtins.list[Entry]:
+        """Returns all entries below a prefix as they were at one revision, ordered by key."""
+        return self._call(calls.list_prefix(prefix))
+
+    def put(
+        self, key: Data, value: Data, *, cas: int | None = None, create: bool = False, ttl: float | None = None
+    ) -> int:
+        """Writes a key, and returns the write's revision.
+
+        With `cas` it writes only if the key is at that revision, and with `create` only if the key does not exist.
+        Otherwise it raises `Conflict`. With `ttl` the key is deleted after that time, unless it is written again.
+        """
+        return self._call(calls.put(self._fences, key, value, cas, create, ttl))
+
+    def delete(self, key: Data, *, cas: int | None = None) -> bool:
+        """Deletes a key, and returns whether it existed. With `cas` the key must be at that revision."""
+        return self._call(calls.delete(self._fences, key, cas))
+
+    def delete_prefix(self, prefix: Data) -> int:
+        """Deletes all keys below a prefix, and returns how many there were. The prefix must not be empty."""
+        return self._call(calls.delete_prefix(self._fences, prefix))
+
+    def add(self, key: Data, amount: int = 1) -> int:
+        """Adds to a counter, which starts at 0, and returns its new value."""
+        return self._call(calls.add(self._fences, key, amount))
+
+    def txn(self, *, when: Iterable[Compare] = (), then: Iterable[Op] = (), otherwise: Iterable[Op] = ()) -> TxnResult:
+        """Applies `then` if all of `when` holds, or else `otherwise`, at one revision. Each has at most 128 items."""
+        return self._call(calls.txn(self._fences, when, then, otherwise))
+
+    def watch(self, prefix: Data, *, initial: bool = False, after: int | None = None) -> Watch:
+        """Watches all keys below a prefix. The watch sees every change from the moment this returns.
+
+        With `initial` it starts with a snapshot, and delivers a new one instead of raising `Compacted`. With `after` it
+        starts with the changes after that revision.
+        """
+        return Watch(self._engine, Backlog("prefix", to_bytes("prefix", prefix), initial, after))
+
+    def watch_key(self, key: Data, *, initial: bool = False, after: int | None = None) -> Watch:
+        """Like `watch`, for one key."""
+        return Watch(self._engine, Backlog("key", to_bytes("key", key), initial, after))
+
+    def lock(self, name: str, *, wait: float | None = None, ttl: float = DEFAULT_TTL, owner: str | None = None) -> Lock:
+        """Acquires a lock. Waiters get it in the order in which they asked. An interrupt leaves the queue.
+
+        After `wait` it raises `Held`. Zero only tries, and the default is no limit. A wait also ends, with
+        `Unavailable`, if no member answers for a whole TTL. `ttl` is how long the lock stays held if this process dies
+        or is cut off, at least 1. `owner` is the label that others see, by default `HOST:PID`.
+        """
+        return Lock(self, start(self._engine, ClaimPlan("lock", name, ttl, wait, owner).keep))
+
+    def semaphore(
+        self,
+        name: str,
+        limit: int,
+        *,
+        permits: int = 1,
+        wait: float | None = None,
+        ttl: float = DEFAULT_TTL,
+        owner: str | None = None,
+    ) -> Lock:
+        """Acquires `permits` of the `limit` permits of a semaphore, as `lock` does. All must give the same limit."""
+        return Lock(self, start(self._engine, ClaimPlan("semaphore", name, ttl, wait, owner, limit, permits).keep))
+
+    def elect(
+        self,
+        name: str,
+        *,
+        value: str | None = None,
+        wait: float | None = None,
+        ttl: float = DEFAULT_TTL,
+        owner: str | None = None,
+    ) -> Candidate:
+        """Returns a candidate for an election. Others see `value` while it leads. The rest is as for `lock`."""
+        return Candidate(self, ClaimPlan("election", name, ttl, wait, owner, value=value))
+
+    def leader(self, election: str) -> str | None:
+        """Returns the value of an election's leader, or `None` if nobody leads."""
+        return self._call(calls.leader(election))
+
+    def register(
+        self,
+        name: str,
+        address: str,
+        *,
+        meta: Mapping[str, str] | None = None,
+        ttl: float = DEFAULT_TTL,
+        wait: float | None = None,
+    ) -> Registration:
+        """Registers an instance of a service, such as `web/1` at `http://10.0.0.7:8080`.
+
+        If another instance has the name, it raises `Held` after `wait`. By default it waits only as long as a crashed
+        instance can keep the name.
+        """
+        registrar = Registrar(self._fences, name, address, meta, ttl, wait)
+        return Registration(self, registrar, start(self._engine, registrar.keep))
+
+    def services(self, name: str) -> Live[builtins.list[Instance]]:
+        """Returns the instances of a service, ordered by name, and keeps the list up to date."""
+        return Live(self._engine, follow_services(name))
+
+    def config(self, prefix: str, schema: type[T], *, file: File | None = None) -> Live[T]:
+        """Reads the keys below a prefix into a dataclass or a pydantic 2 model, and keeps the result up to date.
+
+        The key `app/db/host` below `app/` is the field `db.host`. A `str` field takes the value as it is, and other
+        fields read it as JSON. A change that does not fit is logged, and the last good value stays.
+
+        `file` keeps the last good values, and only its owner can read it. Your program then starts from the file if no
+        member answers within the timeout, or if the stored values do not fit.
+        """
+        return Live(self._engine, ConfigSource(prefix, schema, file).follow)
+
+
+class Tenure(Root, Client):
+    """A client of one cluster, with the calls of `Client`. It connects when it is first used. `with` closes it.
+
+    - `endpoints`: the members, as a list or separated by commas. Each is `HOST`, `HOST:PORT` or a URL. The default port
+      is 2379.
+    - `user` (`NAME:PASSWORD`, or `NAME` with `password`) or `token`: the credentials.
+    - `ca`: a file of CA certificates to trust instead of the system's. `cert` and `key`: the files of a client
+      certificate. With any of them, endpoints without a scheme use TLS.
+    - `timeout`: how long a call keeps trying, on all members together. The limit is 300 seconds.
+
+    Without `endpoints`, the settings that you leave out come from the variables of the `tenure` command:
+    `TENURE_ENDPOINTS` (default `127.0.0.1:2379`), `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER`,
+    `TENURE_PASSWORD_FILE`, `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`.
+    """
+
+    def close(self) -> None:
+        """Releases all that the client holds, ends its watches, and stops its threads.
+
+        What cannot be released within 5 seconds expires with its TTL. A function of yours that still runs as a leader
+        or as a callback gets another 5 seconds to return.
+        """
+        self._engine.stop()
+        self._engine.join()
+
+    def __enter__(self: Self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class BlockingScope(Scope):
+    def lost(self, timeout: float | None = None) -> bool:
+        """Waits until the scope is lost or released. Returns false after `timeout`, so use it instead of `sleep`."""
+        deadline = self._deadline
+        return deadline.wait(deadline.has_passed, timeout)
+
+    def on_lost(self, callback: Callable[[], object]) -> None:
+        """Calls `callback` once, in a thread of its own, when the scope is lost. A release does not call it."""
+        deadline = self._deadline
+
+        def watch() -> None:
+            deadline.wait(deadline.has_passed)
+            if deadline.is_lost():
+                callback()
+
+        self._engine.start_thread("tenure-on-lost", watch)
+
+
+class Lock(ClaimScope, BlockingScope, Client):
+    """A held lock, or permits of a semaphore. It is renewed in the background until you release it.
+
+    It has the calls of `Client`, and **every write made through it carries its fence**: the cluster applies the write
+    only if the lock is still held. Otherwise it raises `Fenced`.
+
+    Leaving a `with` block releases it, and raises `Fenced` if it was lost in the meantime. **Losing it does not stop
+    your code.** Use `check`, `lost` or `on_lost` for work other than fenced writes.
+    """
+
+    def release(self) -> None:
+        """Releases the lock, and waits until the cluster has done so. A lost lock is not an error."""
+        if self._begin_release():
+            self._call(self._claim.release_again)
+            self._job.error = None
+        finish(self._job)
+        if self._job.error and not self._job.is_inherited:
+            raise self._job.error
+
+    def _release_or_expire(self) -> None:
+        try:
+            self.release()
+        except TenureError as error:
+            log.warning("%r could not be released, and expires with its TTL: %s", self, error)
+
+    def __enter__(self: Self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        is_lost = self._deadline.is_lost()
+        self._release_or_expire()
+        if is_lost and kind is None:
+            raise Fenced
+
+
+class Leadership(Lock):
+    """The leadership of an election. It works as a `Lock` does."""
+
+    def publish(self, value: str) -> None:
+        """Changes the value that others see."""
+        self._call(self._claim.publish(self._fences, value))
+
+    def resign(self) -> None:
+        """Lets the next candidate lead. It is the same as `release`."""
+        self.release()
+
+
+class Candidate:
+    """A candidate from `elect`. Use `with` or `acquire` to lead once, and `run` to lead whenever you can.
+
+    As a decorator, it starts `run` with the function in a background thread at once, and gives a `Campaign`.
+    """
+
+    def __init__(self, client: Client, plan: ClaimPlan) -> None:
+        self._client, self._plan = client, plan
+        self._entered: list[Leadership] = []
+
+    def acquire(self) -> Leadership:
+        """Waits until this candidate leads."""
+        return Leadership(self._client, start(self._client._engine, self._plan.keep))
+
+    def run(self, lead: Callable[[Leadership], T]) -> T:
+        """Calls `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result.
+
+        The candidate stands again if `lead` raises `Fenced` or `Unavailable`, or returns after the leadership was lost.
+        It waits out every outage. Nothing interrupts `lead`, so it must notice a loss as the holder of a `Lock` does.
+        """
+        return self._run(lead, self.acquire)
+
+    def _run(self, lead: Callable[[Leadership], T], acquire: Callable[[], Leadership]) -> T:
+        while True:
+            # A candidate that was made through a lost lock could never write.
+            calls.fence_header(self._client._fences)
+            try:
+                with acquire() as me:
+                    return lead(me)
+            except (Fenced, Unavailable) as error:
+                log.info("standing again in the election %r: %s", self._plan.name, error)
+            time.sleep(CAMPAIGN_PAUSE)
+
+    def __call__(self, lead: Callable[[Leadership], T]) -> Campaign[T]:
+        return Campaign(self, lead)
+
+    def __enter__(self) -> Leadership:
+        self._entered.append(me := self.acquire())
+        return me
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        self._entered.pop().__exit__(kind)
+
+
+class Campaign(Generic[T]):
+    """A candidate that stands in the background. It does not keep the program alive: `wait` does."""
+
+    def __init__(self, candidate: Candidate, lead: Callable[[Leadership], T]) -> None:
+        self._client, self._plan = candidate._client, candidate._plan
+        self._ended, self._is_stopped = Signal(), False
+        self._job: Job[Claim] | None = None
+        self._outcome: tuple[T] | BaseException | None = None
+        self._client._engine.start_thread("tenure-campaign", lambda: self._stand(candidate, lead))
+
+    def _acquire(self) -> Leadership:
+        if not self._is_stopped:
+            self._job = start(self._client._engine, self._plan.keep, lambda: self._is_stopped)
+            if not self._is_stopped:
+                return Leadership(self._client, self._job)
+            finish(self._job)
+        raise Invalid("the campaign is stopped")
+
+    def _stand(self, candidate: Candidate, lead: Callable[[Leadership], T]) -> None:
+        try:
+            self._outcome = (candidate._run(lead, self._acquire),)
+        except BaseException as error:
+            if self._is_stopped or self._client._engine.is_closed:
+                self._outcome = Fenced("the campaign is stopped")
+            else:
+                log.exception("no longer standing in the election %r", self._plan.name)
+                self._outcome = error
+        self._ended.notify()
+
+    def wait(self) -> T:
+        """Waits until the function has returned, and gives its result or raises its error. After `stop`: `Fenced`."""
+        self._ended.wait(lambda: self._outcome is not None)
+        assert self._outcome is not None
+        if isinstance(self._outcome, BaseException):
+            raise self._outcome
+        return self._outcome[0]
+
+    def stop(self) -> None:
+        """Stops standing. A function that leads sees its leadership as lost, and this waits until it has returned."""
+        self._is_stopped = True
+        if self._job:
+            self._job.result().deadline.end()
+        self._ended.wait(lambda: self._outcome is not None)
+
+
+class Registration(RegistrationScope, BlockingScope):
+    """A registered instance. It is renewed in the background, and registered again after an outage or a delete.
+
+    The instance disappears at once when you leave its `with` block, or when the process exits or is killed. If the
+    process is paused or cut off, it disappears after its TTL. `lost` and `on_lost` report the next gap. If a member
+    removes the instance because its connection broke, they do so a moment afterwards, so use a `Lock` for work that
+    must never overlap.
+    """
+
+    def put(self, key: Data, value: Data) -> int:
+        """Writes a key only if the instance is registered at that moment, and returns the revision. Or: `Fenced`."""
+        return self.write(Op.put(key, value))
+
+    def write(self, op: Op) -> int:
+        """Like `put`, for a delete or any other write."""
+        result = start(self._engine, self._registrar.write(op)).result()
+        if not result.succeeded:
+            raise Fenced
+        return result.revision
+
+    def deregister(self) -> None:
+        """Removes the instance, and waits a few seconds at most until the cluster has done so."""
+        self._deadline.end(on_purpose=True)
+        finish(self._job)
+
+    def __enter__(self: Self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.deregister()
+
+
+class Watch:
+    """An iterator of `Revision`, each once and in order. It ends when it is closed, by `with` too, or collected.
+
+    It waits out every outage, and raises only errors that a retry cannot fix, such as `Compacted` or `Denied`.
+    """
+
+    def __init__(self, engine: Engine, backlog: Backlog) -> None:
+        self._engine, self._backlog, self._job = engine, backlog, start(engine, backlog.fill)
+        weakref.finalize(self, self._job.stop)
+
+    def next(self, timeout: float | None = None) -> Revision | None:
+        """Returns the next revision, or `None` after `timeout` or if the watch is closed."""
+        self._job.wait(lambda: self._backlog.can_take(self._job), timeout)
+        return self._backlog.take(self._job)
+
+    def close(self) -> None:
+        """Closes the watch's connection."""
+        finish(self._job)
+
+    def __iter__(self) -> Watch:
+        return self
+
+    def __next__(self) -> Revision:
+        if revision := self.next():
+            return revision
+        raise StopIteration
+
+    def __enter__(self: Self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Live(Generic[T]):
+    """A value that is kept up to date until it is closed, by `with` too, or collected. In an outage it stays as it was.
+
+    Iterating gives the current value, and then the newest one after each change.
+    """
+
+    def __init__(self, engine: Engine, body: Body[T]) -> None:
+        self._subscription = Subscription(engine, body, start(engine, body))
+
+    @property
+    def value(self) -> T:
+        """The current value. Reading it never waits."""
+        return self._subscription.job.result()
+
+    def changed(self, timeout: float | None = None) -> bool:
+        """Waits for a change that it has not reported yet. Returns false after `timeout`, or if the value is closed.
+
+        It raises `Denied` if the permission to read the keys is lost.
+        """
+        self._subscription.job.wait(self._subscription.is_settled, timeout)
+        return self._subscription.report_change()
+
+    def close(self) -> None:
+        """Stops the updates."""
+        finish(self._subscription.stop())
+
+    def __iter__(self) -> Iterator[T]:
+        yield self._subscription.take()
+        while self.changed():
+            yield self._subscription.take()
+
+    def __enter__(self: Self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

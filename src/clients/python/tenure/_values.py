@@ -1,0 +1,172 @@
+"""The plain values of the public API, and their JSON form. It must not know how requests are sent."""
+
+from __future__ import annotations
+
+import base64
+from dataclasses import dataclass
+from typing import Any, Union
+
+from ._errors import Invalid
+
+Data = Union[str, bytes]
+Json = dict[str, Any]
+
+
+def to_bytes(name: str, data: object) -> bytes:
+    if isinstance(data, (bytes, bytearray, memoryview)):
+        return bytes(data)
+    if not isinstance(data, str):
+        raise Invalid(f"`{name}` must be str or bytes, not {type(data).__name__}")
+    try:
+        return data.encode()
+    except UnicodeEncodeError:
+        raise Invalid(f"`{name}` has a lone surrogate: pass it as bytes") from None
+
+
+def encode_field(name: str, data: Data) -> Json:
+    raw = to_bytes(name, data)
+    try:
+        return {name: raw.decode()}
+    except UnicodeDecodeError:
+        return {f"{name}_base64": base64.b64encode(raw).decode()}
+
+
+def decode_field(name: str, fields: Json) -> bytes:
+    text: str | None = fields.get(name)
+    return base64.b64decode(fields.get(f"{name}_base64", "")) if text is None else text.encode()
+
+
+def decode_entry(fields: Json) -> Entry:
+    key, value = decode_field("key", fields), decode_field("value", fields)
+    return Entry(key, value, fields["mod_revision"], fields["create_revision"], fields["version"])
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A key with its value. `revision` is that of the last write, which `cas` takes. `version` counts the writes."""
+
+    key: bytes
+    value: bytes
+    revision: int
+    create_revision: int
+    version: int
+
+    @property
+    def name(self) -> str:
+        """The key as text. Bytes that are not UTF-8 become U+FFFD."""
+        return self.key.decode(errors="replace")
+
+    @property
+    def text(self) -> str:
+        """The value as text. Bytes that are not UTF-8 become U+FFFD."""
+        return self.value.decode(errors="replace")
+
+
+@dataclass(frozen=True)
+class Change:
+    """A key that was written or deleted. `value` is `None` if the key was deleted or has expired."""
+
+    key: bytes
+    value: bytes | None
+
+    @property
+    def name(self) -> str:
+        """The key as text. Bytes that are not UTF-8 become U+FFFD."""
+        return self.key.decode(errors="replace")
+
+    @property
+    def text(self) -> str | None:
+        """The new value as text. Bytes that are not UTF-8 become U+FFFD."""
+        return None if self.value is None else self.value.decode(errors="replace")
+
+
+@dataclass(frozen=True)
+class Revision:
+    """What one revision changed. If `is_snapshot`, `changes` lists all watched keys: forget those you knew before."""
+
+    number: int
+    is_snapshot: bool
+    changes: list[Change]
+
+
+@dataclass(frozen=True)
+class Instance:
+    """A registered instance. For `web/1`, `name` is `web` and `instance` is `1`. `node` is the host that registered it.
+
+    Other clients may register without an address.
+    """
+
+    name: str
+    instance: str
+    address: str | None
+    host: str | None
+    port: int | None
+    node: str | None
+    meta: dict[str, Any]
+
+
+@dataclass(frozen=True)
+class TxnResult:
+    """Whether all conditions of a transaction held, and the store's revision after it."""
+
+    succeeded: bool
+    revision: int
+
+
+@dataclass(frozen=True)
+class Compare:
+    """A condition of a transaction."""
+
+    _fields: Json
+
+    @staticmethod
+    def exists(key: Data) -> Compare:
+        """The key exists."""
+        return Compare({**encode_field("key", key), "exists": True})
+
+    @staticmethod
+    def missing(key: Data) -> Compare:
+        """The key does not exist."""
+        return Compare({**encode_field("key", key), "exists": False})
+
+    @staticmethod
+    def value(key: Data, value: Data) -> Compare:
+        """The key has this value."""
+        return Compare({**encode_field("key", key), **encode_field("value", value)})
+
+    @staticmethod
+    def revision(key: Data, revision: int) -> Compare:
+        """The key was last written at this revision."""
+        return Compare({**encode_field("key", key), "revision": revision})
+
+    @staticmethod
+    def create_revision(key: Data, revision: int) -> Compare:
+        """The key was created at this revision."""
+        return Compare({**encode_field("key", key), "create_revision": revision})
+
+
+@dataclass(frozen=True)
+class Op:
+    """A write of a transaction."""
+
+    _fields: Json
+
+    @staticmethod
+    def put(key: Data, value: Data) -> Op:
+        """Writes a key."""
+        return Op({"put": {**encode_field("key", key), **encode_field("value", value)}})
+
+    @staticmethod
+    def delete(key: Data) -> Op:
+        """Deletes a key."""
+        return Op({"delete": encode_field("key", key)})
+
+    @staticmethod
+    def delete_prefix(prefix: Data) -> Op:
+        """Deletes all keys below a prefix."""
+        return Op({"delete": encode_field("prefix", prefix)})
+
+    @staticmethod
+    def add(key: Data, amount: int = 1) -> Op:
+        """Adds to a counter."""
+        return Op({"add": {**encode_field("key", key), "by": amount}})

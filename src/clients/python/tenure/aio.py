@@ -1,0 +1,581 @@
+"""The client for asyncio. It has the names of `tenure`, whose reference applies unless something else is said here.
+
+Await each call that waits. `lock`, `semaphore`, `elect`, `register`, `watch`, `services` and `config` also work with
+`async with`, and the last three with `async for`. Cancelling a call that waits for a claim leaves the queue.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import builtins
+import contextlib
+import inspect
+import sys
+import weakref
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Coroutine, Generator, Iterable, Mapping
+from typing import Any, Callable, Generic, TypeVar
+
+from ._base import ABANDON_TIMEOUT, CAMPAIGN_PAUSE, DEFAULT_TTL, ClaimScope, Handle, RegistrationScope, Root, Scope
+from ._core import calls
+from ._core.calls import Body
+from ._core.claim import ClaimPlan
+from ._core.engine import Engine, Job, log
+from ._core.follow import Backlog
+from ._core.live import ConfigSource, Subscription, follow_services
+from ._core.register import Registrar
+from ._core.settings import File
+from ._core.timing import Deadline
+from ._errors import Compacted, Conflict, Denied, Fenced, Held, Invalid, Other, OutcomeUnknown, TenureError, Unavailable
+from ._values import Change, Compare, Data, Entry, Instance, Op, Revision, TxnResult, to_bytes
+
+__all__ = [
+    "Campaign",
+    "Candidate",
+    "Change",
+    "Client",
+    "Compacted",
+    "Compare",
+    "Conflict",
+    "Denied",
+    "Entry",
+    "Fenced",
+    "Held",
+    "Instance",
+    "Invalid",
+    "Leadership",
+    "Live",
+    "Lock",
+    "Op",
+    "Opening",
+    "OpeningStream",
+    "Other",
+    "OutcomeUnknown",
+    "Registration",
+    "Revision",
+    "Tenure",
+    "TenureError",
+    "TxnResult",
+    "Unavailable",
+    "Watch",
+]
+
+T = TypeVar("T")
+Self = TypeVar("Self")
+Resource = TypeVar("Resource", bound=contextlib.AbstractAsyncContextManager[Any], covariant=True)
+
+
+async def _start(engine: Engine, body: Body[T]) -> Job[T]:
+    """Returns the job once it has a value. Cancelling stops it."""
+    job = engine.start(body)
+    try:
+        await job.wait_async(job.is_ready)
+    except asyncio.CancelledError:
+        await _finish(job, ABANDON_TIMEOUT)
+        raise
+    except BaseException:
+        job.stop()
+        raise
+    job.result()
+    return job
+
+
+async def _finish(job: Job[Any], timeout: float | None = None) -> None:
+    job.stop()
+    await job.wait_async(job.is_done, timeout)
+
+
+class _Guard:
+    """Cancels the current task when a deadline passes.
+
+    Its timer is on the task's own loop. After a pause of the process it therefore fires before the task runs again.
+    """
+
+    def __init__(self, deadline: Deadline) -> None:
+        task = asyncio.current_task()
+        assert task
+        self.task, self._deadline = task, deadline
+        if sys.version_info >= (3, 11):
+            self._cancellations = task.cancelling()
+        self._is_armed, self._has_cancelled = True, False
+        self._timer = task.get_loop().call_later(deadline.step(), self._look)
+        self._listening = deadline.calling_on_loop(self._look)
+        self._listening.__enter__()
+
+    def _look(self) -> None:
+        self._timer.cancel()
+        if self._is_armed and self._deadline.has_passed():
+            self._is_armed, self._has_cancelled = False, True
+            self.task.cancel()
+        elif self._is_armed:
+            self._timer = self.task.get_loop().call_later(self._deadline.step(), self._look)
+
+    def disarm(self) -> None:
+        self._is_armed = False
+
+    def leave(self, kind: type[BaseException] | None) -> bool:
+        """Returns whether the block has to end with `Fenced`."""
+        self.disarm()
+        self._timer.cancel()
+        self._listening.__exit__(None, None, None)
+        if sys.version_info >= (3, 11) and self._has_cancelled and self.task.uncancel() > self._cancellations:
+            return False  # Somebody else has cancelled the task too.
+        if kind is None:
+            return self._has_cancelled or self._deadline.is_lost()
+        return self._has_cancelled and issubclass(kind, asyncio.CancelledError)
+
+
+class Opening(Generic[Resource]):
+    """A call that has not started yet. Await it to get its result, or enter it with `async with`."""
+
+    def __init__(self, open: Callable[[], Coroutine[Any, Any, Resource]]) -> None:
+        self._open = open
+        self._entered: dict[object, Resource] = {}
+
+    def __await__(self) -> Generator[Any, None, Resource]:
+        return self._open().__await__()
+
+    async def __aenter__(self) -> Resource:
+        resource = await self._open()
+        await resource.__aenter__()
+        self._entered[asyncio.current_task()] = resource
+        return resource
+
+    async def __aexit__(self, *error: Any) -> None:
+        # The fixtures of test runners leave a block in another task than the one that entered it.
+        resource = self._entered.pop(asyncio.current_task(), None) or self._entered.popitem()[1]
+        await resource.__aexit__(*error)
+
+
+class OpeningStream(Opening[Resource], Generic[Resource, T]):
+    """An `Opening` that also works with `async for`."""
+
+    async def __aiter__(self) -> AsyncIterator[T]:
+        # Without a clean-up of its own, the stream stops when it is collected, even if this loop is closed by then.
+        stream = await self
+        assert isinstance(stream, AsyncIterable)
+        async for item in stream:
+            yield item
+
+
+class Client(Handle):
+    """The calls that `Tenure`, `Lock` and `Leadership` share. A write that you cancel may still be applied."""
+
+    async def _call(self, body: Body[T]) -> T:
+        return (await _start(self._engine, body)).result()
+
+    async def get(self, key: Data) -> Entry | None:
+        """Returns a key's entry, or `None` if the key does not exist."""
+        return await self._call(calls.get(key))
+
+    async def list(self, prefix: Data) -> builtins.list[Entry]:
+        """Returns all entries below a prefix as they were at one revision, ordered by key."""
+        return await self._call(calls.list_prefix(prefix))
+
+    async def put(
+        self, key: Data, value: Data, *, cas: int | None = None, create: bool = False, ttl: float | None = None
+    ) -> int:
+        """Writes a key, and returns the write's revision. It raises `Conflict` if `cas` or `create` does not hold."""
+        return await self._call(calls.put(self._fences, key, value, cas, create, ttl))
+
+    async def delete(self, key: Data, *, cas: int | None = None) -> bool:
+        """Deletes a key, and returns whether it existed."""
+        return await self._call(calls.delete(self._fences, key, cas))
+
+    async def delete_prefix(self, prefix: Data) -> int:
+        """Deletes all keys below a prefix, and returns how many there were."""
+        return await self._call(calls.delete_prefix(self._fences, prefix))
+
+    async def add(self, key: Data, amount: int = 1) -> int:
+        """Adds to a counter, which starts at 0, and returns its new value."""
+        return await self._call(calls.add(self._fences, key, amount))
+
+    async def txn(
+        self, *, when: Iterable[Compare] = (), then: Iterable[Op] = (), otherwise: Iterable[Op] = ()
+    ) -> TxnResult:
+        """Applies `then` if all of `when` holds, or else `otherwise`, at one revision."""
+        return await self._call(calls.txn(self._fences, when, then, otherwise))
+
+    def watch(self, prefix: Data, *, initial: bool = False, after: int | None = None) -> OpeningStream[Watch, Revision]:
+        """Watches all keys below a prefix. The watch sees every change from the moment it is open."""
+        return self._watch("prefix", to_bytes("prefix", prefix), initial, after)
+
+    def watch_key(
+        self, key: Data, *, initial: bool = False, after: int | None = None
+    ) -> OpeningStream[Watch, Revision]:
+        """Like `watch`, for one key."""
+        return self._watch("key", to_bytes("key", key), initial, after)
+
+    def _watch(self, parameter: str, target: bytes, initial: bool, after: int | None) -> OpeningStream[Watch, Revision]:
+        async def open() -> Watch:
+            backlog = Backlog(parameter, target, initial, after)
+            return Watch(self._engine, backlog, await _start(self._engine, backlog.fill))
+
+        return OpeningStream(open)
+
+    def lock(
+        self, name: str, *, wait: float | None = None, ttl: float = DEFAULT_TTL, owner: str | None = None
+    ) -> Opening[Lock]:
+        """Acquires a lock. After `wait` it raises `Held`."""
+        return self._claim_lock(ClaimPlan("lock", name, ttl, wait, owner))
+
+    def semaphore(
+        self,
+        name: str,
+        limit: int,
+        *,
+        permits: int = 1,
+        wait: float | None = None,
+        ttl: float = DEFAULT_TTL,
+        owner: str | None = None,
+    ) -> Opening[Lock]:
+        """Acquires `permits` of the `limit` permits of a semaphore, as `lock` does."""
+        return self._claim_lock(ClaimPlan("semaphore", name, ttl, wait, owner, limit, permits))
+
+    def _claim_lock(self, plan: ClaimPlan) -> Opening[Lock]:
+        async def open() -> Lock:
+            return Lock(self, await _start(self._engine, plan.keep))
+
+        return Opening(open)
+
+    def elect(
+        self,
+        name: str,
+        *,
+        value: str | None = None,
+        wait: float | None = None,
+        ttl: float = DEFAULT_TTL,
+        owner: str | None = None,
+    ) -> Candidate:
+        """Returns a candidate for an election. Others see `value` while it leads."""
+        return Candidate(self, ClaimPlan("election", name, ttl, wait, owner, value=value))
+
+    async def leader(self, election: str) -> str | None:
+        """Returns the value of an election's leader, or `None` if nobody leads."""
+        return await self._call(calls.leader(election))
+
+    def register(
+        self,
+        name: str,
+        address: str,
+        *,
+        meta: Mapping[str, str] | None = None,
+        ttl: float = DEFAULT_TTL,
+        wait: float | None = None,
+    ) -> Opening[Registration]:
+        """Registers an instance of a service, such as `web/1` at `http://10.0.0.7:8080`."""
+
+        async def open() -> Registration:
+            registrar = Registrar(self._fences, name, address, meta, ttl, wait)
+            return Registration(self, registrar, await _start(self._engine, registrar.keep))
+
+        return Opening(open)
+
+    def services(self, name: str) -> OpeningStream[Live[builtins.list[Instance]], builtins.list[Instance]]:
+        """Returns the instances of a service, ordered by name, and keeps the list up to date."""
+        return self._follow(follow_services(name))
+
+    def config(self, prefix: str, schema: type[T], *, file: File | None = None) -> OpeningStream[Live[T], T]:
+        """Reads the keys below a prefix into a dataclass or a pydantic 2 model, and keeps the result up to date."""
+        return self._follow(ConfigSource(prefix, schema, file).follow)
+
+    def _follow(self, body: Body[T]) -> OpeningStream[Live[T], T]:
+        async def open() -> Live[T]:
+            return Live(Subscription(self._engine, body, await _start(self._engine, body)))
+
+        return OpeningStream(open)
+
+
+class Tenure(Root, Client):
+    """A client of one cluster. It belongs to no event loop, so several may use it, in turn or at once."""
+
+    async def close(self) -> None:
+        """Releases all that the client holds, ends its watches and campaigns, and stops its thread."""
+        self._engine.stop()
+        loop = asyncio.get_running_loop()
+        for campaign in _CAMPAIGNS.copy():
+            if campaign._engine is self._engine and campaign._task.get_loop() is loop:
+                await campaign.stop()
+        while self._engine.is_running():
+            await asyncio.sleep(0.002)
+
+    async def __aenter__(self: Self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class _CancellingScope(Scope):
+    _guards: tuple[_Guard, ...] = ()
+
+    async def lost(self, timeout: float | None = None) -> bool:
+        """Waits until the scope is lost or released. Returns false after `timeout`."""
+        deadline = self._deadline
+        return await deadline.wait_async(deadline.has_passed, timeout)
+
+    def on_lost(self, callback: Callable[[], object]) -> None:
+        """Calls `callback` once, on the running loop, when the scope is lost. A release does not call it."""
+        deadline, loop = self._deadline, asyncio.get_running_loop()
+
+        def look() -> None:
+            if not deadline.has_passed():
+                loop.call_later(deadline.step(), look)
+            elif deadline.is_lost():
+                callback()
+
+        loop.call_soon(look)
+
+    async def run(self, work: Awaitable[T]) -> T:
+        """Awaits `work` while the scope is held. If it is lost, `work` is cancelled, and this raises `Fenced`."""
+        if self._deadline.has_passed():
+            if inspect.iscoroutine(work):
+                work.close()
+            elif asyncio.isfuture(work):
+                work.cancel()
+            raise Fenced
+        guard = self._add_guard()
+        try:
+            result = await work
+        except BaseException as error:
+            if self._remove_guard(guard, type(error)):
+                raise Fenced from None
+            raise
+        if self._remove_guard(guard, None):
+            raise Fenced
+        return result
+
+    def _add_guard(self) -> _Guard:
+        self._guards += (guard := _Guard(self._deadline),)
+        return guard
+
+    def _remove_guard(self, guard: _Guard, kind: type[BaseException] | None) -> bool:
+        self._guards = tuple(other for other in self._guards if other is not guard)
+        return guard.leave(kind)
+
+    def _spare_current_task(self) -> None:
+        """A task that releases the scope knows that it is gone, and is not cancelled."""
+        for guard in self._guards:
+            if guard.task is asyncio.current_task():
+                guard.disarm()
+
+    async def _leave(self) -> None:
+        raise NotImplementedError
+
+    async def __aenter__(self: _Scope) -> _Scope:
+        if self._deadline.has_passed():
+            await self._leave()
+            raise Fenced
+        self._block = self._add_guard()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        is_fenced = self._remove_guard(self._block, kind)
+        await self._leave()
+        if is_fenced:
+            raise Fenced from None
+
+
+_Scope = TypeVar("_Scope", bound=_CancellingScope)
+
+
+class Lock(ClaimScope, _CancellingScope, Client):
+    """A held lock, or permits of a semaphore. It has the calls of `Client`, and its writes carry its fence.
+
+    If it cannot be renewed, **the task inside `async with` or `run` is cancelled** a tenth of the TTL before anybody
+    else can get it, and the block raises `Fenced`. A task can only be cancelled at an `await`, and tasks that it has
+    started are not cancelled unless it awaits them. If an operator breaks the lock, the next renewal finds that out.
+    """
+
+    async def release(self) -> None:
+        """Releases the lock, and waits until the cluster has done so. Other tasks that run inside it are cancelled."""
+        self._spare_current_task()
+        if self._begin_release():
+            await self._call(self._claim.release_again)
+            self._job.error = None
+        await _finish(self._job)
+        if self._job.error and not self._job.is_inherited:
+            raise self._job.error
+
+    async def _leave(self) -> None:
+        try:
+            await self.release()
+        except TenureError as error:
+            log.warning("%r could not be released, and expires with its TTL: %s", self, error)
+
+
+class Leadership(Lock):
+    """The leadership of an election. It works as a `Lock` does."""
+
+    async def publish(self, value: str) -> None:
+        """Changes the value that others see."""
+        await self._call(self._claim.publish(self._fences, value))
+
+    async def resign(self) -> None:
+        """Lets the next candidate lead. It is the same as `release`."""
+        await self.release()
+
+
+class Candidate(Opening[Leadership]):
+    """A candidate from `elect`. Use `async with` or `await` to lead once, and `run` to lead whenever you can.
+
+    As a decorator, it starts `run` with the function as a task of the running loop, and gives a `Campaign`.
+    """
+
+    def __init__(self, client: Client, plan: ClaimPlan) -> None:
+        super().__init__(self.acquire)
+        self._client, self._plan = client, plan
+
+    async def acquire(self) -> Leadership:
+        """Waits until this candidate leads."""
+        return Leadership(self._client, await _start(self._client._engine, self._plan.keep))
+
+    async def run(self, lead: Callable[[Leadership], Awaitable[T]]) -> T:
+        """Awaits `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result.
+
+        If the leadership is lost, `lead` is cancelled and the candidate stands again. It also stands again if `lead`
+        raises `Fenced` or `Unavailable`, and it waits out every outage.
+        """
+        while True:
+            # A candidate that was made through a lost lock could never write.
+            calls.fence_header(self._client._fences)
+            try:
+                async with await self.acquire() as me:
+                    return await lead(me)
+            except (Fenced, Unavailable) as error:
+                log.info("standing again in the election %r: %s", self._plan.name, error)
+            await asyncio.sleep(CAMPAIGN_PAUSE)
+
+    def __call__(self, lead: Callable[[Leadership], Awaitable[T]]) -> Campaign[T]:
+        return Campaign(self, lead)
+
+
+class Campaign(Generic[T]):
+    """A candidate that stands in a task of its own."""
+
+    def __init__(self, candidate: Candidate, lead: Callable[[Leadership], Awaitable[T]]) -> None:
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            raise Invalid(
+                "`@elect` starts a task: use it inside a coroutine, or await `elect(...).run(lead)`"
+            ) from None
+        self._engine, self._name = candidate._client._engine, candidate._plan.name
+        self._task = loop.create_task(candidate.run(lead))
+        self._task.add_done_callback(self._report)
+        _CAMPAIGNS.add(self)
+
+    def _report(self, task: asyncio.Task[T]) -> None:
+        _CAMPAIGNS.discard(self)
+        if not task.cancelled() and task.exception() and not self._engine.is_closed:
+            log.error("no longer standing in the election %r", self._name, exc_info=task.exception())
+
+    async def wait(self) -> T:
+        """Waits until the function has returned, and gives its result or raises its error. After `stop`: `Fenced`."""
+        await asyncio.wait([self._task])
+        if self._task.cancelled():
+            raise Fenced("the campaign is stopped")
+        return self._task.result()
+
+    async def stop(self) -> None:
+        """Cancels the function if it leads, and stops standing."""
+        # Before Python 3.11, a cancellation that coincides with a loss is taken for the loss.
+        while not self._task.done() and self._task is not asyncio.current_task():
+            self._task.cancel()
+            await asyncio.wait([self._task], timeout=None if sys.version_info >= (3, 11) else ABANDON_TIMEOUT * 2)
+
+
+# An event loop keeps only weak references to its tasks.
+_CAMPAIGNS: set[Campaign[Any]] = set()
+
+
+class Registration(RegistrationScope, _CancellingScope):
+    """A registered instance. It is renewed in the background, and registered again after an outage or a delete.
+
+    A gap cancels the task inside `async with` or `run`, which then raises `Fenced`. For a server that should go on
+    during an outage, await `register` instead, and call `deregister` at the end.
+    """
+
+    async def put(self, key: Data, value: Data) -> int:
+        """Writes a key only if the instance is registered at that moment, and returns the revision. Or: `Fenced`."""
+        return await self.write(Op.put(key, value))
+
+    async def write(self, op: Op) -> int:
+        """Like `put`, for a delete or any other write."""
+        result = (await _start(self._engine, self._registrar.write(op))).result()
+        if not result.succeeded:
+            raise Fenced
+        return result.revision
+
+    async def deregister(self) -> None:
+        """Removes the instance, and waits a few seconds at most until the cluster has done so."""
+        self._spare_current_task()
+        self._deadline.end(on_purpose=True)
+        await _finish(self._job)
+
+    async def _leave(self) -> None:
+        await self.deregister()
+
+
+class Watch:
+    """An asynchronous iterator of `Revision`, each once and in order. Cancelling a wait loses no revision."""
+
+    def __init__(self, engine: Engine, backlog: Backlog, job: Job[None]) -> None:
+        self._engine, self._backlog, self._job = engine, backlog, job
+        weakref.finalize(self, job.stop)
+
+    async def next(self, timeout: float | None = None) -> Revision | None:
+        """Returns the next revision, or `None` after `timeout` or if the watch is closed."""
+        # A watch that always has a revision ready must not starve the loop, or escape a cancellation.
+        await asyncio.sleep(0)
+        await self._job.wait_async(lambda: self._backlog.can_take(self._job), timeout)
+        return self._backlog.take(self._job)
+
+    async def close(self) -> None:
+        """Closes the watch's connection."""
+        await _finish(self._job)
+
+    def __aiter__(self) -> Watch:
+        return self
+
+    async def __anext__(self) -> Revision:
+        if revision := await self.next():
+            return revision
+        raise StopAsyncIteration
+
+    async def __aenter__(self: Self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class Live(Generic[T]):
+    """A value that is kept up to date. `async for` gives the current value, and the newest one after each change."""
+
+    def __init__(self, subscription: Subscription[T]) -> None:
+        self._subscription = subscription
+
+    @property
+    def value(self) -> T:
+        """The current value. Reading it never waits."""
+        return self._subscription.job.result()
+
+    async def changed(self, timeout: float | None = None) -> bool:
+        """Waits for a change that it has not reported yet. Returns false after `timeout`, or if the value is closed."""
+        await self._subscription.job.wait_async(self._subscription.is_settled, timeout)
+        return self._subscription.report_change()
+
+    async def close(self) -> None:
+        """Stops the updates."""
+        await _finish(self._subscription.stop())
+
+    async def __aiter__(self) -> AsyncIterator[T]:
+        yield self._subscription.take()
+        while await self.changed():
+            yield self._subscription.take()
+
+    async def __aenter__(self: Self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()

@@ -1,0 +1,66 @@
+"""TLS, users, tokens, namespaces and the environment."""
+
+import gc
+import warnings
+from pathlib import Path
+
+import pytest
+from conftest import Member, free_address
+
+from tenure import Denied, Tenure, Unavailable
+
+
+def test_tls_with_a_client_certificate(tmp_path: Path) -> None:
+    member, tls = Member(tmp_path), tmp_path / "tls"
+    member.run("cert", "init")
+    member.run("cert", "init", "--dir", "other")
+    member.run("cert", "issue", "--server", "n1", "--san", "127.0.0.1")
+    member.run("cert", "issue", "--client", "ann")
+    flags = ["--tls-cert=tls/n1.crt", "--tls-key=tls/n1.key", "--tls-client-ca=tls/ca.crt"]
+    ca, cert, key = tls / "ca.crt", tls / "ann.crt", tls / "ann.key"
+    with member.serving(*flags, ca=ca, cert=cert, key=key):
+        with Tenure(member.address, ca=ca, cert=cert, key=key) as t, t.lock("tls") as lock, t.watch("k") as watch:
+            assert lock.put("k", "v") == next(watch).number
+        gc.collect()
+        with warnings.catch_warnings():
+            # Older versions of asyncio call a TLS transport unclosed if the other side has closed it.
+            warnings.filterwarnings("ignore", "unclosed transport <asyncio.sslproto", ResourceWarning)
+            for trusted, shown in ((ca, None), (tmp_path / "other/ca.crt", cert)):
+                refused = Tenure(member.address, ca=trusted, cert=shown, key=shown and key, timeout=0.5)
+                with refused, pytest.raises(Unavailable):
+                    refused.get("k")
+            gc.collect()
+
+
+def test_users_tokens_and_namespaces(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with Member(tmp_path).serving() as member:
+        member.run("namespace", "create", "team")
+        member.run("role", "set", "app", "--read", "app/", "--write", "app/")
+        member.run("user", "add", "ann:pä ss ", "--role", "app")
+        token = member.run("token", "add", "ci", "--as", "ann").strip()
+        member.run("auth", "enable", "--user", "root:s3cret")
+        with Tenure(member.address, token=token) as t:
+            t.put("app/k", "default")
+            with pytest.raises(Denied):
+                t.watch("other/")
+        with Tenure(member.address, user="root", password="s3cret", namespace="team") as t, t.lock("l") as lock:
+            assert t.get("app/k") is None
+            lock.put("app/k", "team")
+            assert "s3cret" not in repr(t)
+        (tmp_path / "password").write_bytes("\ufeffpä ss \r\n\n".encode())
+        monkeypatch.setenv("TENURE_ENDPOINTS", member.address)
+        monkeypatch.setenv("TENURE_USER", "ann")
+        monkeypatch.setenv("TENURE_PASSWORD_FILE", str(tmp_path / "password"))
+        with Tenure() as t:
+            assert [entry.text for entry in t.list("app/")] == ["default"]
+        with Tenure(member.address) as t, pytest.raises(Denied):
+            t.get("app/k")
+
+
+def test_proxy_variables_are_ignored(member: Member, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name in ("http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"):
+        monkeypatch.setenv(name, f"http://{free_address()}")
+    for name in ("no_proxy", "NO_PROXY"):
+        monkeypatch.delenv(name, raising=False)
+    with Tenure(member.address) as t:
+        assert t.put("direct", "yes") > 0

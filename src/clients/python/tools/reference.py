@@ -1,0 +1,55 @@
+"""Prints REFERENCE.md from the docstrings of the installed package."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+from collections.abc import Iterator
+from typing import Any
+
+import tenure
+from tenure import aio
+
+FIRST = ["Tenure", "Client", "Lock", "Candidate", "Leadership", "Campaign", "Registration", "Watch", "Live"]
+
+
+def format_signature(name: str, function: Any) -> str:
+    signature = inspect.signature(function)
+    parameters = [each for each in signature.parameters.values() if each.name != "self"]
+    text = str(signature.replace(parameters=parameters)).replace("'", "").replace("builtins.", "")
+    return f"{'async ' if inspect.iscoroutinefunction(function) else ''}{name}{text}"
+
+
+def describe_class(module: Any, name: str) -> Iterator[str]:
+    kind = getattr(module, name)
+    yield f"### {module.__name__}.{name}"
+    if name == "Tenure":
+        yield f"`{format_signature(name, kind.__init__).removesuffix(' -> None')}`"
+    yield inspect.cleandoc(kind.__doc__)
+    if dataclasses.is_dataclass(kind) and (fields := [f for f in dataclasses.fields(kind) if f.name[0] != "_"]):
+        yield "Fields: " + ", ".join(f"`{field.name}: {field.type}`" for field in fields)
+    documented = {base for parent in kind.__mro__[1:] if parent.__name__ in module.__all__ for base in parent.__mro__}
+    for owner in (base for base in kind.__mro__ if base not in documented and base.__module__.startswith("tenure")):
+        for member in (member for member in vars(owner) if not member.startswith("_")):
+            value = getattr(kind, member)
+            if isinstance(value, property):
+                yield f"**`{member}: {inspect.signature(getattr(value, 'fget')).return_annotation}`**"  # noqa: B009
+            else:
+                yield f"**`{format_signature(member, value)}`**"
+            yield inspect.cleandoc(value.__doc__ or "")
+
+
+def describe_package() -> Iterator[str]:
+    yield "# Reference"
+    yield "This file is generated from the docstrings: `python tools/reference.py > REFERENCE.md`."
+    yield "`Data` is `str` or `bytes`, and `File` is a path."
+    for module in (tenure, aio):
+        yield f"## {module.__name__}"
+        yield inspect.cleandoc(module.__doc__ or "")
+        rest = sorted(set(module.__all__) - set(FIRST), key=lambda n: (issubclass(getattr(module, n), Exception), n))
+        for name in FIRST + rest:
+            if module is tenure or getattr(module, name) is not getattr(tenure, name, None):
+                yield from describe_class(module, name)
+
+
+print("\n\n".join(describe_package()))
