@@ -99,7 +99,11 @@ struct Mirror {
 impl Source {
     async fn start<T: DeserializeOwned + Send + Sync + 'static>(self) -> Result<watch::Receiver<T>> {
         let mut mirror = None;
-        let first = match self.next_value(&mut mirror).await {
+        // An open watch waits out every outage, even one that begins before its snapshot is complete.
+        let timeout = self.tenure.timeout;
+        let timed_out = || Error::unavailable(format!("no member has sent the configuration within {timeout:?}"));
+        let first = tokio::time::timeout(timeout, self.next_value::<T>(&mut mirror)).await;
+        let first = match first.unwrap_or_else(|_| Err(timed_out())) {
             Err(error @ (Error::Unavailable(_) | Error::Invalid(_))) => {
                 let Some(saved) = self.file.as_deref().and_then(load) else { return Err(error) };
                 tracing::warn!(prefix = self.prefix, %error, "starting from the last known good configuration");

@@ -271,6 +271,9 @@ impl Lock {
     /// within a third of the TTL. Fenced writes are safe in both cases. A write that `work` had sent when it was dropped
     /// may have been applied, but only while the lock was held.
     ///
+    /// Releasing any clone of the lock also drops `work` with [`Error::Fenced`], even if `work` itself releases it. To
+    /// get the result of `work`, release the lock after `run` has returned.
+    ///
     /// ```
     /// # use tenure_client::Error;
     /// # tenure_test_node::run(async |t| {
@@ -335,6 +338,9 @@ impl ElectBuilder {
     /// If the leadership is lost, the future is dropped as by [`Lock::run`], and the candidate stands again. It also
     /// stands again if `lead` returns [`Error::Fenced`] or [`Error::Unavailable`], and it waits out every outage.
     ///
+    /// **To finish, return from `lead`.** Calling [`Leadership::resign`] inside it counts as a loss: the future is
+    /// dropped at that call, the candidate stands again, and `lead` runs again from its start.
+    ///
     /// ```
     /// # tenure_test_node::run(async |t| {
     /// t.elect("scheduler").value("node-1:9000").run(|me| async move { me.put("job/owner", "node-1").await }).await?;
@@ -397,6 +403,8 @@ impl Leadership {
     }
 
     /// Lets the next candidate lead. See [`Lock::release`].
+    ///
+    /// Inside [`ElectBuilder::run`], this makes the candidate stand again. To finish there, return instead.
     pub async fn resign(self) -> Result<()> {
         self.0.release().await
     }

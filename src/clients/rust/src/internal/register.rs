@@ -287,9 +287,14 @@ impl Registrar {
             let refusal = error.problem().filter(|problem| problem.code == "precondition-failed");
             let there = refusal.map(|problem| problem.more.get("current").cloned().unwrap_or_default());
             match there.map(serde_json::from_value::<Option<Entry>>) {
-                Some(Ok(None)) => replaced = None,
+                Some(Ok(None)) => {
+                    (self.on_event)(Event::Absent);
+                    replaced = None;
+                }
                 Some(Ok(Some(entry))) if self.owns_entry(&entry) => replaced = Some(entry),
                 Some(Ok(Some(entry))) => {
+                    // Report the loss first, because the revoke can take seconds.
+                    (self.on_event)(Event::Absent);
                     revoke_best_effort(&self.client, &lease).await;
                     return Err(WriteError::NameTaken(entry));
                 }
