@@ -1,0 +1,81 @@
+#!/usr/bin/env bash
+# Builds and tests the TypeScript client, in a copy below the target directory. Exits with 77 if Node is missing.
+#
+#   typescript.sh --build       lint, type-check, pack, and install the tarball; needs no server
+#   typescript.sh               build if something has changed, then test the installed package against TENURE_BIN
+#   typescript.sh --reference   write REFERENCE.md from the doc comments
+set -euo pipefail
+
+root=$(cd "$(dirname "$0")/../.." && pwd)
+source=$root/src/clients/typescript
+target=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}")
+home=$target/ci/clients/typescript
+TENURE_BIN=$(realpath -m "${TENURE_BIN:-$target/debug/tenure}")
+export TENURE_BIN
+
+if ! command -v npm >/dev/null || ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; then
+    echo 'no Node 20 with npm: the TypeScript client is not tested'
+    exit 77
+fi
+
+fingerprint() {
+    (cd "$source" && find . "$root/scripts/clients/typescript.sh" -name node_modules -prune -o -type f -print0 |
+        sort -z | xargs -0 sha256sum && node --version) | sha256sum
+}
+
+copy_sources() {
+    find . -mindepth 1 -maxdepth 1 ! -name node_modules -exec rm -rf {} +
+    tar -C "$source" --exclude node_modules --exclude dist --exclude '*.tgz' -cf - . | tar -xf -
+    cp "$root/LICENSE" .
+    if ! cmp -s package-lock.json node_modules/installed-lock.json; then
+        npm ci --no-audit --no-fund --silent
+        cp package-lock.json node_modules/installed-lock.json
+    fi
+}
+
+build() {
+    local sources
+    sources=$(fingerprint)
+    copy_sources
+    npm run --silent reference >/dev/null
+    cmp -s REFERENCE.md "$source/REFERENCE.md" || {
+        echo 'REFERENCE.md is out of date: run scripts/clients/typescript.sh --reference' >&2
+        exit 1
+    }
+    npm pack --silent >/dev/null
+    npm run --silent lint
+    npx tsc -p tsconfig.programs.json
+    (
+        cd installed
+        echo '{"type": "module"}' >package.json
+        npm install --offline --no-audit --no-fund --silent ../tenure-client-*.tgz
+        # A user's strict compiler must accept the types, by `import` and by `require`, without those of Node.
+        cp ../examples/tour.ts .
+        echo "import { Tenure } from '@tenure/client'; export const n: Promise<bigint> = new Tenure('a').add('n', 1n);" >user.cts
+        echo '{"compilerOptions": {"strict": true, "noEmit": true, "module": "node16", "target": "es2022", "types": []},
+            "files": ["tour.ts", "user.cts"]}' >tsconfig.json
+        ../node_modules/.bin/tsc
+    )
+    echo "$sources" >built
+}
+
+mkdir -p "$home"
+cd "$home"
+case ${1-} in
+--build) build ;;
+--reference)
+    copy_sources
+    npm run --silent reference
+    cp REFERENCE.md "$source/"
+    ;;
+'')
+    [ "$(cat built 2>/dev/null)" = "$(fingerprint)" ] || build
+    node --test --test-reporter=spec installed/tests/client.test.js
+    "$root/scripts/scenarios.py" --driver "node '$home/installed/tests/driver.js'" \
+        --example "node '$home/installed/examples/{}.js'" --example-source "$source/examples/{}.ts"
+    ;;
+*)
+    echo 'usage: typescript.sh [--build | --reference]' >&2
+    exit 2
+    ;;
+esac

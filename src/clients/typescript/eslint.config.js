@@ -1,0 +1,18 @@
+// The lint rules for the package, its examples and its tests.
+
+import js from '@eslint/js';
+import ts from 'typescript-eslint';
+
+export default ts.config({
+  files: ['**/*.ts'],
+  extends: [js.configs.recommended, ts.configs.strictTypeChecked],
+  languageOptions: { parserOptions: { project: ['tsconfig.json', 'tsconfig.programs.json'] } },
+  rules: {
+    '@typescript-eslint/no-confusing-void-expression': ['error', { ignoreArrowShorthand: true }],
+    '@typescript-eslint/restrict-template-expressions': ['error', { allowNumber: true, allowNullish: true }],
+    '@typescript-eslint/no-floating-promises': [
+      'error',
+      { allowForKnownSafeCalls: [{ from: 'package', package: 'node:test', name: 'test' }] },
+    ],
+  },
+});

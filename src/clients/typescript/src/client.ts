@@ -1,0 +1,366 @@
+// The client's calls, and the scopes that offer the same calls with a fence.
+
+import { configSource, type Parser } from './config.js';
+import { Fenced, Invalid, Unavailable } from './errors.js';
+import { type Instance, servicesSource } from './instance.js';
+import { Claim, type ClaimKind, type ClaimOptions } from './internal/claim.js';
+import { type Answer, Cluster, parseAnswer } from './internal/cluster.js';
+import { formatInteger, toBytes } from './internal/encoding.js';
+import { problemOf } from './internal/failure.js';
+import { Registrar } from './internal/registrar.js';
+import { asWrite, keyRequest, namedRequest, type Request, withJsonBody } from './internal/request.js';
+import { addEnvironment, readVariable } from './internal/settings.js';
+import { type Deadline, formatDuration, parseTtl, sleep } from './internal/time.js';
+import { decodeEntry, type Entry, type JsonEntry, type Op, type Txn, type TxnResult } from './keys.js';
+import { Live } from './live.js';
+import type {
+  Bytes,
+  CallOptions,
+  ConfigOptions,
+  DeleteOptions,
+  ElectOptions,
+  LockOptions,
+  PutOptions,
+  RegisterOptions,
+  SemaphoreOptions,
+  Settings,
+  WatchOptions,
+} from './options.js';
+import { Registration } from './registration.js';
+import { Watch } from './watch.js';
+
+/** The pause before a candidate stands again. */
+const CAMPAIGN_PAUSE_MS = 200;
+
+/** Work inside a scope. Nothing can stop it from outside, so it must end when the scope's `signal` aborts. */
+export type Work<Scope, T> = (scope: Scope) => T | PromiseLike<T>;
+
+interface Fence {
+  claim: Claim;
+  deadline: Deadline;
+}
+
+/**
+ * The calls of a {@link Tenure}, a {@link Lock} and a {@link Leadership}. A read reflects every write that was
+ * acknowledged before it began. Only after `OutcomeUnknown` may a failed write have been applied.
+ */
+export abstract class Client {
+  readonly #cluster: Cluster;
+  readonly #fences: readonly Fence[];
+
+  /** @internal */
+  constructor(cluster: Cluster, fences: readonly Fence[]) {
+    [this.#cluster, this.#fences] = [cluster, fences];
+  }
+
+  /** Returns a key's entry, or `undefined` if the key does not exist. */
+  get(key: Bytes, options: CallOptions = {}): Promise<Entry | undefined> {
+    return this.#cluster.call(options.signal, async (signal) => {
+      try {
+        const answer = await this.#cluster.sendRepeatedly(
+          keyRequest('GET', '/v1/kv/', key, { format: 'json' }),
+          signal,
+        );
+        return decodeEntry(parseAnswer(answer) as JsonEntry);
+      } catch (error) {
+        if (problemOf(error)?.code === 'key-not-found') return undefined;
+        throw error;
+      }
+    });
+  }
+
+  /** Returns all entries below a prefix as they were at one revision, ordered by key. */
+  list(prefix: Bytes, options: CallOptions = {}): Promise<Entry[]> {
+    return this.#cluster.call(options.signal, async (signal) => {
+      const query = { prefix: toBytes('prefix', prefix) };
+      const entries: Entry[] = [];
+      let cursor: string | undefined;
+      do {
+        const answer = await this.#cluster.sendRepeatedly(
+          { method: 'GET', path: '/v1/kv', query: { ...query, cursor } },
+          signal,
+        );
+        const page = parseAnswer(answer) as { items: JsonEntry[]; next?: string | null };
+        for (const item of page.items) entries.push(decodeEntry(item));
+        cursor = page.next ?? undefined;
+      } while (cursor);
+      return entries;
+    });
+  }
+
+  /** Writes a key, and returns the write's revision. */
+  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<number> {
+    if (options.create && options.cas) throw new Invalid('set only one of `create` and `cas`');
+    const ttl = options.ttl === undefined ? undefined : formatDuration(parseTtl(options.ttl));
+    const request = keyRequest('PUT', '/v1/kv/', key, { cas: options.create ? 0 : options.cas, ttl });
+    const written = await this.#writeJson({ ...request, body: toBytes('value', value) }, options);
+    return (written as { revision: number }).revision;
+  }
+
+  /** Deletes a key, and returns whether it existed. */
+  async delete(key: Bytes, options: DeleteOptions = {}): Promise<boolean> {
+    const written = await this.#writeJson(keyRequest('DELETE', '/v1/kv/', key, { cas: options.cas }), options);
+    return (written as { deleted: number }).deleted > 0;
+  }
+
+  /** Deletes all keys below a prefix, and returns how many there were. The prefix must not be empty. */
+  async deletePrefix(prefix: Bytes, options: CallOptions = {}): Promise<number> {
+    const request: Request = { method: 'DELETE', path: '/v1/kv', query: { prefix: toBytes('prefix', prefix) } };
+    return ((await this.#writeJson(request, options)) as { deleted: number }).deleted;
+  }
+
+  /** Adds to a counter, which starts at 0, and returns its new value. A value beyond 2^53 is refused as `out-of-range`. */
+  add(key: Bytes, amount: number, options?: CallOptions): Promise<number>;
+  /** Adds to a counter with all its 64 bits. */
+  add(key: Bytes, amount: bigint, options?: CallOptions): Promise<bigint>;
+  async add(key: Bytes, amount: number | bigint, options: CallOptions = {}): Promise<number | bigint> {
+    const range = typeof amount === 'bigint' ? {} : { min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER };
+    const request = keyRequest('POST', '/v1/counters/', key, { add: formatInteger('amount', amount), ...range });
+    return this.write(request, options, (answer) => {
+      const { value } = parseAnswer(answer) as { value: number };
+      // `JSON.parse` has rounded it.
+      return typeof amount === 'bigint' ? BigInt(/"value":\s*(-?\d+)/.exec(answer.text)?.[1] ?? value) : value;
+    });
+  }
+
+  /** Compares and writes several keys at one revision. */
+  async txn({ when = [], then = [], otherwise = [] }: Txn, options: CallOptions = {}): Promise<TxnResult> {
+    const conditions = when.map((compare) => compare.condition);
+    const format = (ops: readonly Op[]) => ops.map((op) => op.operation).join();
+    if (!conditions.every(Boolean) || ![...then, ...otherwise].every((op) => op.operation)) {
+      throw new Invalid('`when` takes the results of Compare, and `then` and `otherwise` those of Op');
+    }
+    const body = `{"if":[${conditions.join()}],"then":[${format(then)}],"else":[${format(otherwise)}]}`;
+    const { succeeded, revision } = (await this.#writeJson(
+      withJsonBody({ method: 'POST', path: '/v1/txn' }, body),
+      options,
+    )) as TxnResult;
+    return { succeeded, revision };
+  }
+
+  /** Watches all keys below a prefix. */
+  watch(prefix: Bytes, options: WatchOptions = {}): Watch {
+    return new Watch(this.#cluster, 'prefix', toBytes('prefix', prefix), options);
+  }
+
+  /** Watches one key. */
+  watchKey(key: Bytes, options: WatchOptions = {}): Watch {
+    return new Watch(this.#cluster, 'key', toBytes('key', key), options);
+  }
+
+  /** Acquires a lock. Waiters get it in the order in which they asked. */
+  lock(name: string, options?: LockOptions): Promise<Lock>;
+  /** Acquires a lock, runs `work` as {@link Lock.run} does, and releases the lock. */
+  lock<T>(name: string, options: LockOptions, work: Work<Lock, T>): Promise<T>;
+  async lock<T>(name: string, options: LockOptions = {}, work?: Work<Lock, T>): Promise<Lock | T> {
+    const lock = await this.#acquire(Lock, 'lock', name, options);
+    return work ? this.#runAndRelease(lock, work) : lock;
+  }
+
+  /** Acquires permits of a semaphore. */
+  semaphore(name: string, options: SemaphoreOptions): Promise<Lock>;
+  /** Acquires permits, runs `work` as {@link Lock.run} does, and releases them. */
+  semaphore<T>(name: string, options: SemaphoreOptions, work: Work<Lock, T>): Promise<T>;
+  async semaphore<T>(name: string, options: SemaphoreOptions, work?: Work<Lock, T>): Promise<Lock | T> {
+    const lock = await this.#acquire(Lock, 'semaphore', name, options);
+    return work ? this.#runAndRelease(lock, work) : lock;
+  }
+
+  /** Stands in an election, and returns when it is this candidate's turn. */
+  elect(name: string, options?: ElectOptions): Promise<Leadership>;
+  /**
+   * Runs `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result. If the
+   * leadership is lost, or `lead` throws `Fenced` or `Unavailable`, the candidate stands again once `lead` has ended. It
+   * waits out every outage.
+   */
+  elect<T>(name: string, options: ElectOptions, lead: Work<Leadership, T>): Promise<T>;
+  async elect<T>(name: string, options: ElectOptions = {}, lead?: Work<Leadership, T>): Promise<Leadership | T> {
+    if (!lead) return this.#acquire(Leadership, 'election', name, options);
+    for (;;) {
+      // A candidate that was made through a lost lock could never write.
+      this.#fenceHeader();
+      try {
+        return await this.#runAndRelease(await this.#acquire(Leadership, 'election', name, options), lead);
+      } catch (error) {
+        if (!(error instanceof Fenced || error instanceof Unavailable)) throw error;
+        await this.#cluster.call(options.signal, (signal) => sleep(CAMPAIGN_PAUSE_MS, signal));
+        this.#cluster.warn(`standing again in election '${name}'`, error);
+      }
+    }
+  }
+
+  /** Returns the value of an election's leader, or `undefined` if nobody leads. */
+  leader(election: string, options: CallOptions = {}): Promise<string | undefined> {
+    return this.#cluster.call(options.signal, async (signal) => {
+      const answer = await this.#cluster.sendRepeatedly(namedRequest('GET', '/v1/elections/', election), signal);
+      const { leader } = parseAnswer(answer) as { leader?: { value?: string } | null };
+      return leader ? (leader.value ?? '') : undefined;
+    });
+  }
+
+  /** Registers an instance of a service, such as `web/1` at `http://10.0.0.7:8080`. */
+  register(name: string, address: string, options: RegisterOptions = {}): Promise<Registration> {
+    return this.#cluster.call(options.signal, async (signal) => {
+      const registrar = new Registrar(this.#cluster, name, address, this.#fenceHeader(), options);
+      return new Registration(this, registrar, await registrar.start(signal));
+    });
+  }
+
+  /** Returns the instances of a service, ordered by name, and keeps the list up to date until `signal` aborts. */
+  async services(name: string, options: CallOptions = {}): Promise<Live<readonly Instance[]>> {
+    return Live.start(this.#cluster, servicesSource(this.#cluster, name), options.signal);
+  }
+
+  /**
+   * Reads the keys below a prefix into your type, and keeps the result up to date until `signal` aborts. The key
+   * `app/db/host` below `app/` is the field `db.host`. A schema's string field takes the value as it is, and other fields
+   * read it as JSON. A change that does not fit is reported to `onWarning`, and the last good value stays.
+   */
+  async config<T>(prefix: string, parser: Parser<T>, options: ConfigOptions = {}): Promise<Live<T>> {
+    return Live.start(this.#cluster, configSource(this.#cluster, prefix, parser, options), options.signal);
+  }
+
+  /**
+   * Sends a write with this client's fences, so that it is applied at most once.
+   * @internal
+   */
+  protected async write<T>(request: Request, options: CallOptions, decode: (answer: Answer) => T): Promise<T> {
+    try {
+      const fenced = asWrite(request, this.#fenceHeader());
+      return await this.#cluster.call(options.signal, (signal) =>
+        this.#cluster.sendRepeatedly(fenced, signal).then(decode),
+      );
+    } catch (error) {
+      // With several fences, the next renewal finds out which one is lost.
+      if (error instanceof Fenced && this.#fences.length === 1) this.#fences[0]?.deadline.end();
+      throw error;
+    }
+  }
+
+  #writeJson(request: Request, options: CallOptions): Promise<unknown> {
+    return this.write(request, options, parseAnswer);
+  }
+
+  #fenceHeader(): string {
+    if (this.#fences.some(({ deadline }) => deadline.hasPassed)) throw new Fenced();
+    return this.#fences.map(({ claim }) => claim.fence).join();
+  }
+
+  async #acquire<Scope>(
+    Scope: new (cluster: Cluster, outer: readonly Fence[], own: Fence) => Scope,
+    kind: ClaimKind,
+    name: string,
+    options: ClaimOptions,
+  ): Promise<Scope> {
+    if (typeof options !== 'object') throw new Invalid('the options come before the work: pass {} if there are none');
+    const claim = new Claim(this.#cluster, kind, name, options);
+    const deadline = await this.#cluster.call(options.signal, (signal) => claim.acquire(signal));
+    return new Scope(this.#cluster, this.#fences, { claim, deadline });
+  }
+
+  async #runAndRelease<Scope extends Lock, T>(scope: Scope, work: Work<Scope, T>): Promise<T> {
+    try {
+      return await scope.run(() => work(scope));
+    } finally {
+      await scope[Symbol.asyncDispose]();
+    }
+  }
+}
+
+/** A client of one cluster. It opens connections when they are needed, and fails over between the members. */
+export class Tenure extends Client implements AsyncDisposable {
+  readonly #cluster: Cluster;
+
+  /**
+   * Creates a client for these members, as a list or separated by commas. Each is `HOST`, `HOST:PORT` or a URL. The
+   * default port is 2379. Throws `Invalid` if a setting is not valid.
+   */
+  constructor(endpoints: string | readonly string[], settings: Settings = {}) {
+    const cluster = new Cluster(endpoints, settings);
+    super(cluster, []);
+    this.#cluster = cluster;
+  }
+
+  /**
+   * Creates a client from the variables that the `tenure` command reads: `TENURE_ENDPOINTS` (default `127.0.0.1:2379`),
+   * `TENURE_NAMESPACE`, `TENURE_TOKEN`, `TENURE_USER` (`NAME:PASSWORD`, or `NAME` with `TENURE_PASSWORD_FILE`),
+   * `TENURE_CA`, `TENURE_CERT` and `TENURE_KEY_FILE`. `settings` take precedence.
+   */
+  static fromEnv(settings: Settings = {}): Tenure {
+    return new Tenure(readVariable('ENDPOINTS') ?? '127.0.0.1', addEnvironment(settings));
+  }
+
+  /** Ends all calls and watches, releases all that is held, and closes the connections. No timer is left. */
+  close(): Promise<void> {
+    return this.#cluster.close();
+  }
+
+  /** Closes the client at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+/**
+ * A held lock, or permits of a semaphore. It is renewed in the background. **Every write made through it carries its
+ * fence**: the cluster applies the write only if the lock is still held at that moment. Otherwise it throws `Fenced`.
+ */
+export class Lock extends Client implements AsyncDisposable {
+  readonly #cluster: Cluster;
+  /** @internal */
+  protected readonly own: Fence;
+
+  /** @internal */
+  constructor(cluster: Cluster, outer: readonly Fence[], own: Fence) {
+    super(cluster, [...outer, own]);
+    [this.#cluster, this.own] = [cluster, own];
+  }
+
+  /** The fencing token. Every later holder has a larger one, so other systems can reject an earlier holder. */
+  get token(): number {
+    return this.own.claim.token;
+  }
+
+  /** Whether the lock still counts as held. This reads the clock, so it is right even if timers are late. */
+  get isHeld(): boolean {
+    return !this.own.deadline.hasPassed;
+  }
+
+  /**
+   * Aborts with `Fenced` when the lock is lost or released. If renewals fail, that is a tenth of the TTL before anybody
+   * else can get it. Reading this property reads the clock too, which a signal that you have kept cannot do.
+   */
+  get signal(): AbortSignal {
+    return this.own.deadline.signal;
+  }
+
+  /** Runs `work`, which must stop when its signal aborts. Throws `Fenced` if the lock was lost before it ended. */
+  run<T>(work: (signal: AbortSignal) => T | PromiseLike<T>): Promise<T> {
+    return this.own.deadline.run(work);
+  }
+
+  /** Releases the lock, and waits until the cluster has done so. A lost lock is not an error. */
+  release(): Promise<void> {
+    return this.own.claim.release();
+  }
+
+  /** Releases the lock at the end of an `await using` block. If that fails, it is a warning, and the lock expires. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release().catch((error: unknown) =>
+      this.#cluster.warn('cannot release a claim, so it will expire', error),
+    );
+  }
+}
+
+/** The leadership of an election. It works as a {@link Lock} does. */
+export class Leadership extends Lock {
+  /** Changes the value that others see. */
+  async publish(value: string, options: CallOptions = {}): Promise<void> {
+    await this.write({ ...this.own.claim.request('PUT'), body: toBytes('value', value) }, options, parseAnswer);
+  }
+
+  /** Lets the next candidate lead. */
+  resign(): Promise<void> {
+    return this.release();
+  }
+}

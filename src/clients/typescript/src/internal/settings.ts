@@ -1,0 +1,111 @@
+// Checks the settings of a client, and reads them from the environment. Errors never show a secret.
+
+import { Invalid } from '../errors.js';
+import type { Settings } from '../options.js';
+import { describeError, toBase64, toBytes } from './encoding.js';
+import { platform, type Transport } from './platform.js';
+import { parseDuration } from './time.js';
+
+/** The cluster remembers an `Idempotency-Key` for ten minutes, so a write must not be repeated for that long. */
+const TIMEOUT_MAX_MS = 300_000;
+
+export function parseTimeout({ timeout = '10s' }: Settings): number {
+  const ms = parseDuration('timeout', timeout);
+  if (ms === 0 || ms > TIMEOUT_MAX_MS) throw new Invalid('`timeout` must be more than zero, and at most 5 minutes');
+  return ms;
+}
+
+export function parseEndpoints(endpoints: string | readonly string[], settings: Settings): string[] {
+  const texts = [endpoints]
+    .flat()
+    .join(',')
+    .split(',')
+    .map((text) => text.trim())
+    .filter(Boolean);
+  if (texts.length === 0) throw new Invalid('`endpoints` is empty: name a member, or use Tenure.fromEnv()');
+  const defaultScheme = (settings.ca ?? settings.certificate) === undefined ? 'http' : 'https';
+  return texts.map((text) => {
+    if (text.includes('@')) throw new Invalid('an endpoint cannot name a user: use `user` or TENURE_USER');
+    const [, scheme = defaultScheme, host = '', port = '2379'] =
+      /^(?:(https?):\/\/)?(\[[\da-f:.]+\]|[^\s:/?#[\]\\]+)(?::(\d+)?)?\/*$/i.exec(text) ?? [];
+    const endpoint = `${scheme.toLowerCase()}://${host}:${port}`;
+    try {
+      if (Number(port) > 0) return `${scheme.toLowerCase()}://${new URL(endpoint).hostname}:${port}`;
+    } catch {
+      // Reported below.
+    }
+    throw new Invalid(`endpoint ${JSON.stringify(text)}: expected HOST, HOST:PORT or http[s]://HOST[:PORT]`);
+  });
+}
+
+export function formatAuthorization({ user, password, token }: Settings): string | undefined {
+  if (token !== undefined) {
+    if (user !== undefined) throw new Invalid('set only one of `token` and `user`');
+    if (!/^[!-~]+$/.test(token)) throw new Invalid('`token` must consist of visible ASCII characters');
+    return `Bearer ${token}`;
+  }
+  if (user === undefined && password === undefined) return undefined;
+  if (user === undefined || password === undefined) throw new Invalid('set both `user` and `password`');
+  if (!/^[^:]+$/.test(user)) throw new Invalid('`user` must not be empty or have a colon');
+  return `Basic ${toBase64(toBytes('password', `${user}:${password}`))}`;
+}
+
+function readFile(setting: string, path: string): string {
+  try {
+    return platform.readFile(path);
+  } catch (cause) {
+    throw new Invalid(`cannot read the file in ${setting}: ${describeError(cause)}`, { cause });
+  }
+}
+
+function readPem(setting: string, path: string): string {
+  if (path.includes('-----BEGIN')) throw new Invalid(`\`${setting}\` must be the path of a file, not its contents`);
+  const text = readFile(`\`${setting}\``, path);
+  if (!text.includes('-----BEGIN')) throw new Invalid(`\`${setting}\`: ${path} is not a PEM file`);
+  return text;
+}
+
+export function createTransport({ ca, certificate, key }: Settings): Transport {
+  if ((certificate === undefined) !== (key === undefined)) throw new Invalid('set both `certificate` and `key`');
+  const tls = {
+    ...(ca !== undefined && { ca: readPem('ca', ca) }),
+    ...(certificate !== undefined && { cert: readPem('certificate', certificate) }),
+    ...(key !== undefined && { key: readPem('key', key) }),
+  };
+  try {
+    return platform.createTransport(tls);
+  } catch (cause) {
+    throw new Invalid(`cannot use \`ca\`, \`certificate\` and \`key\`: ${describeError(cause)}`, { cause });
+  }
+}
+
+/** An empty variable counts as unset. */
+export function readVariable(name: string): string | undefined {
+  const value = platform.variable(`TENURE_${name}`);
+  return value === '' ? undefined : value;
+}
+
+function readCredentials(): Settings {
+  const [token, user, file] = ['TOKEN', 'USER', 'PASSWORD_FILE'].map(readVariable);
+  if (!user && !file) return { token };
+  const colon = user?.indexOf(':') ?? -1;
+  if (!token && user && colon >= 0 && !file) return { user: user.slice(0, colon), password: user.slice(colon + 1) };
+  if (!token && user && colon < 0 && file) {
+    // Spaces at the end of the password's own line are kept.
+    return { user, password: readFile('TENURE_PASSWORD_FILE', file).replace(/^\uFEFF|[\r\n]\s*$/g, '') };
+  }
+  throw new Invalid(
+    'set only one of: TENURE_TOKEN; TENURE_USER=NAME:PASSWORD; TENURE_USER=NAME with TENURE_PASSWORD_FILE',
+  );
+}
+
+export function addEnvironment(settings: Settings): Settings {
+  return {
+    ...settings,
+    ...((settings.token ?? settings.user) === undefined && readCredentials()),
+    namespace: settings.namespace ?? readVariable('NAMESPACE'),
+    ca: settings.ca ?? readVariable('CA'),
+    certificate: settings.certificate ?? readVariable('CERT'),
+    key: settings.key ?? readVariable('KEY_FILE'),
+  };
+}

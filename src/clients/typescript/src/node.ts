@@ -1,0 +1,69 @@
+// The entry point for Node. It uses `node:http`, because Node's `fetch` takes no certificates, cannot close its
+// connections, and does not say whether a failed request was sent.
+
+import * as http from 'node:http';
+import * as https from 'node:https';
+import { createSecureContext } from 'node:tls';
+import { describeError } from './internal/encoding.js';
+import { host } from './internal/host.js';
+import { type Incoming, NotSent, type Outgoing, platform, type Tls, type Transport } from './internal/platform.js';
+import { ignore, onAbort } from './internal/time.js';
+
+export * from './index.js';
+
+const CONNECT_TIMEOUT_MS = 2000;
+/** Shorter than the idle timeouts of members and of the usual proxies. */
+const IDLE_TIMEOUT_MS = 30_000;
+
+function send(agent: http.Agent, isTls: boolean, outgoing: Outgoing): Promise<Incoming> {
+  const { endpoint, target: path, method, headers, body, signal } = outgoing;
+  return new Promise((resolve, reject) => {
+    const request = (isTls ? https : http).request(endpoint, { path, method, headers, agent });
+    const timer = setTimeout(() => request.destroy(new Error('connecting timed out')), CONNECT_TIMEOUT_MS);
+    let isConnected = false;
+    const markConnected = () => {
+      isConnected = true;
+      clearTimeout(timer);
+    };
+    const stopListening = onAbort(signal, () => request.destroy());
+    request.on('socket', (socket) => {
+      if (isTls ? request.reusedSocket : !socket.connecting) markConnected();
+      else socket.once(isTls ? 'secureConnect' : 'connect', markConnected);
+    });
+    request.on('error', (error: Error & { code?: string }) => {
+      clearTimeout(timer);
+      // With TLS 1.3, a member refuses a client certificate only after the client has finished the handshake.
+      const isRejected = /alert.(.*certificate|unknown.ca)/i.test(`${error.code ?? ''} ${error.message}`);
+      reject(isConnected && !isRejected ? error : new NotSent(describeError(error).trim()));
+    });
+    request.on('response', (response) => {
+      // The next `read` reports the error.
+      response.on('error', ignore).on('end', stopListening);
+      const chunks: AsyncIterator<Uint8Array, undefined> = response[Symbol.asyncIterator]();
+      resolve({
+        status: response.statusCode ?? 0,
+        header: (name) => response.headers[name]?.toString(),
+        read: async () => (await chunks.next()).value,
+      });
+    });
+    request.end(body);
+  });
+}
+
+function createTransport(tls: Tls): Transport {
+  const options = { keepAlive: true, timeout: IDLE_TIMEOUT_MS };
+  const plain = new http.Agent(options);
+  const secure = new https.Agent(
+    tls.ca || tls.cert ? { ...options, secureContext: createSecureContext(tls) } : options,
+  );
+  return {
+    send: (request) =>
+      request.endpoint.startsWith('https:') ? send(secure, true, request) : send(plain, false, request),
+    close() {
+      plain.destroy();
+      secure.destroy();
+    },
+  };
+}
+
+Object.assign(platform, host, { createTransport });

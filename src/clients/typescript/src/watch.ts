@@ -1,0 +1,279 @@
+// Follows keys through whichever member is in touch with the cluster, and delivers whole revisions.
+//
+// Invariants: each revision is delivered once and whole, however often the connection breaks. A gap is an error or a new
+// snapshot. A member serves watches even while it is cut off, so this also asks the cluster for its revision every few
+// seconds, and leaves a member that does not get there.
+
+import { type Cluster, ONE_ROUND, parseAnswer, type Patience, patienceFor, type Stream } from './internal/cluster.js';
+import { formatInteger, fromJsonField, toText } from './internal/encoding.js';
+import { Failure, isTransient, problemOf, toPublicError } from './internal/failure.js';
+import {
+  abortable,
+  ignore,
+  Notifier,
+  now,
+  onAbort,
+  parseDuration,
+  runTask,
+  schedule,
+  sleep,
+  Task,
+} from './internal/time.js';
+import type { JsonEntry } from './keys.js';
+import type { Duration, WatchOptions } from './options.js';
+
+const PROBE_INTERVAL_MS = 2000;
+const OPEN_TIMEOUT_MS = 10_000;
+const SILENCE_MAX_MS = 20_000;
+const PAUSE_FIRST_MS = 100;
+const PAUSE_MAX_MS = 5000;
+
+/** A key that was written or deleted. */
+export interface Change {
+  /** The key. */
+  readonly key: Uint8Array;
+  /** The key as text. Bytes that are not UTF-8 become U+FFFD. */
+  readonly name: string;
+  /** The new value, or `undefined` if the key was deleted or has expired. */
+  readonly value: Uint8Array | undefined;
+  /** The new value as text. */
+  readonly text: string | undefined;
+}
+
+/** What one revision changed in the watched keys, or a snapshot of all of them. */
+export interface Revision {
+  /** The store's revision, which the option `after` takes. */
+  readonly number: number;
+  /** Whether `changes` lists all watched keys. Forget the keys that you knew before. */
+  readonly isSnapshot: boolean;
+  /** The keys that were written or deleted. */
+  readonly changes: readonly Change[];
+}
+
+type Line = Partial<JsonEntry> & { type: string; revision: number; initial?: boolean; partial?: boolean };
+
+function decodeChange(line: Line): Change {
+  const key = fromJsonField(line.key, line.key_base64);
+  const value = line.type === 'put' ? fromJsonField(line.value, line.value_base64) : undefined;
+  return { key, name: line.key ?? toText(key), value, text: value && (line.value ?? toText(value)) };
+}
+
+/**
+ * A stream of revisions, each once and in order. It connects at `open` or at the first read, and then waits out every
+ * outage. It throws only an error that a retry cannot fix, such as `Compacted` or `Denied`, or the reason of its signal.
+ * Leaving a `for await` loop closes it.
+ */
+export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
+  readonly #cluster: Cluster;
+  readonly #parameter: 'key' | 'prefix';
+  readonly #target: Uint8Array;
+  readonly #signal: AbortSignal | undefined;
+  readonly #closing = new AbortController();
+  readonly #reads = new Notifier();
+  /** Aborted when the watch ends, for whatever reason. */
+  #lifetime = this.#closing.signal;
+  #initial: boolean;
+  /** The revision up to which everything has been delivered. */
+  #after: number | undefined;
+  #minRevision = 0;
+  #opened: Promise<void> | undefined;
+  #connection: Task | undefined;
+  #stream: Stream | undefined;
+  /** The part of a revision or snapshot that has arrived. */
+  #changes: Change[] = [];
+  #pause = PAUSE_FIRST_MS;
+  #isReading = false;
+  /** A read that nobody has taken yet. It outlives a `next` whose wait runs out. */
+  #read: { result?: { revision?: Revision; error?: unknown } } | undefined;
+
+  /** @internal */
+  constructor(cluster: Cluster, parameter: 'key' | 'prefix', target: Uint8Array, options: WatchOptions) {
+    [this.#cluster, this.#parameter, this.#target] = [cluster, parameter, target];
+    [this.#signal, this.#initial, this.#after] = [options.signal, options.initial ?? false, options.after];
+    formatInteger('after', options.after ?? 0);
+  }
+
+  /** Connects, so that every change from now on is seen. Throws `Unavailable` after the client's timeout. */
+  async open(): Promise<this> {
+    await (this.#opened ??= this.#open());
+    return this;
+  }
+
+  /** Returns the next revision, or `undefined` if `wait` has run out or the watch is closed. No revision gets lost. */
+  async next(options: { wait?: Duration | undefined } = {}): Promise<Revision | undefined> {
+    const until = now() + parseDuration('wait', options.wait ?? Infinity);
+    while (!this.#read?.result) {
+      this.#read ??= this.#startRead();
+      const isWoken = await runTask([], until, (limit) => this.#reads.wait(limit)).then(() => true, ignore);
+      if (!isWoken) return undefined;
+    }
+    const { result } = this.#read;
+    this.#read = undefined;
+    if ('error' in result) throw result.error;
+    return result.revision;
+  }
+
+  /** Ends the watch, and any loop over it. */
+  close(): void {
+    this.#closing.abort();
+  }
+
+  /** Yields the revisions. */
+  async *[Symbol.asyncIterator](): AsyncIterator<Revision> {
+    try {
+      for (let revision; (revision = await this.next());) yield revision;
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Closes the watch at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+    return Promise.resolve();
+  }
+
+  #startRead(): { result?: object } {
+    const read: { result?: object } = {};
+    void this.#readRevision()
+      .then(
+        (revision) => (read.result = { revision }),
+        (error: unknown) => {
+          const isClosed = this.#closing.signal.aborted || this.#cluster.closing.aborted;
+          this.close();
+          read.result = this.#signal?.aborted
+            ? { error: this.#signal.reason as unknown }
+            : isClosed
+              ? {}
+              : { error: toPublicError(error) };
+        },
+      )
+      .then(() => this.#reads.notify());
+    return read;
+  }
+
+  async #open(): Promise<void> {
+    const task = new Task([this.#signal, this.#cluster.closing, this.#closing.signal]);
+    const signal = (this.#lifetime = task.signal);
+    const patience = patienceFor(this.#cluster.timeout);
+    try {
+      for (;;) {
+        this.#minRevision = await this.#fetchRevision(patience);
+        try {
+          await this.#connect(this.#replaceConnection());
+          break;
+        } catch (error) {
+          if (!isTransient(error) || now() >= (patience.until ?? 0)) throw error;
+          await sleep(2 * PAUSE_FIRST_MS, signal);
+        }
+      }
+    } catch (error) {
+      task.end();
+      this.#connection?.end();
+      throw toPublicError(error);
+    }
+    onAbort(signal, () => {
+      task.end();
+      this.#connection?.end();
+    });
+    void this.#cluster.track(this.#keepProbing());
+  }
+
+  #replaceConnection(): Task {
+    this.#connection?.end();
+    [this.#stream, this.#changes] = [undefined, []];
+    return (this.#connection = new Task([this.#lifetime]));
+  }
+
+  /** Runs one step of a connection. If it takes too long, the next connection goes to another member. */
+  async #limit<T>(connection: Task | undefined, ms: number, step: Promise<T>): Promise<T> {
+    const cancel = schedule(now() + ms, () => {
+      this.#cluster.switchToNextEndpoint();
+      connection?.end(new Failure('unavailable', 'the watch has timed out'));
+    });
+    return abortable(step, connection?.signal).finally(cancel);
+  }
+
+  async #connect(connection: Task): Promise<Stream> {
+    const position = { min_revision: this.#minRevision, after: this.#after };
+    const query = { bookmarks: '1s', initial: this.#initial, [this.#parameter]: this.#target, ...position };
+    const opening = this.#cluster.openStream({ method: 'GET', path: '/v1/watch', query }, connection.signal);
+    const stream = await this.#limit(connection, OPEN_TIMEOUT_MS, opening);
+    // Without a snapshot, resume from where the first stream started, even if it breaks before it sends anything.
+    if (!this.#initial) this.#after ??= Number(stream.head.header('tenure-revision') ?? this.#minRevision);
+    return (this.#stream = stream);
+  }
+
+  async #readRevision(): Promise<Revision> {
+    this.#closing.signal.throwIfAborted();
+    await this.open();
+    this.#isReading = true;
+    try {
+      for (;;) {
+        this.#lifetime.throwIfAborted();
+        try {
+          const stream = this.#stream ?? (await this.#reconnect());
+          const line = (await this.#limit(this.#connection, SILENCE_MAX_MS, stream.readLine())) as Line;
+          this.#pause = PAUSE_FIRST_MS;
+          const revision = this.#process(line);
+          if (revision) return revision;
+        } catch (error) {
+          if (!this.#connection?.signal.aborted && !isTransient(error) && !problemOf(error)?.retryable) throw error;
+          this.#stream = undefined;
+        }
+      }
+    } finally {
+      this.#isReading = false;
+    }
+  }
+
+  async #reconnect(): Promise<Stream> {
+    const [connection, pause] = [this.#replaceConnection(), this.#pause];
+    this.#pause = Math.min(pause * 2, PAUSE_MAX_MS);
+    await sleep(pause, connection.signal);
+    return this.#connect(connection);
+  }
+
+  #process(line: Line): Revision | undefined {
+    if (line.type === 'put' || line.type === 'delete') {
+      this.#changes.push(decodeChange(line));
+      if (line.initial || line.partial) return undefined;
+    } else if (line.type !== 'synced') {
+      if (line.type === 'bookmark') this.#after = line.revision;
+      // There is no revision to resume from until the new snapshot is complete.
+      if (line.type === 'reset') [this.#after, this.#initial, this.#changes] = [undefined, true, []];
+      return undefined;
+    }
+    this.#after = line.revision;
+    return { number: line.revision, isSnapshot: line.type === 'synced', changes: this.#changes.splice(0) };
+  }
+
+  /** Reconnects if the watch was behind the cluster, or connecting, at the last probe and has not moved since. */
+  async #keepProbing(): Promise<never> {
+    let stuckAt: number | Task | undefined;
+    for (;;) {
+      await sleep(PROBE_INTERVAL_MS, this.#lifetime);
+      const revision = await this.#fetchRevision(ONE_ROUND).catch(ignore);
+      if (revision === undefined) continue;
+      // A slow reader must not look like a lagging member.
+      const position = !this.#isReading ? undefined : this.#stream ? this.#after : this.#connection;
+      if (position !== undefined && position === stuckAt) {
+        this.#pause = PAUSE_FIRST_MS;
+        this.#connection?.end();
+      }
+      stuckAt = typeof position === 'number' && position >= revision ? undefined : position;
+    }
+  }
+
+  /** Makes the cheapest linearizable read that the right to watch the target allows. */
+  async #fetchRevision(patience: Patience): Promise<number> {
+    const start = this.#target.length > 0 ? this.#target : Uint8Array.of(45);
+    const query = { start, end: Uint8Array.of(...start, 0), count_only: true };
+    const answer = await this.#cluster.sendRepeatedly(
+      { method: 'GET', path: '/v1/kv', query },
+      this.#lifetime,
+      patience,
+    );
+    return (parseAnswer(answer) as { revision: number }).revision;
+  }
+}

@@ -1,0 +1,362 @@
+// Tests the installed package against real members. Faults of a cluster are left to the scenarios.
+
+import assert from 'node:assert/strict';
+import { getEventListeners, once } from 'node:events';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { inspect } from 'node:util';
+import * as tenure from '@tenure/client';
+import { Compare, Denied, Fenced, Held, Invalid, Op, OutcomeUnknown, Tenure, Unavailable } from '@tenure/client';
+import { z } from 'zod';
+import { findFreePort, listen, Member, until } from './member.js';
+
+const require = createRequire(import.meta.url);
+const locate = (path: string) => fileURLToPath(new URL(path, import.meta.url));
+const PACKAGE = new URL('../node_modules/@tenure/client/', import.meta.url);
+const CHROMIUM = process.env.CHROMIUM ?? '/usr/bin/chromium';
+
+const member = await new Member().start();
+const warnings: string[] = [];
+const t = new Tenure(member.endpoint, { timeout: '60s', onWarning: (message) => warnings.push(message) });
+after(async () => {
+  await t.close();
+  await member[Symbol.asyncDispose]();
+});
+
+const countWaiters = async (lock: string) =>
+  ((await member.fetchJson(`/v1/locks/${lock}`)).waiters as unknown[]).length;
+
+test('keys and values are any bytes', async () => {
+  const value = Uint8Array.of(0, 255, 10);
+  for (const key of ['a/../b', '/a', 'a//b', '.', 'a b+?#%&', 'é\\', '\uFEFFx', Uint8Array.of(255, 47, 0)]) {
+    await using watch = await t.watchKey(key).open();
+    const revision = await t.put(key, value);
+    const entry = await t.get(key);
+    assert.deepEqual([entry?.key, entry?.value], [new Uint8Array(Buffer.from(key)), value]);
+    assert.deepEqual((await watch.next())?.changes[0]?.value, value);
+    assert.ok(
+      (await t.txn({ when: [Compare.value(key, value), Compare.revision(key, revision)], then: [Op.delete(key)] }))
+        .succeeded,
+    );
+    assert.equal(await t.delete(key), false);
+  }
+});
+
+test('a list spans pages, and a conflict has the current entry', async () => {
+  for (let page = 0; page < 9; page++)
+    await t.txn({ then: Array.from({ length: 128 }, (_, n) => Op.put(`many/${page}/${n}`, 'x')) });
+  assert.equal((await t.list('many/')).length, 9 * 128);
+  await assert.rejects(
+    t.put('many/0/0', 'y', { create: true }),
+    (error: tenure.Conflict) => error.current?.text === 'x',
+  );
+  assert.equal(await t.deletePrefix('many/'), 9 * 128);
+});
+
+test('counters are never rounded', async () => {
+  assert.equal(await t.add('n', 2), 2);
+  assert.equal(await t.add('n', 2n ** 62n + 1n), 2n ** 62n + 3n);
+  await assert.rejects(t.add('n', 1), { code: 'out-of-range' });
+  await t.txn({ then: [Op.add('n', 2n ** 60n + 1n)] });
+  assert.equal(await t.add('n', 0n), 2n ** 62n + 2n ** 60n + 4n);
+});
+
+test('bad input is refused without showing secrets', async () => {
+  for (const endpoint of ['', 'ann:s3cret@h', 'ftp://h', 'h:99999', 'h/path']) {
+    assert.throws(
+      () => new Tenure(endpoint),
+      (error) => error instanceof Invalid && !error.message.includes('s3cret'),
+    );
+  }
+  for (const settings of [
+    { timeout: 0 },
+    { timeout: '1h' },
+    { token: 'a\nb' },
+    { user: 'ann' },
+    { ca: locate('none') },
+  ]) {
+    assert.throws(() => new Tenure(member.endpoint, settings), Invalid);
+  }
+  assert.doesNotMatch(inspect(new Tenure(member.endpoint, { token: 's3cret' }), { depth: 9 }), /s3cret/);
+  const calls = [
+    () => t.put('', 'x'),
+    () => t.get('\ud800'),
+    () => t.add('n', 2 ** 53),
+    () => t.lock('x', { ttl: 15 }),
+    () => t.lock('x', { wait: '60' }),
+    () => t.register('web', 'h:1'),
+    () => t.register('web/1', 'h;:1'),
+  ];
+  for (const call of calls) await assert.rejects(call, Invalid);
+});
+
+test('locks, semaphores and elections fence their writes', async () => {
+  const lock = await t.lock('a/b', { owner: 'ann' });
+  for (const wait of [0, 50]) await assert.rejects(t.lock('a/b', { wait }), Held);
+  await lock.semaphore('slots', { limit: 2, permits: 2 }, async (slot) => {
+    await assert.rejects(t.semaphore('slots', { limit: 2, wait: 0 }), Held);
+    await slot.put('fenced', 'both');
+  });
+  const next = t.lock('a/b', {}, (later) => later.token);
+  await lock.release();
+  assert.ok((await next) > lock.token);
+  await assert.rejects(lock.put('fenced', 'late'), Fenced);
+  await t.elect('boss', { value: 'one' }, async (me) => {
+    await me.publish('two');
+    assert.equal(await t.leader('boss'), 'two');
+  });
+  assert.equal(await t.leader('boss'), undefined);
+});
+
+test('a blocked process knows that its lock is lost before any timer has run', async () => {
+  const work = t.lock('blocked', { ttl: '3s' }, (lock) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2750);
+    return lock.isHeld;
+  });
+  await assert.rejects(work, Fenced);
+});
+
+test('time that the machine has slept counts', async (context) => {
+  await using lock = await t.lock('slept', { ttl: '60s' });
+  const realNow = Date.now;
+  const clock = context.mock.method(Date, 'now', () => realNow() + 60_000);
+  assert.equal(lock.isHeld, false);
+  clock.mock.restore();
+  assert.ok(lock.signal.reason instanceof Fenced);
+});
+
+test('an abort while waiting leaves no claim and no listener', async () => {
+  await using lock = await t.lock('queue', { ttl: '5m' });
+  const controller = new AbortController();
+  const { signal } = controller;
+  await Promise.all(Array.from({ length: 30 }, () => t.get('ready', { signal })));
+  assert.equal(getEventListeners(signal, 'abort').length, 0);
+  const waits = Array.from({ length: 12 }, () =>
+    assert.rejects(t.lock('queue', { ttl: '5m', signal }), { name: 'AbortError' }),
+  );
+  await until(async () => (await countWaiters('queue')) === 12);
+  assert.equal(getEventListeners(signal, 'abort').length, 1);
+  controller.abort();
+  await Promise.all(waits);
+  await until(async () => (await countWaiters('queue')) === 0);
+  assert.ok(lock.isHeld);
+});
+
+test('a watch keeps its place when a wait runs out, and ends with its signal', async () => {
+  const controller = new AbortController();
+  const watch = await t.watch('w/', { signal: controller.signal }).open();
+  assert.equal(await watch.next({ wait: 10 }), undefined);
+  await t.txn({ then: [Op.put('w/a', '1'), Op.put('w/b', '')] });
+  assert.deepEqual(
+    (await watch.next())?.changes.map((change) => change.text),
+    ['1', ''],
+  );
+  const next = watch.next();
+  controller.abort();
+  await assert.rejects(next, { name: 'AbortError' });
+  assert.equal(getEventListeners(controller.signal, 'abort').length, 0);
+});
+
+test('a write is unknown only if it may have been sent', async () => {
+  await using refused = new Tenure(`127.0.0.1:${await findFreePort()}`, { timeout: '1s' });
+  await assert.rejects(refused.put('k', 'v'), Unavailable);
+  const early = new AbortController();
+  const connecting = refused.put('k', 'v', { signal: early.signal });
+  early.abort();
+  await assert.rejects(connecting, { name: 'AbortError' });
+  const silent = createServer().unref();
+  await using client = new Tenure(`127.0.0.1:${await listen(silent)}`, { timeout: '60s' });
+  const controller = new AbortController();
+  const put = client.put('k', 'v', { signal: controller.signal });
+  await once(silent, 'request');
+  controller.abort();
+  await assert.rejects(put, OutcomeUnknown);
+  silent.close();
+});
+
+test('a registration is listed, fences writes, and keeps its name', async () => {
+  await t.put('services/api/bad', 'h:1; evil');
+  await using api = await t.services('api');
+  const me = await t.register('api/1', 'http://[::1]', { meta: { zone: 'a' }, ttl: '60s' });
+  await until(() => api.value.length > 0);
+  assert.deepEqual(
+    api.value.map(({ host, port, meta }) => [host, port, meta]),
+    [['[::1]', 80, { zone: 'a' }]],
+  );
+  await assert.rejects(t.register('api/1', 'h:1'), Held);
+  await me.put('shard', '1');
+  await me.deregister();
+  await assert.rejects(me.put('shard', '2'), Fenced);
+  await until(() => api.value.length === 0);
+});
+
+test('a schema decides between text and JSON, and the last good values are kept', async () => {
+  const schema = z.object({ version: z.string(), db: z.object({ port: z.int(), tags: z.array(z.string()) }) });
+  const file = join(member.directory, 'good.json');
+  await t.txn({ then: [Op.put('c/version', '1.10'), Op.put('c/db/port', '5'), Op.put('c/db/tags', '["a"]')] });
+  await using config = await t.config('c/', schema, { file });
+  assert.deepEqual(config.value, { version: '1.10', db: { port: 5, tags: ['a'] } });
+  assert.equal(statSync(file).mode & 0o777, 0o600);
+  await t.put('c/db/port', 's3cret');
+  await until(() => warnings.some((message) => message.includes('c/db/port')));
+  assert.doesNotMatch(warnings.join(), /s3cret/);
+  await assert.rejects(t.config('c/', schema), Invalid);
+  await using restarted = await t.config('c/', schema, { file });
+  assert.deepEqual([config.value.db.port satisfies number, restarted.value.db.port], [5, 5]);
+});
+
+test('no key reaches a prototype', async () => {
+  await t.txn({ then: [Op.put('p/__proto__/admin', 'true'), Op.put('p/constructor/prototype/admin', 'true')] });
+  await using config = await t.config('p/', (tree) => tree);
+  assert.deepEqual(Object.keys(config.value), ['__proto__', 'constructor']);
+  assert.ok(!('admin' in config.value) && !('admin' in {}));
+});
+
+test('after close, nothing is held and the process exits by itself', async () => {
+  const program = `
+    const { Tenure } = require(${JSON.stringify(fileURLToPath(new URL('dist/cjs/node.js', PACKAGE)))});
+    (async () => {
+      const t = Tenure.fromEnv({ timeout: '60s' });
+      await t.lock('closed', { ttl: '5m' });
+      await t.register('closed/1', 'h:1', { ttl: '5m' });
+      await t.services('closed');
+      const pending = [t.lock('closed', { ttl: '5m' }).catch((error) => error.name), (await t.watch('none/').open()).next()];
+      await t.close();
+      console.log(await Promise.all(pending), process.getActiveResourcesInfo().includes('Timeout'));
+    })();`;
+  assert.deepEqual(await member.run(process.execPath, ['-e', program]), {
+    stdout: "[ 'Invalid', undefined ] false\n",
+    stderr: '',
+  });
+  assert.equal(await t.get('services/closed/1'), undefined);
+  assert.deepEqual(
+    Object.keys(require('@tenure/client') as object)
+      .filter((name) => name !== '__esModule')
+      .sort(),
+    Object.keys(tenure),
+  );
+});
+
+test('users, tokens and namespaces', async () => {
+  await using own = await new Member().start();
+  await own.command('namespace create team');
+  await using team = new Tenure(own.endpoint, { namespace: 'team' });
+  await team.lock('l', {}, (lock) => lock.put('k', 'team'));
+  assert.equal(await own.command('get k --ns team'), 'team');
+  await own.command('auth enable --user root:pä:ssword1');
+  const token = (await own.command('token add app --as root --user root:pä:ssword1')).split('\n')[0];
+  for (const settings of [{ user: 'root', password: 'pä:ssword1' }, { token }]) {
+    await using client = new Tenure(own.endpoint, settings);
+    assert.deepEqual([(await client.get('ready'))?.text, await client.get('k')], ['yes', undefined]);
+  }
+  await using stranger = new Tenure(own.endpoint);
+  await assert.rejects(stranger.get('ready'), Denied);
+  await assert.rejects(stranger.services('web'), Denied);
+  writeFileSync(join(own.directory, 'password'), 'pä:ssword1\n');
+  await own.run(process.execPath, [locate('../examples/tour.js')], {
+    TENURE_USER: 'root',
+    TENURE_PASSWORD_FILE: 'password',
+  });
+});
+
+test('TLS with a client certificate, in Node and Deno', async (context) => {
+  await using own = new Member();
+  for (const line of ['init', 'issue --server n1 --san 127.0.0.1', 'issue --client ann'])
+    await own.command(`cert ${line}`);
+  await own.start(
+    '--tls-cert tls/n1.crt --tls-key tls/n1.key --tls-client-ca tls/ca.crt'.split(' '),
+    '--ca tls/ca.crt --cert tls/ann.crt --key tls/ann.key',
+  );
+  const variables = { TENURE_CA: 'tls/ca.crt', TENURE_CERT: 'tls/ann.crt', TENURE_KEY_FILE: 'tls/ann.key' };
+  const output = /^held the lock with token \d+\nled the election\nsaw app\/version change\nregistered web\/1\n$/;
+  assert.match((await own.run(process.execPath, [locate('../examples/tour.js')], variables)).stdout, output);
+  await using distrusting = new Tenure(`https://${own.endpoint}`, { timeout: '2s' });
+  await assert.rejects(distrusting.get('ready'), Unavailable);
+  await using anonymous = new Tenure(own.endpoint, { ca: join(own.directory, 'tls/ca.crt'), timeout: '1s' });
+  await assert.rejects(anonymous.get('ready'), Unavailable);
+  await context.test('Deno', async () => {
+    const deno = [
+      'run',
+      '--allow-net',
+      '--allow-env',
+      '--allow-read',
+      '--no-config',
+      '--node-modules-dir=manual',
+      locate('../tour.ts'),
+    ];
+    const ran = await own.run(require.resolve('deno/bin.cjs'), deno, { ...variables, DENO_NO_UPDATE_CHECK: '1' });
+    assert.match(ran.stdout, output);
+  });
+});
+
+test("the README's programs run", async () => {
+  const blocks = [...readFileSync(new URL('README.md', PACKAGE), 'utf8').matchAll(/```js\n(.*?)```/gs)].map(
+    ([, code]) => code,
+  );
+  await using own = await new Member().start();
+  // The later blocks continue the first one, before its last line.
+  const [first = '', ...rest] = blocks;
+  const programs = [first, first.replace('await t.close();', (last) => [...rest, last].join('\n'))];
+  for (const [index, program] of programs.entries()) {
+    writeFileSync(locate('readme.mjs'), program);
+    assert.match(
+      (await own.run(process.execPath, [locate('readme.mjs')])).stdout,
+      new RegExp(`^deployed v2, run ${index + 1}\n`),
+    );
+  }
+});
+
+test(
+  'a page of another origin works in Chromium',
+  { skip: !existsSync(CHROMIUM) && 'no Chromium' },
+  async (context) => {
+    const site = createServer((request, response) => {
+      const name = /^\/((?:internal\/)?\w+\.js)$/.exec(request.url ?? '')?.[1];
+      response.setHeader('content-type', name ? 'text/javascript' : 'text/html');
+      response.end(name ? readFileSync(new URL(`dist/esm/${name}`, PACKAGE)) : '');
+    }).unref();
+    const origin = `http://127.0.0.1:${await listen(site)}`;
+    await using own = await new Member().start(['--cors-origin', origin]);
+    const { chromium } = await import('playwright-core');
+    const browser = await chromium.launch({ executablePath: CHROMIUM });
+    context.after(() => browser.close());
+    const page = await browser.newPage();
+    await page.goto(origin);
+    const seen = await page.evaluate(
+      async ({ endpoint, script }) => {
+        const { Tenure } = (await import(script)) as typeof tenure;
+        const client = new Tenure(endpoint, { timeout: '60s' });
+        const watch = await client.watch('app/').open();
+        await client.lock('deploy', {}, (lock) => lock.put('app/color', 'blue'));
+        const config = await client.config('app/', (tree) => tree.color, { storage: localStorage });
+        const me = await client.register('web/1', 'h:1');
+        await me.put('shard', '1');
+        await me.deregister();
+        for (let count = 0; count < 3; count++) await client.watch('more/').open();
+        // A sixth stream would take the last connection, and block every other call.
+        const sixth = await new Tenure(endpoint, { timeout: '1s' })
+          .watch('more/')
+          .open()
+          .then(
+            () => 'open',
+            (error: unknown) => (error as Error).name,
+          );
+        const results = [
+          (await watch.next())?.changes[0]?.text,
+          config.value,
+          localStorage.getItem('tenure:app/'),
+          sixth,
+          await client.add('n', 1),
+        ];
+        await client.close();
+        return results;
+      },
+      { endpoint: own.endpoint, script: '/index.js' },
+    );
+    assert.deepEqual(seen, ['blue', 'blue', '{\n  "color": "blue"\n}', 'Unavailable', 1]);
+  },
+);
