@@ -751,7 +751,7 @@ fn list_top_level_entries() -> Vec<String> {
     list_dir_names(&project_root()).into_iter().filter(|name| !ignored.contains(name)).collect()
 }
 
-/// Loads every text file of the project, except the generated top-level `Cargo.lock`.
+/// Loads every file of the project, except the generated top-level `Cargo.lock`. A binary file has no text.
 fn load_project_sources() -> Vec<Source> {
     let root = project_root();
     let ignored = read_gitignore_names(&root);
@@ -762,8 +762,8 @@ fn load_project_sources() -> Vec<Source> {
         if place.is_dir() {
             let own = list_dir_names(&place).into_iter().filter(|name| !ignored.contains(name));
             pending.extend(own.map(|name| format!("{path}/{name}")));
-        } else if let Ok(text) = fs::read_to_string(&place) {
-            sources.push(Source::new(&path, &text));
+        } else {
+            sources.push(Source::new(&path, &fs::read_to_string(&place).unwrap_or_default()));
         }
     }
     sources.sort_by(|a, b| a.path.cmp(&b.path));

@@ -67,7 +67,7 @@ describe("with an audit log and a backup", () => {
     for (const route of ["audit", "backups"]) {
       const page = await open(route, { user: "ann" });
       await page.getByText("You are missing a right").waitFor();
-      assert.match(await page.getByRole("main").innerText(), /root/);
+      assert.match(await page.getByRole("main").innerText(), /\broot\b/);
     }
   });
 });
