@@ -15,6 +15,8 @@ use tokio::time::{Instant, sleep_until};
 const HEDGE_DELAY: Duration = Duration::from_secs(1);
 /// The pause after every endpoint has failed once. It doubles up to the hedge delay.
 const ROUND_PAUSE: Duration = Duration::from_millis(50);
+/// No endpoint is tried again with less time left. An attempt that the timeout cuts off makes a write's outcome unknown.
+const RETRY_TIME_MIN: Duration = Duration::from_millis(100);
 
 /// How long to keep trying.
 #[derive(Debug, Clone, Copy)]
@@ -63,8 +65,9 @@ impl Client {
         let (mut failure, mut uncertain) = (None, None);
         loop {
             // One more than there are endpoints, so that a single proxy in front of several members is asked again.
-            let may_start = running.len() <= count && (patience.until.is_some() || started < count);
-            if !may_start && running.is_empty() {
+            let may_retry = patience.until.is_some_and(|until| next_start + RETRY_TIME_MIN < until);
+            let may_start = running.len() <= count && (started < count || may_retry);
+            if !may_start && running.is_empty() && patience.until.is_none() {
                 break;
             }
             let (index, outcome) = tokio::select! {
