@@ -171,7 +171,7 @@ export abstract class Client {
   /**
    * Runs `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result. If the
    * leadership is lost, or `lead` throws `Fenced` or `Unavailable`, the candidate stands again once `lead` has ended. It
-   * waits out every outage.
+   * waits out every outage. To give up the leadership, return from `lead`: `resign()` inside it counts as a loss.
    */
   elect<T>(name: string, options: ElectOptions, lead: Work<Leadership, T>): Promise<T>;
   async elect<T>(name: string, options: ElectOptions = {}, lead?: Work<Leadership, T>): Promise<Leadership | T> {
@@ -290,7 +290,10 @@ export class Tenure extends Client implements AsyncDisposable {
     return new Tenure(readVariable('ENDPOINTS') ?? '127.0.0.1', addEnvironment(settings));
   }
 
-  /** Ends all calls and watches, releases all that is held, and closes the connections. No timer is left. */
+  /**
+   * Ends all calls and watches, releases all that is held, and closes the connections. No timer is left. The signal of
+   * each scope aborts before its release, but this does not wait for the work to end.
+   */
   close(): Promise<void> {
     return this.#cluster.close();
   }
@@ -334,7 +337,10 @@ export class Lock extends Client implements AsyncDisposable {
     return this.own.deadline.signal;
   }
 
-  /** Runs `work`, which must stop when its signal aborts. Throws `Fenced` if the lock was lost before it ended. */
+  /**
+   * Runs `work`, which must stop when its signal aborts. Throws `Fenced` if the lock was lost or released before it
+   * ended. So release the lock after `work` has returned, not inside it.
+   */
   run<T>(work: (signal: AbortSignal) => T | PromiseLike<T>): Promise<T> {
     return this.own.deadline.run(work);
   }

@@ -12,6 +12,7 @@ import type { ConfigOptions } from './options.js';
 
 /** Deeper keys keep their remaining slashes, so that no key can overflow a parser's stack. */
 const DEPTH_MAX = 32;
+const JSON_STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
 /** A [Standard Schema](https://standardschema.dev), such as one from zod, Valibot or ArkType. */
 export interface StandardSchema<T> {
@@ -45,11 +46,15 @@ function splitKey(key: string): string[] {
   return [...parts.slice(0, DEPTH_MAX - 1), parts.slice(DEPTH_MAX - 1).join('/')].filter(Boolean);
 }
 
-/** A whole number that would be rounded stays text. */
+function quoteIfRounded(token: string): string {
+  return /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token;
+}
+
+/** A whole number that would be rounded stays text, also inside an array or object. */
 function readValue(text: string): unknown {
-  const json = parseJson(text);
-  const isRounded = /^\s*-?\d+\s*$/.test(text) && !Number.isSafeInteger(json);
-  return json === undefined || typeof json === 'string' || isRounded ? text : json;
+  if (parseJson(text) === undefined) return text;
+  const json = parseJson(text.replace(JSON_STRING_OR_NUMBER, quoteIfRounded));
+  return typeof json === 'string' ? text : json;
 }
 
 /** If a key is also a folder, the folder counts. */

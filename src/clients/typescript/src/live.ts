@@ -10,6 +10,8 @@ import { ignore, Notifier, sleep, Task } from './internal/time.js';
 import { Watch } from './watch.js';
 
 const RETRY_DELAY_MS = 1000;
+/** Extra time for the first value, so that the watch's more precise error can arrive first. */
+const GRACE_MS = 250;
 
 /** @internal */
 export interface Source<T> {
@@ -41,12 +43,15 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
     const task = new Task([parent, cluster.closing]);
     const values = new Map<string, string>();
     let watch: Watch | undefined;
-    const readNext = async () => {
+    const readNext = async (wait?: number) => {
       const current = watch ?? new Watch(cluster, 'prefix', prefix, { initial: true, signal: task.signal });
       watch = undefined;
-      const revision = await current.next();
+      const revision = await current.next({ wait });
       task.signal.throwIfAborted();
-      if (!revision) throw new Unavailable('the watch has ended');
+      if (!revision) {
+        current.close();
+        throw new Unavailable(`cannot read ${source.prefix}: timed out`);
+      }
       watch = current;
       if (revision.isSnapshot) values.clear();
       for (const { key, text } of revision.changes) {
@@ -58,7 +63,7 @@ export class Live<T> implements AsyncIterable<T>, AsyncDisposable {
     };
     let live: Live<T>;
     try {
-      live = new Live(task, await readNext());
+      live = new Live(task, await readNext(cluster.timeout + GRACE_MS));
     } catch (error) {
       const canLoad = !task.signal.aborted && (error instanceof Unavailable || error instanceof Invalid);
       const saved = canLoad ? await source.load?.() : undefined;

@@ -93,9 +93,15 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
     formatInteger('after', options.after ?? 0);
   }
 
-  /** Connects, so that every change from now on is seen. Throws `Unavailable` after the client's timeout. */
+  /**
+   * Connects, so that every change from now on is seen. Throws `Unavailable` after the client's timeout. You can then
+   * call it again.
+   */
   async open(): Promise<this> {
-    await (this.#opened ??= this.#open());
+    await (this.#opened ??= this.#open().catch((error: unknown) => {
+      this.#opened = undefined;
+      throw error;
+    }));
     return this;
   }
 
@@ -140,7 +146,8 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
         (revision) => (read.result = { revision }),
         (error: unknown) => {
           const isClosed = this.#closing.signal.aborted || this.#cluster.closing.aborted;
-          this.close();
+          // A watch that could not connect holds nothing, and may try again.
+          if (this.#opened) this.close();
           read.result = this.#signal?.aborted
             ? { error: this.#signal.reason as unknown }
             : isClosed

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { getEventListeners, once } from 'node:events';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { after, test } from 'node:test';
+import { after, test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
 import * as tenure from '@tenure/client';
@@ -29,6 +29,17 @@ after(async () => {
 
 const countWaiters = async (lock: string) =>
   ((await member.fetchJson(`/v1/locks/${lock}`)).waiters as unknown[]).length;
+
+/** Returns a client of a server that answers as the test says. */
+async function mockMember(context: TestContext, timeout: string, answer: RequestListener): Promise<Tenure> {
+  const server = createServer(answer).unref();
+  const client = new Tenure(`127.0.0.1:${await listen(server)}`, { timeout, onWarning: () => undefined });
+  context.after(async () => {
+    await client.close();
+    server.close().closeAllConnections();
+  });
+  return client;
+}
 
 test('keys and values are any bytes', async () => {
   const value = Uint8Array.of(0, 255, 10);
@@ -66,7 +77,7 @@ test('counters are never rounded', async () => {
 });
 
 test('bad input is refused without showing secrets', async () => {
-  for (const endpoint of ['', 'ann:s3cret@h', 'ftp://h', 'h:99999', 'h/path']) {
+  for (const endpoint of ['', 'ann:s3cret@h', 'https://ann:s3cret,x@h', 'ftp://h', 'h:99999', 'h/path']) {
     assert.throws(
       () => new Tenure(endpoint),
       (error) => error instanceof Invalid && !error.message.includes('s3cret'),
@@ -207,6 +218,80 @@ test('a schema decides between text and JSON, and the last good values are kept'
   await assert.rejects(t.config('c/', schema), Invalid);
   await using restarted = await t.config('c/', schema, { file });
   assert.deepEqual([config.value.db.port satisfies number, restarted.value.db.port], [5, 5]);
+});
+
+test('large integers inside a JSON value stay text', async () => {
+  await t.put('big/ids', '[9007199254740993, 7, 0.12345678901234567, "\\"9007199254740993"]');
+  await using config = await t.config('big/', (tree) => tree.ids);
+  assert.deepEqual(config.value, ['9007199254740993', 7, Number('0.12345678901234567'), '"9007199254740993']);
+});
+
+test('the first value has a time limit, even if the watch has opened', async (context) => {
+  const client = await mockMember(context, '500ms', (request, response) => {
+    if (request.url?.startsWith('/v1/watch')) response.flushHeaders();
+    else response.end('{"revision":1}');
+  });
+  await assert.rejects(client.services('web'), Unavailable);
+  const file = join(member.directory, 'saved.json');
+  writeFileSync(file, '{"port":"5"}');
+  assert.equal((await client.config('c/', (tree) => tree.port, { file })).value, 5);
+});
+
+test('a watch that could not connect can try again', async (context) => {
+  let isDown = true;
+  const client = await mockMember(context, '300ms', (request, response) => {
+    if (isDown) request.destroy();
+    else response.end('{"type":"synced","revision":1}\n');
+  });
+  const watch = client.watch('w/', { initial: true });
+  await assert.rejects(watch.open(), Unavailable);
+  await assert.rejects(watch.next(), Unavailable);
+  isDown = false;
+  await until(async () => (await watch.next().catch(() => undefined))?.number === 1);
+});
+
+test('a registration ends as soon as another instance has its name', async (context) => {
+  let isTaken = false;
+  const client = await mockMember(context, '60s', ({ method, url = '' }, response) => {
+    if (url.includes('/hold')) {
+      isTaken = true;
+      response.end();
+    } else if (method === 'PUT' && isTaken) {
+      response.writeHead(412).end('{"code":"precondition-failed","current":{"lease":"other","mod_revision":2}}');
+    } else if (method !== 'GET') response.end('{"id":"own","revision":1}');
+    else if (!isTaken && !url.includes('wait=')) response.writeHead(404).end('{"code":"key-not-found"}');
+  });
+  const me = await client.register('web/1', 'h:1', { ttl: '10m' });
+  await until(() => !me.isRegistered);
+});
+
+test('a long wait for a name survives a transient error', async (context) => {
+  const realNow = Date.now;
+  let state: 'taken' | 'failing' | 'free' = 'taken';
+  const client = await mockMember(context, '60s', ({ method, url = '' }, response) => {
+    if (state === 'taken') {
+      if (url.includes('wait=')) {
+        context.mock.method(Date, 'now', () => realNow() + 61_000);
+        state = 'failing';
+      }
+      response.end('{"lease":"other","mod_revision":1,"ttl_ms":1000}');
+    } else if (state === 'failing') {
+      state = 'free';
+      response.writeHead(503).end();
+    } else if (method !== 'GET') response.end('{"id":"own","revision":2}');
+    else if (!url.includes('wait=')) response.writeHead(404).end('{"code":"key-not-found"}');
+  });
+  assert.ok((await client.register('web/1', 'h:1', { ttl: '10m', wait: '10m' })).isRegistered);
+});
+
+test('close aborts a scope at once, and a write that it cuts off is unknown', async (context) => {
+  const leading = new Tenure(member.endpoint, { timeout: '60s' });
+  const { signal } = await leading.elect('closing', { ttl: '5m' });
+  const closed = leading.close();
+  assert.ok(signal.aborted);
+  await closed;
+  const client: Tenure = await mockMember(context, '60s', () => void client.close());
+  await assert.rejects(client.put('k', 'v'), OutcomeUnknown);
 });
 
 test('no key reaches a prototype', async () => {

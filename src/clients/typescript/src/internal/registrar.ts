@@ -85,20 +85,22 @@ export class Registrar {
 
   async #deregister(): Promise<void> {
     this.presence.deadline.end();
-    // The key is attached to the newest lease, or else to the one before it.
-    await Promise.all(this.#ownLeases.slice(-2).map((lease) => this.#revoke(lease)));
+    // A write without an answer may have attached the key to any of them.
+    await Promise.all(this.#ownLeases.map((lease) => this.#revoke(lease)));
   }
 
   async #register(signal: AbortSignal): Promise<RegisteredKey> {
     const began = now();
+    let lastWaitEnded = began;
     for (;;) {
       try {
         const result = (await this.#fetchForeignEntry(signal)) ?? (await this.#grantAndPut(signal));
         signal.throwIfAborted();
         if ('createRevision' in result) return result;
         await this.#waitForName(result, began, signal);
+        lastWaitEnded = now();
       } catch (error) {
-        if (!isTransient(error) || now() - began >= this.cluster.timeout) throw error;
+        if (!isTransient(error) || now() - lastWaitEnded >= this.cluster.timeout) throw error;
         await sleep(RETRY_DELAY_MS, signal);
       }
     }
@@ -184,7 +186,9 @@ export class Registrar {
         const problem = problemOf(error);
         if (problem?.code !== 'precondition-failed') throw error;
         replaced = problem.current;
-        if (replaced && !this.#owns(replaced)) {
+        if (replaced && this.#owns(replaced)) continue;
+        this.presence.deadline.end();
+        if (replaced) {
           await this.#revoke(lease);
           return replaced;
         }

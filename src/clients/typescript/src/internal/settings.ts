@@ -23,9 +23,12 @@ export function parseEndpoints(endpoints: string | readonly string[], settings: 
     .map((text) => text.trim())
     .filter(Boolean);
   if (texts.length === 0) throw new Invalid('`endpoints` is empty: name a member, or use Tenure.fromEnv()');
+  // This comes first, because a comma in a password splits it into parts that the next error would show.
+  if (texts.some((text) => text.includes('@'))) {
+    throw new Invalid('an endpoint cannot name a user: use `user` or TENURE_USER');
+  }
   const defaultScheme = (settings.ca ?? settings.certificate) === undefined ? 'http' : 'https';
   return texts.map((text) => {
-    if (text.includes('@')) throw new Invalid('an endpoint cannot name a user: use `user` or TENURE_USER');
     const [, scheme = defaultScheme, host = '', port = '2379'] =
       /^(?:(https?):\/\/)?(\[[\da-f:.]+\]|[^\s:/?#[\]\\]+)(?::(\d+)?)?\/*$/i.exec(text) ?? [];
     const endpoint = `${scheme.toLowerCase()}://${host}:${port}`;
