@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks the Python client. It uses python3.9, the oldest supported version, if there is one. PYTHON names another.
+# Checks the Python client. It uses python3.9, the oldest supported version, if PATH or pyenv has it.
+# PYTHON names another.
 #
 #   python.sh --build   lints, checks types, builds the wheel and installs it into a fresh environment
 #   python.sh           builds if something has changed, then runs the tests and the scenarios against that environment
@@ -15,7 +16,9 @@ case "${1:-}" in
 esac
 
 python=
-for candidate in ${PYTHON:-python3.9 python3}; do
+candidates=(python3.9 "$(PYENV_VERSION=3.9 pyenv which python3.9 2>/dev/null || true)" python3)
+[ -z "${PYTHON:-}" ] || candidates=("$PYTHON")
+for candidate in "${candidates[@]}"; do
   if "$candidate" -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 9))' 2>/dev/null; then
     python=$candidate
     break

@@ -79,6 +79,8 @@ class ClaimScope(Scope):
         """Returns whether an earlier release has failed, so that it has to be sent again."""
         has_failed = self._job.error is not None and not self._job.is_inherited
         self._deadline.end(on_purpose=True)
+        self._claim.is_in_use = False
+        self._job.notify()
         self._job.stop()
         return has_failed
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import builtins
+import os
+import threading
 import time
 import weakref
 from collections.abc import Iterable, Iterator, Mapping
@@ -187,8 +189,9 @@ class Tenure(Root, Client):
     def close(self) -> None:
         """Releases all that the client holds, ends its watches, and stops its threads.
 
-        What cannot be released within 5 seconds expires with its TTL. A function of yours that still runs as a leader
-        or as a callback gets another 5 seconds to return.
+        A function that leads sees its leadership as lost, and gets 3 seconds to return before another candidate can
+        lead. What cannot be released within 5 seconds expires with its TTL. A function of yours that still runs in a
+        campaign or as a callback then gets another 5 seconds to return.
         """
         self._engine.stop()
         self._engine.join()
@@ -273,7 +276,7 @@ class Candidate:
 
     def __init__(self, client: Client, plan: ClaimPlan) -> None:
         self._client, self._plan = client, plan
-        self._entered: list[Leadership] = []
+        self._entered: dict[int, Leadership] = {}
 
     def acquire(self) -> Leadership:
         """Waits until this candidate leads."""
@@ -284,6 +287,7 @@ class Candidate:
 
         The candidate stands again if `lead` raises `Fenced` or `Unavailable`, or returns after the leadership was lost.
         It waits out every outage. Nothing interrupts `lead`, so it must notice a loss as the holder of a `Lock` does.
+        To give up the leadership, return from `lead`.
         """
         return self._run(lead, self.acquire)
 
@@ -293,6 +297,8 @@ class Candidate:
             calls.fence_header(self._client._fences)
             try:
                 with acquire() as me:
+                    me._claim.is_in_use = True
+                    me.check()
                     return lead(me)
             except (Fenced, Unavailable) as error:
                 log.info("standing again in the election %r: %s", self._plan.name, error)
@@ -302,11 +308,13 @@ class Candidate:
         return Campaign(self, lead)
 
     def __enter__(self) -> Leadership:
-        self._entered.append(me := self.acquire())
+        me = self._entered[threading.get_ident()] = self.acquire()
         return me
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        self._entered.pop().__exit__(kind)
+        # A generator or an `ExitStack` may leave a block in another thread than the one that entered it.
+        me = self._entered.pop(threading.get_ident(), None) or self._entered.popitem()[1]
+        me.__exit__(kind)
 
 
 class Campaign(Generic[T]):
@@ -315,6 +323,8 @@ class Campaign(Generic[T]):
     def __init__(self, candidate: Candidate, lead: Callable[[Leadership], T]) -> None:
         self._client, self._plan = candidate._client, candidate._plan
         self._ended, self._is_stopped = Signal(), False
+        self._pid = os.getpid()
+        self._thread: threading.Thread | None = None
         self._job: Job[Claim] | None = None
         self._outcome: tuple[T] | BaseException | None = None
         self._client._engine.start_thread("tenure-campaign", lambda: self._stand(candidate, lead))
@@ -328,6 +338,7 @@ class Campaign(Generic[T]):
         raise Invalid("the campaign is stopped")
 
     def _stand(self, candidate: Candidate, lead: Callable[[Leadership], T]) -> None:
+        self._thread = threading.current_thread()
         try:
             self._outcome = (candidate._run(lead, self._acquire),)
         except BaseException as error:
@@ -340,6 +351,8 @@ class Campaign(Generic[T]):
 
     def wait(self) -> T:
         """Waits until the function has returned, and gives its result or raises its error. After `stop`: `Fenced`."""
+        if self._outcome is None and self._pid != os.getpid():
+            raise Invalid("this campaign belongs to the parent process: start another one after the fork")
         self._ended.wait(lambda: self._outcome is not None)
         assert self._outcome is not None
         if isinstance(self._outcome, BaseException):
@@ -347,11 +360,15 @@ class Campaign(Generic[T]):
         return self._outcome[0]
 
     def stop(self) -> None:
-        """Stops standing. A function that leads sees its leadership as lost, and this waits until it has returned."""
+        """Stops standing. A function that leads sees its leadership as lost, and this waits until it has returned.
+
+        It does not wait if the function itself calls it, and does nothing in a forked child.
+        """
         self._is_stopped = True
         if self._job:
             self._job.result().deadline.end()
-        self._ended.wait(lambda: self._outcome is not None)
+        if self._pid == os.getpid() and self._thread is not threading.current_thread():
+            self._ended.wait(lambda: self._outcome is not None)
 
 
 class Registration(RegistrationScope, BlockingScope):

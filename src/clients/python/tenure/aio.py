@@ -18,7 +18,7 @@ from typing import Any, Callable, Generic, TypeVar
 from ._base import ABANDON_TIMEOUT, CAMPAIGN_PAUSE, DEFAULT_TTL, ClaimScope, Handle, RegistrationScope, Root, Scope
 from ._core import calls
 from ._core.calls import Body
-from ._core.claim import ClaimPlan
+from ._core.claim import WORK_STOP_TIMEOUT, ClaimPlan
 from ._core.engine import Engine, Job, log
 from ._core.follow import Backlog
 from ._core.live import ConfigSource, Subscription, follow_services
@@ -105,6 +105,7 @@ class _Guard:
         self._timer.cancel()
         if self._is_armed and self._deadline.has_passed():
             self._is_armed, self._has_cancelled = False, True
+            _FIRED_GUARDS.setdefault(self.task, weakref.WeakSet()).add(self)
             self.task.cancel()
         elif self._is_armed:
             self._timer = self.task.get_loop().call_later(self._deadline.step(), self._look)
@@ -117,11 +118,18 @@ class _Guard:
         self.disarm()
         self._timer.cancel()
         self._listening.__exit__(None, None, None)
+        fired = _FIRED_GUARDS.get(self.task, weakref.WeakSet())
+        fired.discard(self)
         if sys.version_info >= (3, 11) and self._has_cancelled and self.task.uncancel() > self._cancellations:
             return False  # Somebody else has cancelled the task too.
         if kind is None:
             return self._has_cancelled or self._deadline.is_lost()
-        return self._has_cancelled and issubclass(kind, asyncio.CancelledError)
+        # Before Python 3.11, cancellations are not counted. One that an outer guard has asked for too must reach it.
+        return self._has_cancelled and issubclass(kind, asyncio.CancelledError) and not fired
+
+
+# The guards of each task that have cancelled it, and whose blocks have not ended yet.
+_FIRED_GUARDS: weakref.WeakKeyDictionary[object, weakref.WeakSet[_Guard]] = weakref.WeakKeyDictionary()
 
 
 class Opening(Generic[Resource]):
@@ -290,11 +298,19 @@ class Tenure(Root, Client):
 
     async def close(self) -> None:
         """Releases all that the client holds, ends its watches and campaigns, and stops its thread."""
-        self._engine.stop()
         loop = asyncio.get_running_loop()
-        for campaign in _CAMPAIGNS.copy():
-            if campaign._engine is self._engine and campaign._task.get_loop() is loop:
-                await campaign.stop()
+        campaigns = [each for each in _CAMPAIGNS.copy() if each._engine is self._engine]
+        campaigns = [each for each in campaigns if each._task.get_loop() is loop]
+        try:
+            # Stopping the engine first would cancel a leader's function again, in the middle of its clean-up.
+            if tasks := {each._task for each in campaigns if each._task is not asyncio.current_task()}:
+                for task in tasks:
+                    task.cancel()
+                await asyncio.wait(tasks, timeout=WORK_STOP_TIMEOUT)
+        finally:
+            self._engine.stop()
+        for campaign in campaigns:
+            await campaign.stop()
         while self._engine.is_running():
             await asyncio.sleep(0.002)
 
@@ -433,13 +449,15 @@ class Candidate(Opening[Leadership]):
         """Awaits `lead` whenever this candidate leads, until it returns. Then this resigns, and returns its result.
 
         If the leadership is lost, `lead` is cancelled and the candidate stands again. It also stands again if `lead`
-        raises `Fenced` or `Unavailable`, and it waits out every outage.
+        raises `Fenced` or `Unavailable`, and it waits out every outage. To give up the leadership, return from `lead`.
         """
         while True:
             # A candidate that was made through a lost lock could never write.
             calls.fence_header(self._client._fences)
             try:
-                async with await self.acquire() as me:
+                me = await self.acquire()
+                me._claim.is_in_use = True
+                async with me:
                     return await lead(me)
             except (Fenced, Unavailable) as error:
                 log.info("standing again in the election %r: %s", self._plan.name, error)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from conftest import Member, free_address
 
-from tenure import Denied, Tenure, Unavailable
+from tenure import Denied, Invalid, Tenure, Unavailable
 
 
 def test_tls_with_a_client_certificate(tmp_path: Path) -> None:
@@ -64,3 +64,8 @@ def test_proxy_variables_are_ignored(member: Member, monkeypatch: pytest.MonkeyP
         monkeypatch.delenv(name, raising=False)
     with Tenure(member.address) as t:
         assert t.put("direct", "yes") > 0
+
+
+def test_error_hides_a_password_with_a_comma() -> None:
+    with pytest.raises(Invalid, match=r"^an endpoint cannot name a user"):
+        Tenure("https://bob:sec,ret@localhost")

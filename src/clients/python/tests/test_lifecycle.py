@@ -5,6 +5,7 @@ import gc
 import json
 import os
 import signal
+import socket
 import threading
 import time
 import urllib.request
@@ -12,7 +13,7 @@ import urllib.request
 import pytest
 from conftest import PATIENCE, Member, wait_until
 
-from tenure import Fenced, Held, Invalid, Tenure, aio
+from tenure import Fenced, Held, Invalid, Leadership, OutcomeUnknown, Tenure, aio
 from tenure._core import timing
 
 
@@ -176,5 +177,91 @@ def test_blocked_loop_keeps_the_lock(member: Member) -> None:
         async with aio.Tenure(member.address) as t, t.lock("blocked", ttl=6) as lock:
             time.sleep(6)  # noqa: ASYNC251
             await lock.put("blocked/write", "still held")
+
+    asyncio.run(main())
+
+
+def test_close_waits_for_the_leader(member: Member) -> None:
+    t, leads = Tenure(member.address), threading.Event()
+    seen: list[object] = []
+
+    @t.elect("closing", value="first", ttl=300)
+    def lead(me: Leadership) -> None:
+        leads.set()
+        me.lost()
+        time.sleep(0.2)  # An early release would arrive in this time.
+        with Tenure(member.address) as other:
+            seen.append(other.leader("closing"))
+
+    assert leads.wait(PATIENCE)
+    t.close()
+    assert seen == ["first"]
+
+
+def test_close_during_a_write() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        t = Tenure(f"127.0.0.1:{silent.getsockname()[1]}", timeout=PATIENCE)
+
+        def close() -> None:
+            with silent.accept()[0] as connection:
+                connection.recv(1)
+                t.close()
+
+        (closing := threading.Thread(target=close)).start()
+        with pytest.raises(OutcomeUnknown, match="closed"):
+            t.put("k", "v")
+        closing.join()
+
+
+def test_leader_stops_its_own_campaign(t: Tenure) -> None:
+    started = threading.Event()
+
+    def lead(me: Leadership) -> None:
+        started.wait()
+        campaign.stop()
+
+    campaign = t.elect("stopping")(lead)
+    started.set()
+    with pytest.raises(Fenced):
+        campaign.wait()
+
+
+def test_threads_share_a_candidate(t: Tenure) -> None:
+    candidate = t.elect("shared")
+    entered: list[Leadership] = []
+    with candidate as first:
+        first.resign()
+        (thread := threading.Thread(target=lambda: entered.append(candidate.__enter__()))).start()
+        thread.join()
+    assert entered[0].is_held
+
+
+def test_inner_loss_does_not_hide_the_outer(member: Member) -> None:
+    async def main() -> None:
+        async with aio.Tenure(member.address) as t:
+            with pytest.raises(Fenced):
+                async with t.lock("outer") as outer:
+                    try:
+                        async with t.lock("inner") as inner:
+                            outer._deadline.end()
+                            inner._deadline.end()
+                            await asyncio.sleep(PATIENCE)
+                    except Fenced:
+                        pytest.fail("the task goes on without the outer lock")
+
+    asyncio.run(main())
+
+
+def test_timeout_does_not_swallow_a_cancellation() -> None:
+    async def work() -> None:
+        async with timing.time_limit(0):
+            await asyncio.sleep(PATIENCE)
+
+    async def main() -> None:
+        task = asyncio.ensure_future(work())
+        await asyncio.sleep(0)
+        timing.cancel(task)
+        await asyncio.wait([task])
+        assert task.cancelled()
 
     asyncio.run(main())

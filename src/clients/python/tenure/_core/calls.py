@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Iterable
 from dataclasses import dataclass, replace
 from typing import Callable, TypeVar
 
-from .._errors import Fenced, Invalid
+from .._errors import Fenced, Invalid, OutcomeUnknown
 from .._values import Compare, Data, Entry, Json, Op, TxnResult, decode_entry, to_bytes
 from .engine import Job
 from .failure import Failure
@@ -40,6 +41,9 @@ def write(fences: Fences, request: Request, decode: Callable[[Json], T]) -> Body
     async def body(transport: Transport, job: Job[T]) -> None:
         try:
             job.publish(decode((await transport.send(request)).json))
+        except asyncio.CancelledError:
+            # A caller that has cancelled the write itself does not see this.
+            raise OutcomeUnknown("the client was closed during the write; the write may have happened") from None
         except Failure as failure:
             # With several fences, the next renewal finds out which one is lost.
             if len(fences) == 1 and isinstance(failure.to_public(), Fenced):

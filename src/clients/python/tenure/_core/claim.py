@@ -24,7 +24,7 @@ from .calls import Body, Fence, Fences, write
 from .engine import Job
 from .failure import Failure, Kind
 from .request import Request, format_duration, named_request
-from .timing import Deadline, check_seconds, now, sleep_until
+from .timing import Deadline, cancel, check_seconds, now, sleep_until
 from .transport import HEDGE_DELAY, ONE_ROUND, Patience, Transport
 
 # How long the last request of a wait may be late.
@@ -32,6 +32,8 @@ WAIT_GRACE = 1.0
 WAIT_STEP_MAX = 60.0
 # How long each call may take between the end of a wait and its error.
 GIVE_UP_TIMEOUT = 2.0
+# How long a leader's function gets to return when the client closes. The release must still fit into `CLOSE_TIMEOUT`.
+WORK_STOP_TIMEOUT = 3.0
 FENCE_PREFIXES = {"lock": "", "semaphore": "sem:", "election": "election:"}
 
 
@@ -75,6 +77,8 @@ class Claim:
         self._is_held = False
         self._safe_until = self._next_renewal = now()
         self.token, self.deadline = 0, Deadline()
+        # Whether a leader's function runs under the claim. Its job notifies when that ends.
+        self.is_in_use = False
 
     def fence(self) -> Fence:
         return Fence(f"{FENCE_PREFIXES[self.plan.kind]}{quote(self.plan.name, safe='')}={self.token}", self.deadline)
@@ -105,6 +109,7 @@ class Claim:
             await asyncio.Event().wait()
         finally:
             self.deadline.end()
+            await job.wait_async(lambda: not self.is_in_use, WORK_STOP_TIMEOUT)
             await self._release(self._transport.patience())
 
     async def release_again(self, _: Transport, job: Job[None]) -> None:
@@ -147,7 +152,7 @@ class Claim:
         except asyncio.CancelledError:
             # Only the answer names the claim that has to be withdrawn.
             await asyncio.wait([posting], timeout=GIVE_UP_TIMEOUT)
-            posting.cancel()
+            cancel(posting)
             await asyncio.gather(posting, return_exceptions=True)
             raise
 

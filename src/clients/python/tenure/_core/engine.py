@@ -24,7 +24,7 @@ from typing import Any, Callable, Generic, TypeVar
 from .._errors import Invalid
 from .failure import Failure
 from .settings import Settings
-from .timing import Signal
+from .timing import Signal, cancel
 from .transport import Transport
 
 T = TypeVar("T")
@@ -96,7 +96,7 @@ class Job(Signal, Generic[T]):
         if not self._is_stopped:
             self._is_stopped = True
             if self._task:
-                self._task.cancel()
+                cancel(self._task)
             else:
                 self._finish(None)
 
@@ -155,7 +155,7 @@ class Worker:
         while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
             _, late = await asyncio.wait(tasks, timeout=CLOSE_TIMEOUT)
             for task in late:
-                task.cancel()
+                cancel(task)
         if self._transport:
             await self._transport.close()
         # A TLS connection would wait for the member's goodbye, which a paused member never sends.

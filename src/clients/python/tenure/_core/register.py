@@ -89,8 +89,8 @@ class Registrar:
             await self._keep_registered(key)
         finally:
             self.presence.deadline.end()
-            # The key is attached to the newest lease, or else to the one before it.
-            await asyncio.gather(*map(self._revoke, list(self._own_leases)[-2:]))
+            # After attempts with an unknown outcome, the key may be attached to any of them.
+            await asyncio.gather(*map(self._revoke, self._own_leases))
 
     async def _register(self) -> RegisteredKey:
         began = now()
@@ -166,6 +166,7 @@ class Registrar:
                     raise
                 replaced = failure.problem.get("current") or {}
                 if replaced and replaced.get("lease") not in self._own_leases:
+                    self.presence.deadline.end()
                     await self._revoke(lease)
                     raise NameTaken(replaced) from None
             else:

@@ -58,7 +58,10 @@ def load_settings(
             cert, key = read_variable("TENURE_CERT"), read_variable("TENURE_KEY_FILE")
         if user is None and password is None and token is None:
             user, password, token = read_variable("TENURE_USER"), read_password_file(), read_variable("TENURE_TOKEN")
-    texts = endpoints.split(",") if isinstance(endpoints, str) else endpoints
+    texts = endpoints.split(",") if isinstance(endpoints, str) else list(endpoints)
+    # A password may contain a comma, so this comes before any error that quotes an endpoint.
+    if any("@" in text for text in texts):
+        raise Invalid("an endpoint cannot name a user: use `user` or TENURE_USER")
     urls = [parse_endpoint(text.strip(), "https" if ca or cert or key else "http") for text in texts if text.strip()]
     if not urls:
         raise Invalid("`endpoints` is empty: name at least one member")
@@ -84,8 +87,6 @@ def read_password_file() -> str | None:
 
 
 def parse_endpoint(text: str, default_scheme: str) -> str:
-    if "@" in text:
-        raise Invalid("an endpoint cannot name a user: use `user` or TENURE_USER")
     wrong = Invalid(f"endpoint {text!r}: expected HOST, HOST:PORT, or such a URL with http:// or https://")
     match = ENDPOINT.fullmatch(text)
     if not match or not 0 < (port := int(match[3] or DEFAULT_PORT)) < 65536:

@@ -13,22 +13,23 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Coroutine, Iterator
+import weakref
+from collections.abc import AsyncIterator, Coroutine, Iterator
 from typing import Any, Callable, TypeVar
 
 from .._errors import Invalid
 
 if sys.version_info >= (3, 11):
-    from asyncio import timeout as time_limit
+    from asyncio import timeout as cancel_after
 else:
-    from async_timeout import timeout as time_limit
-
-__all__ = ["TICK", "Deadline", "Signal", "check_seconds", "now", "race", "sleep_until", "time_limit"]
+    from async_timeout import timeout as cancel_after
 
 T = TypeVar("T")
 
 # Timers stand still while the machine is suspended, so no wait goes longer than this without a look at the clock.
 TICK = 0.25
+# How often `cancel` was called for each task.
+CANCELLATIONS: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
 
 
 def now() -> float:
@@ -47,6 +48,27 @@ def check_seconds(name: str, seconds: object, least: float) -> float:
     return seconds
 
 
+def cancel(task: asyncio.Future[Any]) -> None:
+    """Cancels a task so that no `time_limit` can swallow the cancellation."""
+    CANCELLATIONS[task] = CANCELLATIONS.get(task, 0) + 1
+    task.cancel()
+
+
+@contextlib.asynccontextmanager
+async def time_limit(seconds: float | None) -> AsyncIterator[None]:
+    """Raises `asyncio.TimeoutError` if the block takes longer."""
+    task = asyncio.current_task()
+    before = CANCELLATIONS.get(task, 0)
+    try:
+        async with cancel_after(seconds):
+            yield
+    except Exception:
+        # Before Python 3.11, a cancellation that coincides with a timeout, also one of aiohttp, is taken for it.
+        if CANCELLATIONS.get(task, 0) > before:
+            raise asyncio.CancelledError from None
+        raise
+
+
 async def sleep_until(moment: float) -> None:
     while (left := moment - now()) > 0:
         await asyncio.sleep(min(left, TICK))
@@ -60,7 +82,7 @@ async def race(*coroutines: Coroutine[Any, Any, T]) -> T:
         return done.pop().result()
     finally:
         for task in tasks:
-            task.cancel()
+            cancel(task)
         await asyncio.gather(*tasks, return_exceptions=True)
 
 

@@ -25,11 +25,13 @@ from .._values import Json
 from .failure import Failure, Kind
 from .request import Request
 from .settings import Settings
-from .timing import now, time_limit
+from .timing import cancel, now, time_limit
 
 HEDGE_DELAY = 1.0
 # The pause after every endpoint has failed once. It doubles up to the hedge delay.
 ROUND_PAUSE = 0.05
+# No endpoint is tried again with less time left. An attempt that the timeout cuts off makes a write's outcome unknown.
+RETRY_TIME_MIN = 0.1
 # Extra time after the timeout, so that the member's more precise error can arrive first.
 GRACE = 1.0
 CONNECT_TIMEOUT = 2.0
@@ -254,9 +256,10 @@ class Transport:
                         next_start += pause
                         pause = min(pause * 2, max(patience.hedge_after, ROUND_PAUSE))
                     continue
+                may_retry = max(next_start, now()) + RETRY_TIME_MIN < patience.until < math.inf
                 # One more than there are endpoints, so that a single proxy in front of several members is asked again.
-                may_start = len(running) <= len(order) and (patience.until < math.inf or started < len(order))
-                if now() >= patience.until or not (may_start or running):
+                may_start = len(running) <= len(order) and (started < len(order) or may_retry)
+                if now() >= patience.until or not (may_start or running or patience.until < math.inf):
                     break
                 if may_start and now() >= next_start:
                     index = order[started % len(order)]
@@ -269,7 +272,7 @@ class Transport:
                     await asyncio.sleep(left)
         finally:
             for task in running:
-                task.cancel()
+                cancel(task)
             await asyncio.gather(*running, return_exceptions=True)
         endpoint = self._endpoints[order[0]]
         if running and not request.is_read:
