@@ -1,8 +1,10 @@
 """The steps of a scenario, which `tests/clients/README.md` defines. It must not know the language of a client."""
 
+import fcntl
 import itertools
 import json
 import re
+import termios
 from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
@@ -93,6 +95,15 @@ class Steps:
         if only:
             network.faults.append(Fault("refuse", [member for member in MEMBERS if member != only]))
         await self.cluster.start_program(name, self.programs.driver, self.event_file, SCENARIO_TIMEOUT=str(timeout))
+        # A slow start must not count against the first call. The driver is ready once it has read this space.
+        stdin = self.cluster.processes[name].stdin
+        assert stdin
+        stdin.write(b" ")
+        async for _ in poll(PATIENCE):
+            self.cluster.check_processes()
+            if not any(fcntl.ioctl(stdin, termios.FIONREAD, bytes(4))):
+                return
+        raise ScenarioError("the driver does not read its input")
 
     async def step_call(
         self, call: str, by: str, id: str = "", gives: Json | None = None, within: float = PATIENCE, **arguments: Any
