@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Builds the programs in docs/programs.md, runs them against a node, and checks what they did to the store.
+"""Builds the programs in the manual, runs them against a node, and checks what they did to the store.
 
     scripts/with-node.sh scripts/programs.py [LANGUAGE...]
     scripts/programs.py --build [LANGUAGE...]
 
-The code comes from the page itself. Everything is installed below target/ci/programs, and a language is built again
-only when its code or its dependencies have changed. The Rust program is the example `tour` of tenure-client, which
-Cargo must have built beside TENURE_BIN.
+The code comes from docs/programs.md and docs/etcd-clients.md. Everything is installed below target/ci/programs, and a
+language is built again only when its code or its dependencies have changed. The programs for Tenure's own clients are
+their examples `tour`. Cargo must have built the Rust one beside TENURE_BIN; scripts/clients builds the others.
 
 Exits with 77 if a language is not installed and the others pass.
 """
@@ -30,11 +30,11 @@ from typing import Any
 SCRIPT = Path(__file__).resolve()
 ROOT = SCRIPT.parent.parent
 PAGE = ROOT / "docs/programs.md"
+ETCD_PAGE = ROOT / "docs/etcd-clients.md"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 TOOLS = TARGET / "ci"
 TENURE = Path(os.environ.get("TENURE_BIN", TARGET / "debug/tenure")).resolve()
 
-RUST_EXAMPLE = ROOT / "src/clients/rust/examples/tour.rs"
 PYTHON_PINS = ROOT / "scripts/etcd/python3.txt"
 POM = ROOT / "scripts/etcd/java/pom.xml"
 NODE_FILES = [ROOT / "scripts/programs/typescript" / name for name in ("package.json", "package-lock.json")]
@@ -71,12 +71,7 @@ def run(directory: Path, *command: str | Path) -> str:
     return done.stdout
 
 
-def build_rust(home: Path) -> None:
-    example = re.sub(r"\A(//!.*\n)*\n*", "", RUST_EXAMPLE.read_text())
-    check((home / "tour.rs").read_text() == example, f"the page's program differs from {RUST_EXAMPLE}")
-
-
-def build_python(home: Path) -> None:
+def build_etcd3gw(home: Path) -> None:
     run(home, sys.executable, "-m", "venv", "venv")
     run(home, home / "venv/bin/pip", "install", "--constraint", PYTHON_PINS, "etcd3gw")
     # The step `scripts` of .ci/run installs these two.
@@ -89,7 +84,7 @@ def build_python(home: Path) -> None:
     run(home, mypy, "--strict", "--python-executable", "venv/bin/python", "tour.py")
 
 
-def build_typescript(home: Path) -> None:
+def build_etcd3(home: Path) -> None:
     run(home, "npm", "ci", "--no-audit", "--no-fund")
     options = ["--strict", "--noUnusedLocals", "--skipLibCheck", "--module", "nodenext", "--target", "es2022"]
     run(home, home / "node_modules/.bin/tsc", *options, "tour.ts")
@@ -123,12 +118,31 @@ class Language:
     inputs: list[Path]
     build: Callable[[Path], None]
     command: list[str]
+    page: Path = PAGE
 
+
+def describe_example(name: str, block: str, source: str, tool: str | None, command: list[str]) -> Language:
+    """Describes a program that is an example of one of Tenure's clients, without the example's opening comment."""
+    example = ROOT / "src/clients" / name / "examples" / source
+
+    def compare(home: Path) -> None:
+        code = example.read_text().split("\n\n", 1)[1]
+        check((home / source).read_text() == code, f"the page's program differs from {example}")
+
+    return Language(block, source, tool, [example], compare, command)
+
+
+PYTHON_TOUR = [str(TOOLS / "clients/python/installed/bin/python"), "tour.py"]
+TYPESCRIPT_TOUR = ["node", str(TOOLS / "clients/typescript/installed/examples/tour.js")]
 
 LANGUAGES = {
-    "rust": Language("rust", "tour.rs", None, [RUST_EXAMPLE], build_rust, [str(TENURE.parent / "examples/tour")]),
-    "python": Language("python", "tour.py", None, [PYTHON_PINS], build_python, ["venv/bin/python", "tour.py"]),
-    "typescript": Language("ts", "tour.ts", "npm", NODE_FILES, build_typescript, ["node", "tour.js"]),
+    "rust": describe_example("rust", "rust", "tour.rs", None, [str(TENURE.parent / "examples/tour")]),
+    "python": describe_example("python", "python", "tour.py", None, PYTHON_TOUR),
+    "typescript": describe_example("typescript", "ts", "tour.ts", "npm", TYPESCRIPT_TOUR),
+    "etcd3gw": Language(
+        "python", "tour.py", None, [PYTHON_PINS], build_etcd3gw, ["venv/bin/python", "tour.py"], ETCD_PAGE
+    ),
+    "etcd3": Language("ts", "tour.ts", "npm", NODE_FILES, build_etcd3, ["node", "tour.js"], ETCD_PAGE),
     "go": Language("go", "tour.go", "go", GO_FILES, build_go, ["./tour"]),
     "java": Language(
         "java", "Tour.java", "mvn", [POM], build_java, ["java", "-XX:TieredStopAtLevel=1", "-cp", ".:lib/*", "Tour"]
@@ -138,7 +152,7 @@ LANGUAGES = {
 
 def build(name: str, home: Path) -> None:
     language = LANGUAGES[name]
-    blocks = re.findall(rf"^```{language.block}\n(.*?)^```$", PAGE.read_text(), re.MULTILINE | re.DOTALL)
+    blocks = re.findall(rf"^```{language.block}\n(.*?)^```$", language.page.read_text(), re.MULTILINE | re.DOTALL)
     check(len(blocks) == 1, f"the page has {len(blocks)} `{language.block}` blocks, not one")
     inputs = b"".join(path.read_bytes() for path in [SCRIPT, *language.inputs])
     checksum = hashlib.sha256(inputs + blocks[0].encode()).hexdigest()
