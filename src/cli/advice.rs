@@ -35,28 +35,30 @@ pub(super) fn hint_for_problem(problem: &Problem) -> Option<String> {
     let hint = match problem.code.as_str() {
         // The message already says what was wrong.
         "revision-in-future" | "precondition-failed" | "invalid-parameter" => return None,
-        "empty-key" => "a key has at least one byte; `tenure ls` lists them",
-        "bad-ttl" => "a key or lease lives between 1s and 365d",
-        "key-exists" => "--on-conflict says what to do with keys that exist",
-        "unauthenticated" => {
-            "--user or TENURE_USER says who asks, --token or TENURE_TOKEN shows a token, `tenure login` keeps one"
-        }
+        "empty-key" => "a key cannot be empty; `tenure ls` lists the existing keys",
+        "bad-ttl" => "a TTL must be between 1s and 365d",
+        "key-exists" => "use --on-conflict to choose what happens to existing keys",
+        "unauthenticated" => "log in with `tenure login`, or pass --user (TENURE_USER) or --token (TENURE_TOKEN)",
         "fenced" => {
-            "the claim is lost: stop the work that it guarded; if it is one of another cluster, empty TENURE_FENCE"
+            "the claim is lost: stop the work that it guarded; if the claim belongs to another cluster, unset \
+             TENURE_FENCE"
         }
         "outcome-unknown" => {
-            "look before you repeat it, or repeat it with an --idempotency-key that it had from the start"
+            "check whether it took effect before you retry; a retry is safe if it reuses the --idempotency-key of \
+             the first attempt"
         }
-        "fence-required" => "run it under the claim, as in `tenure lock NAME -- tenure …`, or give --fence",
-        "idempotency-key-reused" => "give each new command an --idempotency-key of its own",
-        "would-lose-quorum" => "bring the unreachable voters back first; --force removes it all the same",
-        "no-such-route" => "is the member older than this program? `tenure status` tells its version",
-        "auth-off" => "`tenure auth enable` turns it on; until then everybody may do everything",
-        "namespace-not-found" => "`tenure namespace ls` lists them",
-        "user-exists" | "role-exists" | "namespace-exists" => "choose another name, or change the one that there is",
-        "cost-over-burst" => "more than --burst can never be had at once: raise it, or lower --cost",
-        "limit-mismatch" => "the first caller has set the limit: leave --limit out, or give the same",
-        "lock-held" | "leader-exists" => "without --try, it is waited for",
+        "fence-required" => {
+            "run the command while holding the claim, as in `tenure lock NAME -- tenure …`, or pass --fence"
+        }
+        "idempotency-key-reused" => "use a different --idempotency-key for each new command",
+        "would-lose-quorum" => "bring the unreachable voters back first, or add --force to remove the member anyway",
+        "no-such-route" => "the member may be older than this program; `tenure status` shows its version",
+        "auth-off" => "turn authentication on with `tenure auth enable`; until then, every request is allowed",
+        "namespace-not-found" => "`tenure namespace ls` lists the namespaces",
+        "user-exists" | "role-exists" | "namespace-exists" => "choose another name, or change the existing one",
+        "cost-over-burst" => "--cost cannot exceed --burst: raise --burst or lower --cost",
+        "limit-mismatch" => "the first caller set the limit: omit --limit, or pass the same value",
+        "lock-held" | "leader-exists" => "omit --try to wait for it",
         _ => return problem.hint.clone(),
     };
     Some(hint.to_owned())

@@ -23,10 +23,11 @@ pub(super) fn complete_if_requested(definition: fn() -> clap::Command) {
 /// Returns the script that registers completion with a shell.
 pub(super) fn registration_script(shell: clap_complete::Shell) -> Result<Vec<u8>, CliError> {
     let (shells, name) = (Shells::builtins(), shell.to_string());
-    let shell = shells.completer(&name).ok_or_else(|| CliError::other(format!("{name} is not known")))?;
+    let shell =
+        shells.completer(&name).ok_or_else(|| CliError::other(format!("completion is not available for {name}")))?;
     let mut script = Vec::new();
     let written = shell.write_registration(COMPLETE_VARIABLE, "tenure", "tenure", "tenure", &mut script);
-    written.map_err(|error| CliError::io("the script", &error)).map(|()| script)
+    written.map_err(|error| CliError::io("write the completion script", &error)).map(|()| script)
 }
 
 pub(super) fn key_completer() -> ArgValueCompleter {

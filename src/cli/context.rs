@@ -36,7 +36,9 @@ pub(super) struct Context {
 
 /// Loads the named context, falling back to the current one and then to an empty one.
 pub(super) fn load(name: Option<&str>) -> Result<Context, CliError> {
-    let Some(path) = config_file_path() else { return select_context(File::default(), name, "the client's file") };
+    let Some(path) = config_file_path() else {
+        return select_context(File::default(), name, "the client configuration file");
+    };
     let shown = path.display().to_string();
     match crate::env::read_small_text(&path) {
         Ok(text) => select_context(parse(&text, &shown)?, name, &shown),

@@ -28,7 +28,7 @@ pub(super) fn resolve_credentials(
     context_user: Option<&str>,
     context_file: Option<PathBuf>,
 ) -> Result<Credentials, CliError> {
-    let ambiguous = |what: &str| Err(CliError::Usage(format!("{what} are both given: say one of them")));
+    let ambiguous = |what: &str| Err(CliError::Usage(format!("{what} are both given: use only one")));
     if let Some(token) = &global.token {
         return match (&global.user, &global.password_file) {
             (Some(_), _) => ambiguous("--user (TENURE_USER) and --token (TENURE_TOKEN)"),
@@ -41,7 +41,7 @@ pub(super) fn resolve_credentials(
         None => match context_user {
             Some(user) => (user, global.password_file.clone().or(context_file)),
             None if global.password_file.is_some() => {
-                return Err(CliError::Usage("--password-file (TENURE_PASSWORD_FILE) takes a --user".to_owned()));
+                return Err(CliError::Usage("--password-file (TENURE_PASSWORD_FILE) requires --user".to_owned()));
             }
             None => return Ok(Credentials::default()),
         },
@@ -82,7 +82,7 @@ fn user_name_part(user: &str) -> &str {
 /// Parses `NAME[:PASSWORD]`. A missing password is read from the file, or else asked for at the terminal.
 pub(super) fn read_login(user: &str, file: Option<&Path>, instead: &str) -> Result<Login, CliError> {
     if user_name_part(user).is_empty() {
-        return Err(CliError::Usage("a user is NAME or NAME:PASSWORD, and the name is not empty".to_owned()));
+        return Err(CliError::Usage("a user must be NAME or NAME:PASSWORD, and the name cannot be empty".to_owned()));
     }
     let (password, untrimmed) = match (user.split_once(':'), file) {
         (Some((_, password)), _) => (password.to_owned(), None),
@@ -115,7 +115,7 @@ fn read_password_file(path: &Path) -> Result<String, CliError> {
     let mut bytes = Vec::new();
     File::open(path).map_err(wrong)?.take(PASSWORD_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(wrong)?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > PASSWORD_BYTES_MAX {
-        return Err(CliError::Usage(format!("{shown} has more than a password")));
+        return Err(CliError::Usage(format!("{shown} is too long for a password file")));
     }
     let text = String::from_utf8(bytes).map_err(|_| CliError::Usage(format!("{shown} is not UTF-8 text")))?;
     let line = text.strip_suffix('\n').unwrap_or(&text);
@@ -125,7 +125,7 @@ fn read_password_file(path: &Path) -> Result<String, CliError> {
 fn prompt_password(what: &str, user: &str, instead: &str) -> Result<String, CliError> {
     let Ok(mut terminal) = File::options().read(true).write(true).open(TERMINAL) else {
         return Err(CliError::Usage(format!(
-            "there is no terminal to ask for the {what} of {user:?} at: give it by {instead}"
+            "no terminal is available to prompt for the {what} of {user:?}: pass it with {instead}"
         )));
     };
     let wrong = |error: std::io::Error| CliError::io(TERMINAL, &error);
@@ -214,7 +214,7 @@ mod tests {
         let wrong = login(":canary", None).unwrap_err();
         assert!(wrong.exit_code() == 2 && !wrong.to_string().contains("canary"), "{wrong}");
         std::fs::write(&file, vec![b'x'; 5 << 10]).unwrap();
-        assert!(login("ann", Some(&file)).unwrap_err().to_string().contains("more than a password"));
+        assert!(login("ann", Some(&file)).unwrap_err().to_string().contains("too long for a password file"));
         assert!(login("ann", Some(&dir.path().join("none"))).unwrap_err().to_string().contains("none"));
     }
 }

@@ -129,23 +129,26 @@ impl CliError {
             Self::Client(error) => match (error, error.kind()) {
                 (client::Error::Refused(problem), _) => advice::hint_for_problem(problem),
                 (client::Error::Insecure { message, .. }, _) if message.contains("the certificate ended") => Some(
-                    "renew the member's certificate with `tenure cert issue --server NAME --san HOST` or at your CA, and \
-                     replace its files; it needs no restart"
+                    "renew the member's certificate with `tenure cert issue --server NAME --san HOST` or at your \
+                     CA, and replace its files; no restart is needed"
                         .to_owned(),
                 ),
-                (client::Error::Insecure { message, .. }, _) if message.contains("shown to it has ended") => Some(
-                    "renew your certificate with `tenure cert issue --client USER` or at your CA".to_owned(),
-                ),
+                (client::Error::Insecure { message, .. }, _) if message.contains("shown to it has ended") => {
+                    Some("renew your certificate with `tenure cert issue --client USER` or at your CA".to_owned())
+                }
                 (client::Error::Insecure { .. }, _) => Some(
-                    "--ca or TENURE_CA names whom to trust, --cert and --key or TENURE_CERT and TENURE_KEY_FILE what to show"
+                    "set the CA certificate with --ca (TENURE_CA), and your client certificate with --cert \
+                     (TENURE_CERT) and --key (TENURE_KEY_FILE)"
                         .to_owned(),
                 ),
                 (client::Error::Unreachable { .. }, _) => Some(
-                    "is a member running there? `tenure serve` starts one; --endpoints or TENURE_ENDPOINTS names others"
+                    "is a member running there? Start one with `tenure serve`, or choose another with --endpoints \
+                     or TENURE_ENDPOINTS"
                         .to_owned(),
                 ),
                 (_, Kind::OutcomeUnknown) => Some(
-                    "look before you repeat it, or repeat it with an --idempotency-key that it had from the start"
+                    "check whether it took effect before you retry; a retry is safe if it reuses the \
+                     --idempotency-key of the first attempt"
                         .to_owned(),
                 ),
                 _ => None,

@@ -132,7 +132,7 @@ fn renew_under_lock(path: &Path, of: LoginScope<'_>) -> Result<Login, CliError> 
     let lock = lock.map_err(|error| file_error(path, &error))?;
     flock(&lock, FlockOperation::LockExclusive).map_err(|error| file_error(path, &error.into()))?;
     let Some(login) = find_shared_login(&load(path)?, of) else {
-        return Err(CliError::other("somebody has logged out meanwhile".to_owned()));
+        return Err(CliError::other("you were logged out while this command was running; log in again".to_owned()));
     };
     let renewed = block_on(login.renew_if_needed())?;
     store_or_remove(of, Some(&renewed))?;
@@ -142,7 +142,7 @@ fn renew_under_lock(path: &Path, of: LoginScope<'_>) -> Result<Login, CliError> 
 /// Stores a login for these endpoints, or with `None` removes it.
 pub(super) fn store_or_remove(of: LoginScope<'_>, login: Option<&Login>) -> Result<(), CliError> {
     let Some(path) = logins_file_path() else {
-        return Err(CliError::Usage("neither HOME nor XDG_CONFIG_HOME says where to keep the token".to_owned()));
+        return Err(CliError::Usage("cannot store the token: set HOME or XDG_CONFIG_HOME".to_owned()));
     };
     let mut logins = load(&path)?;
     // Without a login in the namespace, the cluster's was in use, so remove that one.

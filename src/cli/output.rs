@@ -11,12 +11,12 @@ use std::io::{BufWriter, IsTerminal as _, Stdout, Write as _};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Mode {
-    /// For people
+    /// Human-readable text
     #[default]
     Human,
     /// One JSON document
     Json,
-    /// One JSON document a line
+    /// One JSON document per line
     Ndjson,
     /// Only the bytes of the value
     Value,
@@ -40,7 +40,11 @@ impl Mode {
             return Ok(self);
         }
         let names: Vec<String> = modes.iter().map(|mode| mode.name()).collect();
-        Err(CliError::Usage(format!("this command has no output {}; it has {}", self.name(), names.join(", "))))
+        Err(CliError::Usage(format!(
+            "this command does not support the output format {}; use one of: {}",
+            self.name(),
+            names.join(", ")
+        )))
     }
 
     fn name(self) -> String {
@@ -410,7 +414,7 @@ mod tests {
     #[test]
     fn unsupported_mode_error_lists_the_supported_modes() {
         let error = Mode::Yaml.require_one_of(&[Mode::Human, Mode::Json]).unwrap_err();
-        assert_eq!(error.to_string(), "this command has no output yaml; it has human, json");
+        assert_eq!(error.to_string(), "this command does not support the output format yaml; use one of: human, json");
         assert_eq!(Mode::Json.require_one_of(&[Mode::Json]).unwrap(), Mode::Json);
     }
 

@@ -86,11 +86,11 @@ fn render_lines(
     for (key, value) in pairs {
         let refuse = |why: &str| Err(CliError::other(format!("{}: {why}; use -o json or yaml", escape_bytes(key))));
         let name = std::str::from_utf8(relative_key(key, prefix)).ok().and_then(&name_of);
-        let Some(name) = name else { return refuse("the key does not make a name") };
+        let Some(name) = name else { return refuse("the key cannot be converted to a variable name") };
         let line = std::str::from_utf8(value).ok().and_then(|value| line_of(&name, value));
         let Some(line) = line else { return refuse("the value is not text") };
         if let Some(other) = taken.insert(name.clone(), key) {
-            return refuse(&format!("{} gives the same name, {name}", escape_bytes(other)));
+            return refuse(&format!("{} maps to the same name, {name}", escape_bytes(other)));
         }
         text.push_str(&line);
     }
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn keys_that_map_to_the_same_name_are_rejected() {
         let error = render_env(&to_byte_pairs(&[("a/b", "1"), ("a_b", "2")]), b"").unwrap_err();
-        assert_eq!(error.to_string(), "a_b: a/b gives the same name, A_B; use -o json or yaml");
+        assert_eq!(error.to_string(), "a_b: a/b maps to the same name, A_B; use -o json or yaml");
         assert!(render_properties(&to_byte_pairs(&[("a/b", "1"), ("a.b", "2")]), b"").is_err());
         assert!(render_yaml(&to_byte_pairs(&[("a/b", "1"), ("a.b", "2")]), b"").is_ok());
     }

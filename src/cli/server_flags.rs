@@ -88,7 +88,7 @@ impl clap::Args for ServerFlags {
             .env(CONFIG_VARIABLE)
             .hide_env_values(true)
             .value_parser(clap::value_parser!(PathBuf))
-            .help("TOML file with settings [default: /etc/tenure/tenure.toml if there is one]");
+            .help("TOML configuration file [default: /etc/tenure/tenure.toml if it exists]");
         let end_with = Arg::new(END_WITH_FLAG).long(END_WITH_FLAG).hide(true).value_parser(clap::value_parser!(u32));
         // Accept etcd's flags, so that its start scripts work. They are hidden because new users do not need them.
         let command = etcd_flags().fold(command.arg(file).arg(end_with), |command, name| {

@@ -112,7 +112,7 @@ impl Session {
     /// Rejects `--curl` for a command that needs more than one request.
     pub(super) fn reject_curl(&self, what: &str) -> Result<(), CliError> {
         if self.curl {
-            Err(CliError::Usage(format!("{what} is more than one request; --curl cannot print it")))
+            Err(CliError::Usage(format!("{what} needs more than one request; --curl cannot print it")))
         } else {
             Ok(())
         }
@@ -120,7 +120,7 @@ impl Session {
 
     /// Refuses `--curl` where the line would show a password.
     pub(super) fn reject_curl_with_secrets(&self) -> Result<(), CliError> {
-        let problem = "a line of curl would show the password; --curl cannot print it";
+        let problem = "the curl command would show the password; --curl cannot print it";
         if self.curl { Err(CliError::Usage(problem.to_owned())) } else { Ok(()) }
     }
 

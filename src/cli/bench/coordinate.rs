@@ -56,7 +56,7 @@ async fn send_expecting_success(
         return Ok(told);
     }
     let told = String::from_utf8_lossy(&told).into_owned();
-    Err(io::Error::other(format!("{method} {target} was answered {status}: {}", told.trim_end())))
+    Err(io::Error::other(format!("{method} {target} returned status {status}: {}", told.trim_end())))
 }
 
 /// Returns `count` endpoints, chosen round-robin.
@@ -183,8 +183,11 @@ async fn measure_mass_expiry(args: &BenchLease, within: Duration, session: &mut 
                     return Ok::<_, io::Error>(());
                 }
                 let left = end_ms.checked_sub(at_ms()).filter(|left| *left >= 1000);
-                let left =
-                    left.ok_or_else(|| io::Error::other("the leases take longer to write than they are to live"))?;
+                let left = left.ok_or_else(|| {
+                    io::Error::other(
+                        "granting the leases took too long: they would expire before the measurement starts",
+                    )
+                })?;
                 let puts = (from..args.leases.min(from + FILL_TXN_KEYS))
                     .map(|at| format!(r#"{{"put":{{"key":"{prefix}{at}","value":"","ttl":"{left}ms"}}}}"#));
                 let body = format!(r#"{{"then":[{}]}}"#, puts.collect::<Vec<_>>().join(","));
@@ -194,7 +197,7 @@ async fn measure_mass_expiry(args: &BenchLease, within: Duration, session: &mut 
     });
     try_join_all(writers).await.map_err(connection_error)?;
     let left = Duration::from_millis(end_ms.saturating_sub(at_ms()));
-    print_note(&format!("{} leases were granted, they end in {left:.1?}", args.leases));
+    print_note(&format!("granted {} leases; they expire in {left:.1?}", args.leases));
     tokio::time::sleep(left.saturating_sub(Duration::from_secs(1))).await;
     let before = cost::sample_usage(&session.client).await;
     let gone = AtomicU64::new(0);
@@ -244,7 +247,7 @@ async fn wait_until_prefix_empty(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Err(io::Error::other("the leases did not end"))
+    Err(io::Error::other("the leases did not expire"))
 }
 
 /// Writes the requested number of revisions, then measures reading them on one watch stream.
@@ -286,7 +289,7 @@ async fn fetch_revision(client: &Client) -> io::Result<u64> {
     let mut line = AuthConnection::open(&client.endpoints()[0], client.credentials()).await?;
     let told = send_expecting_success(&mut line, "GET", "/v1/kv?prefix=bench-replay/&count_only", "").await?;
     let told: serde_json::Value = serde_json::from_slice(&told)?;
-    told["revision"].as_u64().ok_or_else(|| io::Error::other("a listing without its revision"))
+    told["revision"].as_u64().ok_or_else(|| io::Error::other("the list response has no revision"))
 }
 
 async fn read_watch_events(client: &Client, prefix: &str, after: u64, events: u64) -> io::Result<()> {

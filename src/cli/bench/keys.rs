@@ -25,11 +25,13 @@ impl Keyspace {
         let key_size = usize::try_from(key_size).unwrap_or(usize::MAX);
         let needed = (count - 1).to_string().len();
         let digits = key_size.checked_sub(prefix.len()).filter(|digits| *digits >= needed).ok_or_else(|| {
-            CliError::Usage(format!("--key-size {key_size} cannot hold {prefix:?} and {needed} digits"))
+            CliError::Usage(format!("--key-size {key_size} is too small for the prefix {prefix:?} and {needed} digits"))
         })?;
         let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'/' | b'-' | b'_');
         if !prefix.bytes().all(plain) || prefix.contains("//") || prefix.starts_with('/') {
-            return Err(CliError::Usage("--key-prefix takes letters, digits, '-', '_' and single slashes".to_owned()));
+            return Err(CliError::Usage(
+                "--key-prefix may contain only letters, digits, '-', '_' and single slashes".to_owned(),
+            ));
         }
         Ok(Self { prefix: prefix.to_owned(), digits, count, next: AtomicU64::new(0) })
     }

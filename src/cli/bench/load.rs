@@ -221,7 +221,7 @@ impl Plan {
             tasks.spawn("bench client", lane.run(link));
         }
         show_progress(&shared, &tasks, label, phase.until).await;
-        let shared = Arc::into_inner(shared).ok_or_else(|| CliError::other("a client did not end"))?;
+        let shared = Arc::into_inner(shared).ok_or_else(|| CliError::other("a benchmark client did not finish"))?;
         let mut tally = shared.results.into_inner();
         tally.elapsed = shared.clock.monotonic();
         Ok(tally)

@@ -62,7 +62,7 @@ async fn measure_closed_loop(command: &BenchLoop, session: &mut Session) -> Resu
     if let Workload::Range { keys, .. } = mix
         && keys >= load.key_space
     {
-        let problem = format!("--limit {keys} takes more keys than that: --key-space is {}", load.key_space);
+        let problem = format!("--limit {keys} must be less than --key-space, which is {}", load.key_space);
         return Err(CliError::Usage(problem));
     }
     let plan = Plan::new(load, &session.client, load.seed.unwrap_or_else(|| SystemEntropy.next_u64()))?;

@@ -196,14 +196,14 @@ impl Writer {
                 request.extend_from_slice(&value);
                 match wire.send_discarding_body(&request).await.map(|head| head.status) {
                     Ok(200..=299) => Ok(()),
-                    Ok(status) => Err(CliError::unavailable(format!("a write was answered {status}"))),
+                    Ok(status) => Err(CliError::unavailable(format!("a write returned status {status}"))),
                     Err(error) => Err(CliError::unavailable(format!("the writer's connection: {error}"))),
                 }
             }
             Self::Grpc(etcd) => etcd
                 .put(keys.key_bytes(number), value.into())
                 .await
-                .map_err(|error| CliError::unavailable(format!("a write: {error}"))),
+                .map_err(|error| CliError::unavailable(format!("a write failed: {error}"))),
         }
     }
 }

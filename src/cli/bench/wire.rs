@@ -28,7 +28,7 @@ pub(super) fn format_auth_headers(credentials: &Credentials) -> String {
 }
 
 pub(super) fn connection_error(error: impl Display) -> CliError {
-    CliError::unavailable(format!("a connection: {error}"))
+    CliError::unavailable(format!("connection failed: {error}"))
 }
 
 /// The parts of a response head that the benchmark needs.
@@ -62,7 +62,7 @@ impl HttpConnection {
         let (head, body) = self.send_and_buffer_response(request).await?;
         let body = self.buffer.drain(..body.end).skip(body.start).collect();
         if head.body == BodyFraming::Chunked {
-            Err(invalid_response_error("an answer in chunks"))
+            Err(invalid_response_error("unexpected chunked response"))
         } else {
             Ok((head.status, body))
         }
@@ -79,7 +79,7 @@ impl HttpConnection {
             }
             from = self.buffer.len().saturating_sub(3);
             if self.buffer.len() > HEAD_BYTES_MAX {
-                return Err(invalid_response_error("the answer's head does not end"));
+                return Err(invalid_response_error("the response headers are too long"));
             }
             self.fill_buffer().await?;
         };
@@ -105,7 +105,7 @@ impl HttpConnection {
             };
             let size = std::str::from_utf8(&self.buffer[at..line_end]).ok();
             let size = size.and_then(|text| usize::from_str_radix(text.split(';').next()?.trim(), 16).ok());
-            let size = size.ok_or_else(|| invalid_response_error("a chunk has no size"))?;
+            let size = size.ok_or_else(|| invalid_response_error("a response chunk has no size"))?;
             at = line_end + 2 + size + 2;
             if size == 0 {
                 return Ok(at);
@@ -130,14 +130,17 @@ fn invalid_response_error(what: &str) -> io::Error {
 }
 
 fn parse_head(head: &[u8]) -> io::Result<ResponseHead> {
-    let text = std::str::from_utf8(head).map_err(|_| invalid_response_error("the answer's head is not text"))?;
+    let text =
+        std::str::from_utf8(head).map_err(|_| invalid_response_error("the response headers are not valid text"))?;
     let mut lines = text.split("\r\n");
     let status_line = lines
         .next()
         .and_then(|line| line.strip_prefix("HTTP/1.1 "))
-        .ok_or_else(|| invalid_response_error("not HTTP/1.1"))?;
-    let status: u16 =
-        status_line.get(..3).and_then(|code| code.parse().ok()).ok_or_else(|| invalid_response_error("no status"))?;
+        .ok_or_else(|| invalid_response_error("the response is not HTTP/1.1"))?;
+    let status: u16 = status_line
+        .get(..3)
+        .and_then(|code| code.parse().ok())
+        .ok_or_else(|| invalid_response_error("the response has no status code"))?;
     // 204 and 304 have no body whatever the headers say.
     let mut body = matches!(status, 204 | 304).then_some(BodyFraming::Length(0));
     let mut closes = false;
@@ -145,7 +148,8 @@ fn parse_head(head: &[u8]) -> io::Result<ResponseHead> {
         let Some((name, value)) = line.split_once(':') else { continue };
         let value = value.trim();
         if name.eq_ignore_ascii_case("content-length") {
-            let length = value.parse().map_err(|_| invalid_response_error("a strange content-length"))?;
+            let length =
+                value.parse().map_err(|_| invalid_response_error("the response has an invalid Content-Length"))?;
             body = body.or(Some(BodyFraming::Length(length)));
         } else if name.eq_ignore_ascii_case("transfer-encoding") && value.eq_ignore_ascii_case("chunked") {
             body = body.or(Some(BodyFraming::Chunked));
@@ -153,7 +157,7 @@ fn parse_head(head: &[u8]) -> io::Result<ResponseHead> {
             closes = true;
         }
     }
-    let body = body.ok_or_else(|| invalid_response_error("the answer's length is unknown"))?;
+    let body = body.ok_or_else(|| invalid_response_error("the response has no Content-Length"))?;
     Ok(ResponseHead { status, body, closes_connection: closes })
 }
 

@@ -48,7 +48,7 @@ async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError
     match &add.holder {
         Some(user) => token["user"] = json!(user),
         None if add.roles.is_empty() => {
-            return Err(CliError::Usage("say for whom: --as USER, or --role NAME".to_owned()));
+            return Err(CliError::Usage("specify who the token is for: --as USER or --role NAME".to_owned()));
         }
         None => token["roles"] = json!(add.roles),
     }
@@ -63,7 +63,10 @@ async fn add_token(session: &mut Session, add: &TokenAdd) -> Result<(), CliError
     }
     let made: Value = answer.json()?;
     session.out.print_line(format_cell(&made["token"]))?;
-    print_note(&format!("keep it: it is not shown again; `tenure token revoke {}` ends it", format_cell(&made["id"])));
+    print_note(&format!(
+        "save this token now: it is not shown again; to revoke it, run `tenure token revoke {}`",
+        format_cell(&made["id"])
+    ));
     Ok(())
 }
 
@@ -108,7 +111,8 @@ pub(super) async fn warn_about_operator_role(session: &Session, roles: &[String]
             != false
     {
         print_note(
-            "warning: the role operator amounts to root: its users can add a member of their own, and read all data or reset root's password there. The role on-call cannot",
+            "warning: the role operator is as powerful as root: its users can add their own member, and use it to \
+             read all data or reset root's password. The role on-call cannot do that",
         );
     }
 }

@@ -26,11 +26,13 @@ pub(in crate::cli) fn reset_root_password(args: &ResetRoot, global: &Global) -> 
     block_on(async {
         let reset = rescue::reset_root(&args.data_dir, &password).await;
         reset.map_err(|error| {
-            let hint = "--data-dir is that of a member that runs on this host, and this is for its owner".to_owned();
+            let hint = "--data-dir must be the data directory of a member running on this host, and you must run this \
+                 command as its owner"
+                .to_owned();
             CliError::io(&args.data_dir.display().to_string(), &error).with_hint(hint)
         })
     })?;
-    print_note("user root has the new password, on all members; tokens from before have ended");
+    print_note("changed root's password on all members; earlier tokens are no longer valid");
     Ok(())
 }
 
@@ -78,7 +80,7 @@ pub(in crate::cli) fn enable(global: &Global) -> Result<(), CliError> {
             let credentials::Login { name, password, .. } =
                 read_new_login(user, global.password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
             if name != ROOT {
-                return Err(CliError::Usage("the first user is root, who looks after the others".to_owned()));
+                return Err(CliError::Usage("the first user must be root, who manages the other users".to_owned()));
             }
             Some(password)
         };
@@ -100,7 +102,7 @@ pub(in crate::cli) fn enable(global: &Global) -> Result<(), CliError> {
         session.send(&json_request(Method::Put, AUTH, &json!({"enabled": true}))).await?;
         session.out.print_line("authentication is on")?;
         print_note(
-            "whoever shows no user, token or certificate is refused from now on; `tenure auth disable` ends that",
+            "requests without a user, token or certificate are now rejected; to undo this, run `tenure auth disable`",
         );
         match password {
             Some(password) => log_in_with_password(&mut session, ROOT, &password, FIRST_LOGIN_TTL).await,
@@ -121,7 +123,7 @@ pub(in crate::cli) fn run_login(args: &Login, global: &Global) -> Result<(), Cli
         return block_on(log_in_with_oidc(&mut session, global));
     }
     let user = args.login.as_ref().or(global.user.as_ref());
-    let Some(user) = user else { return Err(CliError::Usage("say who logs in: tenure login NAME".to_owned())) };
+    let Some(user) = user else { return Err(CliError::Usage("specify the user: tenure login NAME".to_owned())) };
     let credentials::Login { name, password, untrimmed } =
         read_login(&user.0, global.password_file.as_deref(), PASSWORD_OPTIONS_HINT)?;
     block_on(async {
@@ -138,7 +140,7 @@ pub(in crate::cli) fn run_login(args: &Login, global: &Global) -> Result<(), Cli
 async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), CliError> {
     let ways: Value = session.send(&Request::new(Method::Get, LOGIN)).await?.json()?;
     let (Some(issuer), Some(client_id)) = (ways["oidc"]["issuer"].as_str(), ways["oidc"]["client_id"].as_str()) else {
-        let hint = "its members have one by --oidc-issuer; without one: tenure login NAME".to_owned();
+        let hint = "start the members with --oidc-issuer, or log in with a password: tenure login NAME".to_owned();
         return Err(CliError::other("this cluster has no identity provider".to_owned()).with_hint(hint));
     };
     let provider = oidc::Provider::discover(issuer, client_id).await?;
@@ -156,7 +158,7 @@ async fn log_in_with_oidc(session: &mut Session, global: &Global) -> Result<(), 
     logins::store_or_remove(session.login_scope(), Some(&login))?;
     match found["user"].as_str() {
         Some(user) => print_note(&format!("logged in as {user}, with the roles {}", join_cells(&found["roles"]))),
-        None => print_note("logged in; authentication is off, and every request may do everything"),
+        None => print_note("logged in; authentication is off, so every request is allowed"),
     }
     Ok(())
 }
@@ -171,7 +173,10 @@ async fn log_in_with_password(
     let answer: Value = session.send(&json_request(Method::Post, LOGIN, &body)).await?.json()?;
     let login = answer["token"].as_str().map(|token| logins::Login::Token(token.to_owned()));
     logins::store_or_remove(session.login_scope(), login.as_ref())?;
-    print_note(&format!("logged in as {name} until {}; `tenure logout` ends it", format_cell(&answer["expires_at"])));
+    print_note(&format!(
+        "logged in as {name} until {}; to log out, run `tenure logout`",
+        format_cell(&answer["expires_at"])
+    ));
     Ok(())
 }
 

@@ -26,8 +26,8 @@ pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &Snapshot
     let shown = args.file.display().to_string();
     if !args.force && args.file.exists() {
         return Err(CliError::Failed {
-            message: format!("{shown} exists"),
-            hint: Some("--force replaces it, once the new backup is complete".to_owned()),
+            message: format!("{shown} already exists"),
+            hint: Some("add --force to replace it once the new backup is complete".to_owned()),
             code: crate::cli::exit::OTHER,
         });
     }
@@ -42,7 +42,7 @@ pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &Snapshot
         progress.advance(chunk.len());
     }
     let digest =
-        trailer.verify().map_err(|why| CliError::other(format!("the backup is damaged: {why}; nothing was kept")))?;
+        trailer.verify().map_err(|why| CliError::other(format!("the backup is damaged: {why}; nothing was saved")))?;
     let bytes = progress.amount_done();
     drop(progress);
     target.commit()?;
@@ -147,7 +147,7 @@ pub(in crate::cli) async fn restore_running_cluster(
         let opens =
             error.problem().is_some_and(|problem| problem.more.get("parameter") == Some(&json!("without_auth")));
         let failed = CliError::from(error);
-        if opens { failed.with_hint("--without-auth does it all the same".to_owned()) } else { failed }
+        if opens { failed.with_hint("add --without-auth to restore it anyway".to_owned()) } else { failed }
     })?;
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
@@ -159,7 +159,10 @@ pub(in crate::cli) async fn restore_running_cluster(
         note_time_and_omissions(&time, left_out);
     }
     if !missing_members.is_empty() {
-        print_note(&format!("not reached, and will catch up when back: {}", missing_members.join(", ")));
+        print_note(&format!(
+            "these members are unreachable and will catch up when they return: {}",
+            missing_members.join(", ")
+        ));
     }
     Ok(())
 }
@@ -206,11 +209,11 @@ fn note_time_and_omissions(time: &str, LeftOut { leases, keys, claims, .. }: Lef
     print_note(&format!("the last write in the restored state is from {time}"));
     if leases > 0 {
         print_note(&format!(
-            "left out: {keys} keys with a lease or TTL, and {leases} leases; --keep-leases brings them back"
+            "skipped {keys} keys with a lease or TTL, and {leases} leases; use --keep-leases to restore them"
         ));
     }
     if claims > 0 {
-        print_note(&format!("left out: {claims} claims on locks, semaphores and elections, which are never restored"));
+        print_note(&format!("skipped {claims} claims on locks, semaphores and elections; claims are never restored"));
     }
 }
 
@@ -231,7 +234,7 @@ pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliErro
         plan.initial_cluster = parse::initial_cluster(members).map_err(wrong)?;
         let own = plan.initial_cluster.iter().find(|(member, _)| member == name);
         let (_, url) =
-            own.ok_or_else(|| wrong(format!("it has no member {name}; say with --name which one this is")))?;
+            own.ok_or_else(|| wrong(format!("it has no member {name}; use --name to specify which member this is")))?;
         let advertised = flags.initial_advertise_peer_urls.as_deref().map(parse::peer_url).transpose();
         let advertised = advertised.map_err(|why| CliError::Usage(format!("--initial-advertise-peer-urls: {why}")))?;
         if let Some(advertised) = advertised.filter(|advertised| advertised != url) {
@@ -241,7 +244,7 @@ pub(super) fn build_restore_plan(target: &RestoreTarget) -> Result<Plan, CliErro
         }
     }
     if flags.wal_dir.is_some() {
-        print_note("--wal-dir is ignored: the log is in the directory `wal` below --data-dir");
+        print_note("--wal-dir is ignored: the log is stored in the `wal` subdirectory of --data-dir");
     }
     plan.initial_cluster_token = flags.initial_cluster_token.clone().unwrap_or_default();
     plan.keep_leases = target.keep_leases || flags.initial_cluster.is_some();

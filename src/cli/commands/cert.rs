@@ -46,10 +46,13 @@ fn validity_from_now(lasts: Duration) -> Validity {
 fn create_ca(dir: &Path, name: Option<&str>, lasts: Duration) -> Result<(), CliError> {
     let (certificate, key) = (dir.join("ca.crt"), dir.join("ca.key"));
     if let Some(there) = [&certificate, &key].into_iter().find(|path| path.exists()) {
-        let message = format!("{} is there already: what it has issued would count no more", there.display());
+        let message = format!(
+            "{} already exists: replacing it would invalidate the certificates that this CA issued",
+            there.display()
+        );
         return Err(CliError::Failed {
             message,
-            hint: Some("name another --dir for a second authority".to_owned()),
+            hint: Some("use a different --dir to create a second CA".to_owned()),
             code: CONDITION_FAILED,
         });
     }
@@ -58,7 +61,8 @@ fn create_ca(dir: &Path, name: Option<&str>, lasts: Duration) -> Result<(), CliE
     save_certificate_and_key(&Authority::generate(&name, validity_from_now(lasts))?, &certificate, &key)?;
     let (typed, dir) = (shell_quote_path(dir), dir.display());
     print_note(&format!(
-        "{dir}/ca.crt is for every member and client; whoever has {dir}/ca.key can be anybody: keep it safe"
+        "give {dir}/ca.crt to every member and client; keep {dir}/ca.key secret: anyone who has it can impersonate \
+         any user or member"
     ));
     print_note(&format!("next: tenure cert issue --dir {typed} --server n1 --san HOST, and --client USER"));
     Ok(())
@@ -71,7 +75,7 @@ fn shell_quote_path(path: &Path) -> String {
 
 fn load_ca(dir: &Path) -> Result<Authority, CliError> {
     let loaded = Authority::load(&dir.join("ca.crt"), &dir.join("ca.key"));
-    loaded.map_err(|error| CliError::from(error).with_hint("`tenure cert init` makes an authority".to_owned()))
+    loaded.map_err(|error| CliError::from(error).with_hint("create a CA with `tenure cert init`".to_owned()))
 }
 
 fn issue_certificate(args: &CertIssue) -> Result<(), CliError> {
@@ -90,11 +94,11 @@ fn issue_certificate(args: &CertIssue) -> Result<(), CliError> {
             (name, authority.issue(Holder::Server { name, hosts: &hosts }, validity)?)
         }
         (None, Some(user)) => (user, authority.issue(Holder::Client { user }, validity)?),
-        (None, None) => return Err(CliError::Usage("say --server NAME or --client USER".to_owned())),
+        (None, None) => return Err(CliError::Usage("specify --server NAME or --client USER".to_owned())),
     };
     let file = sanitize_file_name(name);
     if file == "ca" {
-        return Err(CliError::Usage("ca is the name of the authority's own files; choose another".to_owned()));
+        return Err(CliError::Usage("the name ca is reserved for the CA's own files; choose another name".to_owned()));
     }
     let (certificate, key) = (dir.join(format!("{file}.crt")), dir.join(format!("{file}.key")));
     save_certificate_and_key(&issued, &certificate, &key)?;
@@ -115,7 +119,7 @@ fn revoke_certificates(args: &CertRevoke) -> Result<(), CliError> {
     let text = load_ca(dir)?.revoke(&args.files, former, validity_from_now(CRL_VALIDITY))?;
     write_atomically(&list, &text, WORLD_READABLE)?;
     print_note(&format!(
-        "{}: members that have it as --tls-client-crl let those in no more, within a second",
+        "{}: members that use this file as --tls-client-crl reject the revoked certificates within a second",
         list.display()
     ));
     Ok(())

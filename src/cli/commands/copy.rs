@@ -68,7 +68,8 @@ async fn read_key(session: &mut Session, plan: &Plan<'_>) -> Result<Vec<Entry>, 
         Ok(answer) => Ok(vec![answer.json()?]),
         Err(error) if error.has_code("key-not-found") => {
             let tree = quote(&[plan.source, b"/"].concat());
-            Err(CliError::from(error).with_hint(format!("for everything below it, end the name with a slash: {tree}")))
+            Err(CliError::from(error)
+                .with_hint(format!("to include every key under it, end the name with a slash: {tree}")))
         }
         Err(error) => Err(error.into()),
     }
@@ -129,12 +130,12 @@ impl<'a> Plan<'a> {
             return refuse(format!("SOURCE and DESTINATION are both {from}"));
         }
         if is_tree && (source.starts_with(&destination) || destination.starts_with(source)) {
-            return refuse(format!("{from} and {to} overlap: go through a third prefix that is outside both"));
+            return refuse(format!("{from} and {to} overlap: use a temporary prefix outside both, in two steps"));
         }
         let tree_end = match KeyRange::prefix(source.to_vec()).end {
             _ if !is_tree => None,
             Some(end) => Some(end.to_vec()),
-            None => return refuse(format!("{from} has only bytes 0xff: give a longer prefix")),
+            None => return refuse(format!("{from} consists only of 0xff bytes: use a longer prefix")),
         };
         Ok(Self { args, action, source, destination, tree_end, program })
     }
@@ -196,11 +197,13 @@ impl<'a> Plan<'a> {
                 let is_first = problem.more.get("failed_if").is_some_and(|failed| failed[0] == 0);
                 let (message, hint) = match (is_first && !self.args.overwrite, self.is_tree()) {
                     (true, true) => (
-                        format!("there are keys that begin with {to} already"),
+                        format!("keys that begin with {to} already exist"),
                         "add --overwrite to replace keys of the same name; the others stay",
                     ),
-                    (true, false) => (format!("{to} exists already"), "add --overwrite to replace it"),
-                    (false, _) => (format!("somebody changed {from} meanwhile, so nothing was written"), "try again"),
+                    (true, false) => (format!("{to} already exists"), "add --overwrite to replace it"),
+                    (false, _) => {
+                        (format!("another client changed {from} in the meantime, so nothing was written"), "try again")
+                    }
                 };
                 CliError::Failed { message, hint: Some(hint.to_owned()), code: CONDITION_FAILED }
             }

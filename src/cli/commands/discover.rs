@@ -52,9 +52,11 @@ pub(in crate::cli) async fn discover(session: &mut Session, args: &Discover) -> 
 
 fn print_notice(notice: Notice<'_>) {
     print_note(&match notice {
-        Notice::Invalid { key, why } => format!("discover: {} is left out: {why}", escape_bytes(key)),
-        Notice::Unreachable(error) => format!("discover: no member answers, what is known stays: {error}"),
-        Notice::Reachable => "discover: the members answer again".to_owned(),
+        Notice::Invalid { key, why } => format!("discover: skipping {}: {why}", escape_bytes(key)),
+        Notice::Unreachable(error) => {
+            format!("discover: no member is responding; keeping the last known instances: {error}")
+        }
+        Notice::Reachable => "discover: the members are responding again".to_owned(),
     });
 }
 
@@ -83,7 +85,7 @@ async fn print_changes(out: &mut Printer, mode: Mode, mut rosters: watch::Receiv
     let mut known = InstanceList::default();
     loop {
         if rosters.changed().await.is_err() {
-            return CliError::other("nobody tells of changes any more");
+            return CliError::other("the watch for changes stopped unexpectedly");
         }
         let now = rosters.borrow_and_update().clone().unwrap_or_default();
         let told = if mode == Mode::Json {

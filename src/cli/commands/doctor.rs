@@ -14,12 +14,12 @@ use crate::node::doctor::facts::ClusterFacts;
 use crate::node::doctor::{Finding, Level, build_json_report, run_checks};
 use owo_colors::Style;
 
-const PERMISSION_HINT: &str = "with authentication on, this takes a user of the cluster with the role `on-call` or `root`, who may see the members' settings: \
-                     --user NAME";
+const PERMISSION_HINT: &str = "with authentication on, reading the members' settings requires a cluster user with \
+    the role `on-call` or `root`: pass --user NAME";
 
 pub(in crate::cli) async fn doctor(session: &mut Session, _: &Doctor) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    session.reject_curl("a look at all members")?;
+    session.reject_curl("checking all members")?;
     let examined = Box::pin(examine_cluster(session))
         .await
         .map_err(|error| members::with_hint_if_denied(error, PERMISSION_HINT))?;

@@ -64,8 +64,8 @@ pub(in crate::cli) async fn edit(session: &mut Session, args: &Edit) -> Result<(
             return file.remove();
         }
         if is_json_object_or_array(&base.value) && !is_json_object_or_array(&edited) {
-            let error = CliError::other("the value was JSON, and what you wrote is not".to_owned());
-            return Err(with_kept_file_hint(error.with_hint("`tenure put` stores it as it is".to_owned()), &file));
+            let error = CliError::other("the original value was JSON, but your edit is not valid JSON".to_owned());
+            return Err(with_kept_file_hint(error.with_hint("to store it anyway, use `tenure put`".to_owned()), &file));
         }
         match save_if_unchanged(session, args, &base, &edited).await {
             Ok(revision) => {
@@ -118,7 +118,7 @@ fn is_json_object_or_array(value: &[u8]) -> bool {
 
 /// Adds the scratch file's path to the error. The file is kept, so that an error never loses the user's edits.
 fn with_kept_file_hint(error: CliError, file: &ScratchFile) -> CliError {
-    error.with_hint(format!("your text is kept in {}", file.path.display()))
+    error.with_hint(format!("your text is saved in {}", file.path.display()))
 }
 
 async fn fetch_current_value(session: &mut Session, key: &[u8]) -> Result<OriginalValue, CliError> {
@@ -180,7 +180,7 @@ fn run_editor(file: &Path) -> Result<(), String> {
     script.push(" \"$@\"");
     match Command::new("sh").arg("-c").arg(script).arg("sh").arg(file).status() {
         Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(format!("the editor {} ended with {status}; nothing was saved", editor.to_string_lossy())),
+        Ok(status) => Err(format!("the editor {} failed ({status}); nothing was saved", editor.to_string_lossy())),
         Err(error) => Err(format!("sh: {error}")),
     }
 }
@@ -215,7 +215,7 @@ impl ScratchFile {
                 Err(error) => return Err(CliError::io(&path.display().to_string(), &error)),
             }
         }
-        Err(CliError::other(format!("no free file name in {}", directory.display())))
+        Err(CliError::other(format!("cannot find an unused file name in {}", directory.display())))
     }
 
     fn remove(self) -> Result<(), CliError> {

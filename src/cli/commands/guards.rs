@@ -45,7 +45,7 @@ async fn set_guard(session: &mut Session, prefix: &[u8], claim: &ClaimName) -> R
     // An older member would store the key without knowing that it is a guard.
     let status: Value = session.send(&Request::new(Method::Get, "/v1/status")).await?.json()?;
     if status["feature_level"].as_u64().is_none_or(|level| level < GUARDS_FEATURE_LEVEL) {
-        return Err(CliError::other("guards work once all members run release 0.3.0 or later".to_owned()));
+        return Err(CliError::other("guards require all members to run release 0.3.0 or later".to_owned()));
     }
     let answer = session.send(&request).await?;
     print_response(session, mode, &answer, |WriteResult { revision, .. }| {

@@ -91,7 +91,9 @@ pub(in crate::cli) async fn show_history(session: &mut Session, args: &History) 
     }
     if mode == Mode::Human {
         note_cluster_user_writes(&items);
-        let parse = |item| serde_json::from_value(item).map_err(|error| CliError::other(format!("history: {error}")));
+        let parse = |item| {
+            serde_json::from_value(item).map_err(|error| CliError::other(format!("invalid history response: {error}")))
+        };
         let items = items.into_iter().map(parse).collect::<Result<Vec<Item>, _>>()?;
         return if args.diff {
             print_version_diffs(session, &items, args.limit, page.more)
@@ -118,7 +120,10 @@ pub(super) fn note_cluster_user_writes(items: &[Value]) {
     let mut revisions: Vec<String> = visits.map(|item| item["revision"].to_string()).collect();
     revisions.dedup();
     if !revisions.is_empty() {
-        print_note(&format!("by a user of the cluster, not of this namespace: revision {}", revisions.join(", ")));
+        print_note(&format!(
+            "changed by a cluster user, not a user of this namespace: revision {}",
+            revisions.join(", ")
+        ));
     }
 }
 

@@ -42,7 +42,7 @@ impl PreparedUpload {
 pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Result<(), CliError> {
     if let Some(urls) = &args.from_etcd {
         if args.fence.header_value().is_some() {
-            print_note("a copy of an etcd is not fenced: it goes on if the claim is lost");
+            print_note("an import from etcd is not fenced: it continues even if the claim is lost");
         }
         return Box::pin(super::etcd::import(session, urls, args)).await;
     }
@@ -70,7 +70,7 @@ pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Resu
         let (file, length) = open_with_length(&args.file).await?;
         prepare_upload(args, named, &shown, file, length).await
     };
-    if let Err(refusal) = session.reject_curl("an import that is converted first") {
+    if let Err(refusal) = session.reject_curl("an import that needs conversion") {
         let form = if named.is_none() && args.file.is_file() { Some(read_input().await?.form) } else { named };
         if form.is_some_and(|form| form != Form::Ndjson) {
             return Err(refusal);
@@ -149,7 +149,7 @@ async fn prepare_upload(
     let layout = Layout { separator: &args.separator, profiles: &args.profile, documents: args.documents };
     let converted = forms::convert(&text, form, layout).map_err(|why| {
         let error = CliError::other(format!("{shown}, read as {}: {why}", form_name(form)));
-        if args.from.is_some() { error } else { error.with_hint("--from names another form".to_owned()) }
+        if args.from.is_some() { error } else { error.with_hint("--from names another format".to_owned()) }
     })?;
     // The member would refuse this only after it has stored the entries before it.
     if let Some(pair) = converted.pairs.iter().find(|pair| pair.key.is_empty()) {
@@ -170,15 +170,20 @@ fn explain_partial_import(error: Error, pairs: &[Pair], is_dry_run: bool) -> Cli
         if let Some(pair) = usize::try_from(line).ok().and_then(|line| pairs.get(line - 1)) {
             let message = error.message().replace(&format!(" of line {line} "), &format!(" of line {} ", pair.line));
             error = error.with_message(message);
-            hints.push(format!("it is about {}, in line {}", crate::cli::output::escape_bytes(&pair.key), pair.line));
+            hints.push(format!(
+                "the error concerns {}, in line {}",
+                crate::cli::output::escape_bytes(&pair.key),
+                pair.line
+            ));
         } else {
             hints.push(format!(
-                "it is in line {line}; a line is an object like {EXAMPLE_LINE}, and --from names other forms"
+                "the error is in line {line}; each line must be an object like {EXAMPLE_LINE}; use --from for \
+                 other formats"
             ));
         }
     }
     let stored = count("imported").filter(|_| !is_dry_run);
-    hints.extend(stored.map(|count| format!("{count} entries were imported before that, and stay")));
+    hints.extend(stored.map(|count| format!("{count} entries were imported before the error and remain stored")));
     hints.extend(crate::cli::advice::hint_for_problem(&problem));
     if hints.is_empty() { error } else { error.with_hint(hints.join(". ")) }
 }

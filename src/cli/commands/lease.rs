@@ -75,7 +75,7 @@ async fn grant(session: &mut Session, args: &LeaseGrant) -> Result<(), CliError>
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let metadata = args.metadata.as_ref().map(|metadata| {
         let metadata = serde_json::from_str(metadata).ok().filter(Value::is_object);
-        metadata.ok_or_else(|| CliError::Usage("--metadata is not a JSON object".to_owned()))
+        metadata.ok_or_else(|| CliError::Usage("--metadata must be a JSON object".to_owned()))
     });
     let request = grant_request(args.ttl, args.name.as_deref(), args.id.as_deref(), metadata.transpose()?);
     let request = args.fence.add_to_request(with_idempotency_key(request, &args.retry));
@@ -150,7 +150,7 @@ async fn keep_alive(session: &mut Session, args: &LeaseId) -> Result<(), CliErro
 fn lease_path(id: &str, action: &str) -> Result<String, CliError> {
     if id.is_empty() || id.len() > 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(CliError::Usage(format!(
-            "{} is no lease: an id has 1 to 16 hexadecimal digits",
+            "{} is not a lease ID: expected 1 to 16 hexadecimal digits",
             escape_bytes(id.as_bytes())
         )));
     }
@@ -189,8 +189,10 @@ async fn hold_lease(session: &mut Session, args: &LeaseHold) -> Result<(), CliEr
         }
         session.out.flush()?;
         match held.code.as_deref() {
-            Some("shutting-down") => return ended("the member shuts down, hold it elsewhere", exit::UNAVAILABLE),
-            Some("lease-not-found") => return ended("it has ended", exit::NOT_FOUND),
+            Some("shutting-down") => {
+                return ended("the member is shutting down; hold the lease through another member", exit::UNAVAILABLE);
+            }
+            Some("lease-not-found") => return ended("it expired or was revoked", exit::NOT_FOUND),
             Some(code) => return ended(code, exit::OTHER),
             None => {}
         }

@@ -59,9 +59,9 @@ fn select_key_or_prefix<'a>(
     match (key, prefix) {
         (Some(key), None) => Ok(KeyOrPrefix::Key(&key.0)),
         (None, Some(Some(prefix))) | (Some(prefix), Some(None)) => Ok(KeyOrPrefix::Prefix(&prefix.0)),
-        (Some(_), Some(Some(_))) => Err(CliError::Usage("give a key or a prefix, not both".to_owned())),
+        (Some(_), Some(Some(_))) => Err(CliError::Usage("specify a key or a prefix, not both".to_owned())),
         (None, Some(None)) => Err(CliError::Usage("--prefix needs a prefix".to_owned())),
-        (None, None) => Err(CliError::Usage("give a key or --prefix".to_owned())),
+        (None, None) => Err(CliError::Usage("specify a key or --prefix".to_owned())),
     }
 }
 

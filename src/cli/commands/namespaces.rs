@@ -88,7 +88,7 @@ pub(in crate::cli) async fn run_namespace_command(
                 .with_optional_param("confirm", delete.confirm.as_ref());
             let outcome = send_and_report(session, &request, &format!("namespace {name} is gone")).await;
             outcome.map_err(|error| match error.exit_code() {
-                CONDITION_FAILED => error.with_hint(format!("`--confirm {name}` does it")),
+                CONDITION_FAILED => error.with_hint(format!("to delete it anyway, add `--confirm {name}`")),
                 _ => error,
             })
         }

@@ -94,7 +94,7 @@ fn decode_text_or_base64(text: Option<&String>, base64: Option<&String>) -> Vec<
 
 impl Item {
     fn from_json(item: &Value) -> Result<Self, CliError> {
-        serde_json::from_value(item.clone()).map_err(|error| CliError::other(format!("the answer: {error}")))
+        serde_json::from_value(item.clone()).map_err(|error| CliError::other(format!("invalid response: {error}")))
     }
 
     fn escaped_key(&self) -> String {
@@ -168,7 +168,7 @@ pub(in crate::cli) async fn show_change_log(session: &mut Session, args: &Log) -
         items.extend(page.items);
         let left = args.limit.saturating_sub(u64::try_from(items.len()).unwrap_or(u64::MAX));
         if left == 0 && page.next.is_some() && args.since.is_some() {
-            print_note(&format!("more has changed since then than the newest {}; raise -n to see it", args.limit));
+            print_note(&format!("showing only the newest {} changes; raise -n to see more", args.limit));
         }
         let Some(next) = page.next.filter(|_| left > 0) else { break };
         request = request.with("cursor", next).with("limit", left.min(PAGE_MAX).to_string());
@@ -227,7 +227,7 @@ pub(in crate::cli) async fn show_diff(session: &mut Session, args: &Diff) -> Res
             session.out.print_json(&json!({ "from": point(&from), "to": point(&to), "items": all }))
         }
         (Mode::Human, _) if count == 0 => {
-            print_note("nothing differs");
+            print_note("no differences");
             Ok(())
         }
         _ => Ok(()),
@@ -255,7 +255,7 @@ fn print_key_diff(session: &mut Session, item: &Value, keys_only: bool) -> Resul
 pub(in crate::cli) async fn revert(session: &mut Session, args: &Revert) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     if args.below.path.is_none() && args.below.prefix.is_none() && !args.all {
-        return Err(CliError::Usage("give a key, a directory like app/, --prefix, or --all".to_owned()));
+        return Err(CliError::Usage("specify a key, a directory like app/, --prefix, or --all".to_owned()));
     }
     let request = with_key_or_prefix(Request::new(Method::Post, "/v1/revert"), &args.below).flag("all", args.all);
     let request = request.with("to", args.to.to_string()).flag("leased", args.leased);
@@ -276,12 +276,12 @@ pub(in crate::cli) async fn revert(session: &mut Session, args: &Revert) -> Resu
     let Planned { unchanged_since, to, written: writes, deleted, left_alone, .. } = planned;
     if left_alone > 0 {
         print_note(&format!(
-            "left alone, since they hang on leases: {} (--leased takes them, too)",
+            "skipped because they are attached to leases: {} (add --leased to include them)",
             format_key_count(left_alone)
         ));
     }
     if writes + deleted == 0 {
-        print_note(&format!("it is as it was at {to}"));
+        print_note(&format!("nothing to revert: no differences from {to}"));
         return Ok(());
     }
     if args.dry_run {
@@ -291,7 +291,7 @@ pub(in crate::cli) async fn revert(session: &mut Session, args: &Revert) -> Resu
     }
     if !args.yes
         && can_prompt()
-        && !ask_confirmation(&format!("write {writes} and delete {}, as at {to}?", format_key_count(deleted)))?
+        && !ask_confirmation(&format!("write {writes} and delete {} to revert to {to}?", format_key_count(deleted)))?
     {
         print_note("nothing was changed");
         return Err(CliError::SilentExit(exit::OTHER));
@@ -316,7 +316,7 @@ struct Newest {
 }
 
 pub(in crate::cli) async fn undelete(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
-    let (command, effect) = ("revert --to TIME", "puts back");
+    let (command, effect) = ("revert --to TIME", "restores");
     let Err(error) = undelete_key(session, args).await else {
         note_folder_hint(session, &args.key.0, command, effect);
         return Ok(());
@@ -335,10 +335,17 @@ async fn undelete_key(session: &mut Session, args: &Undelete) -> Result<(), CliE
     let key = escape_bytes(&args.key.0);
     let deleted = match newest.items.as_slice() {
         [newest, ..] if newest.r#type == "put" => {
-            return Err(CliError::other(format!("{key} exists, since revision {}", newest.revision)));
+            return Err(CliError::other(format!(
+                "{key} is not deleted: it exists, last written at revision {}",
+                newest.revision
+            )));
         }
         [deleted, before] if before.r#type == "put" => deleted.revision,
-        _ => return Err(CliError::other(format!("what {key} was before it was deleted is not kept any more"))),
+        _ => {
+            return Err(CliError::other(format!(
+                "the value that {key} had before it was deleted is no longer in the history"
+            )));
+        }
     };
     let request = Request::new(Method::Post, "/v1/revert").with("key", &args.key.0).flag("leased", true);
     let request = request.with("to", (deleted - 1).to_string()).with("unchanged_since", deleted.to_string());

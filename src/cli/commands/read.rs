@@ -93,7 +93,7 @@ pub(super) fn folder_hint(session: &Session, key: &[u8], command: &str, effect: 
 /// Prints `folder_hint` for a command that has not failed.
 pub(super) fn note_folder_hint(session: &Session, key: &[u8], command: &str, effect: &str) {
     if let Some(hint) = folder_hint(session, key, command, effect) {
-        print_note(&format!("hint: {} means only the key of that name; {hint}", escape_bytes(key)));
+        print_note(&format!("hint: {} matches only the key with that exact name; {hint}", escape_bytes(key)));
     }
 }
 
@@ -127,7 +127,7 @@ async fn wait_for_key(client: &Client, request: &Request, wait: Duration) -> Res
 /// If the user gave a time, notes which revision it resolved to.
 fn note_resolved_revision(read: &ReadFrom, revision: impl std::fmt::Display) {
     if read.rev.as_ref().is_some_and(|when| when.revision().is_none()) {
-        print_note(&format!("as at revision {revision}"));
+        print_note(&format!("as of revision {revision}"));
     }
 }
 

@@ -21,7 +21,7 @@ pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> 
                 "try the directory of another member, or a backup with `tenure snapshot restore`"
             }
             RestoreError::Identity(_) | RestoreError::Io(_) => {
-                "--data-dir is the directory that `tenure serve` had, of a member that has ended"
+                "--data-dir must be the data directory of a member, and that member must be stopped"
             }
         };
         CliError::Failed { message: error.to_string(), hint: Some(hint.to_owned()), code: OTHER }
@@ -49,14 +49,18 @@ pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> 
     }
     let leases = if args.keep_leases { "" } else { "leases, " };
     print_note(&format!(
-        "writes that only the lost members had are gone; {leases}locks and idempotency keys are dropped"
+        "writes that reached only the lost members are gone; {leases}locks and idempotency keys were dropped"
     ));
     print_note(
-        "of several members that are left, the one with the highest term, then entry, has the most: compare before you go on",
+        "if several members survived, compare them before you continue: the one with the highest term, then the \
+         highest log entry, has the most data",
     );
-    print_note("never start the members of the former cluster on their old data again: delete it once this one serves");
+    print_note(
+        "never start the old cluster's members on their old data again: delete that data once the new cluster is \
+         serving",
+    );
     print_note(&format!(
-        "next: tenure serve --name {} --data-dir {}; then let others --join it",
+        "next: tenure serve --name {} --data-dir {}; then add other members with --join",
         quote(args.name.as_bytes()),
         quote(args.into.as_os_str().as_encoded_bytes())
     ));

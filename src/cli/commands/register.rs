@@ -18,7 +18,7 @@ use tenure_client::internal::register::{Event, Health, RegisterError, RegisterPl
 use tokio::sync::watch;
 
 pub(in crate::cli) async fn register(session: &mut Session, args: &Register) -> Result<(), CliError> {
-    session.reject_curl("a registration")?;
+    session.reject_curl("registering an instance")?;
     let check = args.check.as_ref().map(|at| HealthCheck::from_args(args, at)).transpose()?;
     let plan = RegisterPlan {
         name: args.name.clone(),
@@ -47,9 +47,10 @@ async fn register_initially(registrar: &mut Registrar, only_look: bool) -> Resul
         Ok(here) => Ok(here),
         Err(RegisterError::Failed(error)) if error.is_transient() => Ok(None),
         Err(RegisterError::Failed(error)) => Err(error.into()),
-        Err(RegisterError::NameTaken { message, .. }) => {
-            refused(message, "--wait waits for its end; another instance needs another name".to_owned())
-        }
+        Err(RegisterError::NameTaken { message, .. }) => refused(
+            message,
+            "use a different name for each instance, or add --wait to wait until this name is free".to_owned(),
+        ),
         Err(RegisterError::KeyWithoutLease { message, key }) => {
             refused(message, format!("`tenure del {key}` removes it"))
         }

@@ -36,7 +36,7 @@ pub(in crate::cli) async fn show_backup_status(
     if found.is_empty() {
         return Err(CliError::Failed {
             message: format!("{} has no backups", backups.from),
-            hint: Some("members write them with --backup-to".to_owned()),
+            hint: Some("members write backups when started with --backup-to".to_owned()),
             code: OTHER,
         });
     }
@@ -151,7 +151,9 @@ async fn choose_running_cluster(place: &Place, global: &Global) -> Result<Option
     }
     let chosen = fetch_cluster_id(global).await.filter(|running| found.contains(running));
     if let Some(id) = chosen {
-        print_note(&format!("using the backups of the running cluster {id:x}; --cluster chooses those of another"));
+        print_note(&format!(
+            "using the backups of the running cluster {id:x}; use --cluster to choose another cluster"
+        ));
     }
     Ok(chosen)
 }
@@ -168,7 +170,7 @@ pub(in crate::cli) async fn restore_to_data_dir(
     out: &mut Printer,
 ) -> Result<(), CliError> {
     let mode = global.output.unwrap_or_default().require_one_of(Mode::BASIC)?;
-    let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is missing".to_owned())) };
+    let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is required".to_owned())) };
     let (plan, wanted) = (build_restore_plan(&args.target)?, choose_backup(args, global).await?);
     let outcome = restore_backup(&wanted, dir, plan, &TaskSet::new()).await.map_err(restore_error_to_cli)?;
     let (Outcome { source, revision, keys, .. }, into) = (&outcome, dir.to_string_lossy());
@@ -186,7 +188,7 @@ pub(in crate::cli) async fn restore_to_cluster(
     args: &Restore,
     global: &Global,
 ) -> Result<(), CliError> {
-    session.reject_curl("a restore that is built first")?;
+    session.reject_curl("restoring into a running cluster")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let (dir, tasks) = (std::env::temp_dir().join(format!("tenure-restore-{}", std::process::id())), TaskSet::new());
     let _gone = TempDirGuard(dir.clone());
@@ -205,11 +207,7 @@ pub(in crate::cli) async fn restore_to_cluster(
         return session.out.print_line(format!("as of {at}: {written} keys written, {deleted} deleted{left}"));
     }
     let (file, restored) = restore_to_file(&wanted, &dir, &tasks).await.map_err(restore_error_to_cli)?;
-    print_note(&format!(
-        "the backup as of {} is built: {} keys",
-        format_timestamp(restored.moment.at_ms),
-        restored.keys
-    ));
+    print_note(&format!("loaded the backup as of {}: {} keys", format_timestamp(restored.moment.at_ms), restored.keys));
     restore_running_cluster(session, &file, &args.backups.from, &args.target).await
 }
 

@@ -104,8 +104,8 @@ pub(super) async fn restore_prefix(
         let answer: Value = session.send(&request).await?.json()?;
         if answer["succeeded"] != true {
             return Err(CliError::Failed {
-                message: "a key was changed meanwhile".to_owned(),
-                hint: Some("what is left differs still: run it again".to_owned()),
+                message: "a key was changed during the restore".to_owned(),
+                hint: Some("some keys are not restored yet: run the command again".to_owned()),
                 code: CONDITION_FAILED,
             });
         }

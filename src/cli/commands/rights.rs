@@ -33,7 +33,7 @@ pub(in crate::cli) async fn whoami(session: &mut Session) -> Result<(), CliError
 pub(in crate::cli) async fn check_permission(session: &mut Session, can: &Can) -> Result<(), CliError> {
     if let Some(who) = &can.who {
         if who.is_some() && can.what.is_some() {
-            return Err(CliError::Usage("name one key or prefix: tenure can [ACTION] --who WHAT".to_owned()));
+            return Err(CliError::Usage("specify one key or prefix: tenure can [ACTION] --who WHAT".to_owned()));
         }
         return list_permitted_users(
             session,
@@ -69,7 +69,7 @@ fn build_permission_query(action: Action, what: Option<&str>) -> Result<Value, C
             Ok(json!({"action": name, field: value}))
         }
         (None, Action::Read | Action::Write | Action::Lock | Action::Take) => {
-            Err(CliError::Usage(format!("say of what: tenure can {name} WHAT")))
+            Err(CliError::Usage(format!("specify what to check: tenure can {name} WHAT")))
         }
         (None, _) => Ok(json!({"action": name})),
     }

@@ -34,7 +34,7 @@ pub(in crate::cli) async fn run_role_command(session: &mut Session, command: &Ro
             let request = role_request(Method::Patch, name).with_json_body(&json!({"name": new_name}));
             send_and_report(session, &request, &format!("role {name} is now called {new_name}")).await?;
             if fetch_or_null(session, &Request::new(Method::Get, "/v1/auth/login")).await["oidc"].is_object() {
-                print_note(&format!("if a rule in oidc-roles gives the role {name}, change it there too"));
+                print_note(&format!("if a rule in oidc-roles assigns the role {name}, change it there too"));
             }
             Ok(())
         }
@@ -62,7 +62,9 @@ async fn show_role(session: &mut Session, name: &str) -> Result<(), CliError> {
 async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, field: &str) -> Result<(), CliError> {
     let (name, rules) = (&set.name, options_to_rules(set));
     if rules.is_empty() && method == Method::Patch {
-        return Err(CliError::Usage(format!("name the right to {field}, such as --read app/ or --take-lock deploy")));
+        return Err(CliError::Usage(format!(
+            "specify the permission to {field}, such as --read app/ or --take-lock deploy"
+        )));
     }
     let before = fetch_or_null(session, &role_request(Method::Get, name)).await;
     let request = role_request(method, name).with_json_body(&json!({field: rules}));
@@ -79,7 +81,7 @@ async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, fiel
     if !removed.is_empty() {
         let options: Vec<String> = removed.into_iter().map(rule_to_option).collect();
         print_note(&format!(
-            "to put that back: {} role grant {} {}",
+            "to undo this: {} role grant {} {}",
             session.command_prefix(),
             quote(name.as_bytes()),
             options.join(" ")

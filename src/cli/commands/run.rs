@@ -131,7 +131,7 @@ impl Source<'_> {
                 Err(error) => {
                     let problem = error.message();
                     if reported.as_ref() != Some(&problem) {
-                        print_note(&format!("run: {problem}; the command keeps the environment that it has"));
+                        print_note(&format!("run: {problem}; the command keeps its current environment"));
                     }
                     reported = Some(problem);
                     sleep(RETRY_DELAY).await;

@@ -31,10 +31,10 @@ fn disable_huge_pages() {}
 fn exit_with_parent(parent: u32) -> Result<(), CliError> {
     use rustix::process::{Signal, getppid, set_parent_process_death_signal};
     let asked = set_parent_process_death_signal(Some(Signal::KILL));
-    asked.map_err(|error| CliError::io("end with the parent process", &error.into()))?;
+    asked.map_err(|error| CliError::io("arrange to exit with the parent process", &error.into()))?;
     // The parent may have exited before that call.
     let lives = getppid().is_some_and(|known| u32::try_from(known.as_raw_nonzero().get()) == Ok(parent));
-    if lives { Ok(()) } else { Err(CliError::other("the process that started this member has ended")) }
+    if lives { Ok(()) } else { Err(CliError::other("the process that started this member has exited")) }
 }
 
 #[cfg(not(target_os = "linux"))]

@@ -20,7 +20,7 @@ const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
 const ROWS: usize = 10;
 const ROWS_MIN: usize = 3;
 const PERMISSION_HINT: &str =
-    "with authentication on, this takes a user with the role `root`, since it shows keys: --user NAME";
+    "with authentication on, this command requires the role `root` because it shows keys: pass --user NAME";
 
 pub(in crate::cli) async fn top(session: &mut Session, args: &Top) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
@@ -90,8 +90,8 @@ async fn collect_report(session: &Session, args: &Top) -> Result<Report, CliErro
     if seen.is_empty() {
         let each: Vec<String> = missing.into_iter().map(|(name, why)| format!("{name}: {why}")).collect();
         return Err(CliError::Failed {
-            message: format!("no member tells what it is asked for: {}", each.join("; ")),
-            hint: Some("`tenure doctor` says what to do about members that do not answer".to_owned()),
+            message: format!("no member returned usage statistics: {}", each.join("; ")),
+            hint: Some("run `tenure doctor` to diagnose members that do not respond".to_owned()),
             code: exit::UNAVAILABLE,
         });
     }

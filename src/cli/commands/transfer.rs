@@ -98,7 +98,7 @@ impl AtomicFile {
         self.writer.flush()?;
         let Some(part) = &self.temp_path else { return Ok(()) };
         if !self.owns_temp_file(part) {
-            return Err(std::io::Error::other("another command writes it, too"));
+            return Err(std::io::Error::other("another command is writing to the same file"));
         }
         if let Ok(there) = std::fs::metadata(&self.path) {
             self.writer.get_ref().set_permissions(there.permissions())?;

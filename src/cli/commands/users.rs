@@ -84,7 +84,7 @@ fn describe_new_password(name: &str) -> String {
 
 fn warn_if_empty_password(name: &str, password: &str) {
     if password.is_empty() {
-        print_note(&format!("warning: the password was empty, so {name} has none and cannot log in with one"));
+        print_note(&format!("warning: the password was empty, so {name} has no password and cannot log in with one"));
     }
 }
 
@@ -115,7 +115,7 @@ async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRo
         print_note(&format!("removed the roles {}", join_cells(&json!(removed))));
         let words: Vec<String> =
             [name].into_iter().chain(roles).chain(removed).map(|word| quote(word.as_bytes())).collect();
-        print_note(&format!("to put that back: {} user roles {}", session.command_prefix(), words.join(" ")));
+        print_note(&format!("to undo this: {} user roles {}", session.command_prefix(), words.join(" ")));
     }
     if roles.is_empty() {
         print_note("to look at a user without changing anything, use `tenure user show`");
@@ -132,7 +132,7 @@ async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemov
     leases.iter().for_each(|lease| print_note(&format!("{}: {lease}", if *all { "ended" } else { "left behind" })));
     if !all && !leases.is_empty() {
         print_note(&format!(
-            "they last until they expire; to end them now: {} user rm --all {}",
+            "they remain until they expire; to revoke them now: {} user rm --all {}",
             session.command_prefix(),
             quote(name.as_bytes())
         ));
@@ -153,7 +153,7 @@ pub(in crate::cli) async fn change_own_password(session: &mut Session, args: &Pa
         Err(error) if error.kind() != Kind::NotFound => return Err(error.into()),
         _ => {
             return Err(CliError::other(format!(
-                "{name} does not log in with a password here: ask root, or your identity provider"
+                "{name} does not log in with a password in this cluster: contact root or your identity provider"
             )));
         }
     }

@@ -56,7 +56,7 @@ pub(in crate::cli) async fn put(session: &mut Session, args: &Put) -> Result<(),
         return Ok(());
     }
     if args.value.is_none() && std::io::stdin().is_terminal() {
-        print_note("reading the value from standard input; Ctrl-D ends it");
+        print_note("reading the value from standard input; press Ctrl-D to finish");
     }
     let answer =
         session.send(&request).await.map_err(|error| explain_failed_precondition(error, &args.key.0, args.cas))?;
@@ -78,7 +78,7 @@ fn explain_failed_precondition(error: CliError, key: &[u8], cas: Option<u64>) ->
     let at = problem.more.get("current").and_then(|current| current.get("mod_revision")?.as_i64());
     let key = escape_bytes(key);
     let message = match (at, cas.filter(|cas| *cas > 0)) {
-        (Some(at), None) => format!("{key} exists already, at revision {at}"),
+        (Some(at), None) => format!("{key} already exists, at revision {at}"),
         (Some(at), Some(cas)) => format!("{key} is at revision {at}, not at {cas}"),
         (None, _) => format!("{key} does not exist"),
     };
@@ -96,10 +96,12 @@ pub(in crate::cli) async fn del(session: &mut Session, args: &Del) -> Result<(),
                 (Request::for_key(Method::Delete, "/v1/kv/", key).with_optional_param("cas", args.cas), None)
             }
             KeyOrPrefix::Prefix(b"") => {
-                return Err(CliError::Usage("an empty prefix is every key; say --all if you mean it".to_owned()));
+                return Err(CliError::Usage(
+                    "an empty prefix matches every key; use --all if that is what you want".to_owned(),
+                ));
             }
             KeyOrPrefix::Prefix(_) if args.cas.is_some() => {
-                return Err(CliError::Usage("--cas goes with a single key".to_owned()));
+                return Err(CliError::Usage("--cas works only with a single key".to_owned()));
             }
             KeyOrPrefix::Prefix(prefix) => {
                 (range.with("prefix", prefix), Some(format!("every key that begins with {}", escape_bytes(prefix))))
@@ -125,7 +127,7 @@ pub(in crate::cli) async fn del(session: &mut Session, args: &Del) -> Result<(),
         session.send(&final_request).await.map_err(|error| explain_failed_precondition(error, key, args.cas))?;
     if args.target.prefix.is_none() {
         let command = if args.dry_run { "del --dry-run --prefix" } else { "del --prefix" };
-        note_folder_hint(session, key, command, if args.dry_run { "tries deleting" } else { "deletes" });
+        note_folder_hint(session, key, command, if args.dry_run { "previews deleting" } else { "deletes" });
     }
     if args.dry_run {
         return print_dry_run(session, mode, &answer);

@@ -19,7 +19,7 @@ const DEFAULT_PROFILE: &str = "default";
 pub(in crate::cli) enum Documents {
     /// Later documents override earlier ones
     Merge,
-    /// Each document goes below its profile, or else its number: `prod/…`, `2/…`
+    /// Store each document under its profile name, or its number if it has none: `prod/…`, `2/…`
     Separate,
 }
 
@@ -81,7 +81,11 @@ pub(super) fn combine(mut documents: Vec<Document>, layout: Layout<'_>) -> Resul
     let mut positions: BTreeMap<Vec<u8>, usize> = BTreeMap::new();
     for document in documents {
         if !document.is_active(&active)? {
-            merged.add_note(document.line, "the document is left out, because it is for another profile; choose with --profile, or keep all with --documents separate");
+            merged.add_note(
+                document.line,
+                "the document is skipped because it is for another profile; choose with --profile, or keep all \
+                 with --documents separate",
+            );
             continue;
         }
         merged.add_notes_of(&document.converted);
@@ -259,7 +263,7 @@ mod tests {
             ("a: {b: 1}\n---\na.b: 2", "line 3: a.b could override a/b of line 1"),
             ("a/b: 1\n---\na/b: 2\na: {b: 3}", "line 4: a/b is given twice, also in line 3"),
             ("a: 1\n---\nspring.profiles: a & b | c", "line 3: "),
-            ("a: 1\n---\n- b", "line 3: there must be names at the top"),
+            ("a: 1\n---\n- b", "line 3: the top level must be a map"),
         ] {
             let refusal = import(text, &[], Some(Documents::Merge));
             assert!(refusal.starts_with(start), "{text}: {refusal}");

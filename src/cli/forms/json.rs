@@ -106,10 +106,10 @@ pub(super) fn parse_consul_export(text: &str) -> Result<Converted, String> {
         let line = source.line_of_slice(item.get());
         let pair: ConsulPair = parse_part(line, item).map_err(foreign)?;
         if pair.flags != 0 {
-            converted.add_note(line, "the flags are left out: there are none here");
+            converted.add_note(line, "the flags are ignored: Tenure keys have no flags");
         }
         if [pair.namespace, pair.partition].iter().flatten().any(|name| !matches!(&**name, "" | "default")) {
-            converted.add_note(line, "Consul's namespace and partition are left out; --ns chooses a namespace here");
+            converted.add_note(line, "Consul's namespace and partition are ignored; use --ns to choose a namespace");
         }
         converted.pairs.push(Pair::new(
             line,
@@ -146,7 +146,7 @@ pub(super) fn parse_etcdctl_output(text: &str) -> Result<Converted, String> {
         let line = source.line_of_slice(item.get());
         let pair: EtcdPair = parse_part(line, item).map_err(foreign)?;
         if pair.lease.is_some_and(|lease| lease != 0 && lease != "0") {
-            converted.add_note(line, "leases are left out: these keys stay until they are deleted");
+            converted.add_note(line, "leases are ignored: these keys stay until they are deleted");
         }
         let value = decode_base64_field(line, "value", &pair.value.unwrap_or_default())?;
         converted.pairs.push(Pair::new(line, decode_base64_field(line, "key", &pair.key)?, value));

@@ -6,7 +6,7 @@ use std::str::Chars;
 
 /// Only these count as blanks. Others, such as a no-break space, are part of a value.
 const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
-const UNCLOSED_QUOTE: &str = "a quote does not end; add the closing quote";
+const UNCLOSED_QUOTE: &str = "a quote is not closed; add the closing quote";
 
 /// Parses an env file. An unquoted value runs to the end of the line or to a comment.
 ///
@@ -92,8 +92,8 @@ impl<'t> EnvReader<'t> {
         self.take_char();
         if delimiter.is_none() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
             // Docker takes the value of such a name from its own environment.
-            let note = "a name without `=` has no value, so it is left out; if it continues the line above, put that \
-                        value in quotes";
+            let note = "a name without `=` has no value, so it is skipped; if it continues the line above, put that \
+                value in quotes";
             self.converted.add_note(self.entry_line, note);
             return Ok(());
         }
@@ -105,7 +105,9 @@ impl<'t> EnvReader<'t> {
         }
         if delimiter == Some(':') && self.chars.clone().find(|c| c.is_whitespace() || "='\"".contains(*c)) == Some('=')
         {
-            return Err("the name could end at `:` or at `=`; put a blank after the colon, or take it out of the name");
+            return Err(
+                "the name could end at `:` or at `=`; put a space after the colon, or remove the colon from the name",
+            );
         }
         let value = self.parse_value()?;
         self.converted.pairs.push(Pair::new(self.entry_line, name, value));
@@ -182,7 +184,7 @@ impl<'t> EnvReader<'t> {
         }
         match self.take_line().trim_start().chars().next() {
             None | Some('#') => Ok(value),
-            Some(_) => Err("something follows the quoted value; move it within the quotes, or put `#` before it"),
+            Some(_) => Err("unexpected text after the quoted value; move it inside the quotes, or put `#` before it"),
         }
     }
 
@@ -277,8 +279,9 @@ pub(super) fn parse_properties(text: &str, separator: &str) -> Result<Converted,
         }
         let (name, value) = split_name_and_value(&whole);
         let unescaped = |text| {
-            unescape_property(text)
-                .ok_or_else(|| format!("line {}: \\u takes four hex digits, and surrogates come in pairs", at + 1))
+            unescape_property(text).ok_or_else(|| {
+                format!("line {}: \\u requires four hex digits, and surrogates must come in pairs", at + 1)
+            })
         };
         pairs.push(Pair::new(at + 1, unescaped(name)?.replace('.', separator), unescaped(value)?));
     }

@@ -42,7 +42,7 @@ pub(super) fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, 
         Err(error) => {
             let upto = &error.as_bytes()[..error.utf8_error().valid_up_to()];
             let line = source::count_newlines(upto) + 1;
-            Err(format!("line {line}: this is not UTF-8; save the file in that encoding"))
+            Err(format!("line {line}: this is not UTF-8; save the file as UTF-8"))
         }
     }
 }
@@ -53,7 +53,9 @@ fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Result<String, Str
     for c in char::decode_utf16(units) {
         let Ok(c) = c else {
             let line = source::count_newlines(text.as_bytes()) + 1;
-            return Err(format!("line {line}: the file begins as UTF-16, but this is not; save it as UTF-8"));
+            return Err(format!(
+                "line {line}: the file begins as UTF-16, but this line is not valid UTF-16; save it as UTF-8"
+            ));
         };
         text.push(c);
     }
@@ -64,7 +66,7 @@ fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Result<String, Str
 pub(super) fn convert(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let (separator, first_line) = (layout.separator, source::first_content_line(text));
     let converted = match form {
-        Form::Ndjson => return Err("this is sent as it is".to_owned()),
+        Form::Ndjson => return Err("NDJSON needs no conversion".to_owned()),
         Form::Json => json::parse_tree(text)?.flatten(first_line, separator)?,
         Form::Yaml => yaml::convert(text, layout)?,
         Form::Toml => toml::parse_tree(text)?.flatten(first_line, separator)?,

@@ -13,23 +13,23 @@ use std::path::Path;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum Form {
-    /// What `export` writes: an object like {"key":"app/host","value":"db1"} on each line
+    /// The output of `export`: an object like {"key":"app/host","value":"db1"} on each line
     Ndjson,
-    /// A tree of names and values, whose paths become keys
+    /// A JSON tree of names and values, whose paths become keys
     Json,
-    /// The same in YAML
+    /// A YAML tree of names and values
     Yaml,
-    /// The same in TOML
+    /// A TOML tree of names and values
     Toml,
     /// `NAME=value` lines
     Env,
     /// Java properties; a dot in a name becomes the separator
     Properties,
-    /// What `consul kv export` writes
+    /// The output of `consul kv export`
     Consul,
-    /// What `etcdctl get -w json` writes
+    /// The output of `etcdctl get -w json`
     Etcdctl,
-    /// What `get -o json` writes, or a JSON array of entries
+    /// The output of `get -o json`, or a JSON array of entries
     Entries,
 }
 
@@ -104,7 +104,7 @@ fn detect_object_format(object: &Object<'_>, has_several_lines: bool) -> Result<
         (false, true, _) | (false, _, true) => Ok(Form::Ndjson),
         (true, _, true) if object.contains_key("mod_revision") => Ok(Form::Entries),
         (true, true, true) | (false, false, false) => {
-            Err("this could be one entry (--from entries) or a tree of names (--from json); say which".to_owned())
+            Err("this could be one entry (--from entries) or a tree of names (--from json); choose one".to_owned())
         }
         (true, ..) => Ok(Form::Json),
     }
@@ -129,7 +129,7 @@ fn detect_array_format(text: &str) -> Result<Form, String> {
     match (is_consul, could_be_consul) {
         (true, _) => Ok(Form::Consul),
         (false, true) => Err(format!(
-            "line {}: the values could be plain text (--from entries) or base64 (--from consul); say which",
+            "line {}: the values could be plain text (--from entries) or base64 (--from consul); choose one",
             first_content_line(text)
         )),
         (false, false) => Ok(Form::Entries),

@@ -31,7 +31,7 @@ impl Tree {
     /// Flattens the tree into one key per value, by joining the names on its path. The tree starts on `line`.
     pub(super) fn flatten(self, line: usize, separator: &str) -> Result<Converted, String> {
         let Self::Map(members) = self else {
-            return Err(format!("line {line}: there must be names at the top, each with a value"));
+            return Err(format!("line {line}: the top level must be a map of names to values"));
         };
         let mut flattener = Flattener { separator, converted: Converted::default(), key_bytes: 0 };
         flattener.add_members(b"", members)?;
@@ -117,14 +117,14 @@ pub(super) fn check_key_length(line: usize, key: &[u8]) -> Result<(), String> {
 
 pub(super) fn check_total_key_bytes(line: usize, bytes: u64) -> Result<(), String> {
     if bytes > FILE_BYTES_MAX {
-        return Err(format!("line {line}: the keys pass the limit of {} MiB; split the file", FILE_BYTES_MAX >> 20));
+        return Err(format!("line {line}: the keys exceed the limit of {} MiB; split the file", FILE_BYTES_MAX >> 20));
     }
     Ok(())
 }
 
 pub(super) fn check_depth(line: usize, depth: usize) -> Result<(), String> {
     if depth > DEPTH_MAX {
-        return Err(format!("line {line}: the nesting passes the limit of {DEPTH_MAX} levels; flatten it"));
+        return Err(format!("line {line}: the nesting exceeds the limit of {DEPTH_MAX} levels; flatten it"));
     }
     Ok(())
 }

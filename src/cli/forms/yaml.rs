@@ -20,7 +20,7 @@ pub(super) fn convert(text: &str, layout: Layout<'_>) -> Result<Converted, Strin
     let (mut documents, mut key_bytes) = (Vec::new(), 0);
     loop {
         match reader.next_event()? {
-            Event::StreamEnd if documents.is_empty() => return Err("line 1: there is nothing in it".to_owned()),
+            Event::StreamEnd if documents.is_empty() => return Err("line 1: the file contains no data".to_owned()),
             Event::StreamEnd => return combine(documents, layout),
             Event::DocumentStart(..) => {
                 let line = reader.line;
@@ -45,7 +45,7 @@ struct Reader<'t> {
 
 impl<'t> Reader<'t> {
     fn next_event(&mut self) -> Result<Event<'t>, String> {
-        let Some(next) = self.parser.next_event() else { return self.fail_at_line("it ends too early") };
+        let Some(next) = self.parser.next_event() else { return self.fail_at_line("unexpected end of input") };
         let (event, span) = next.map_err(|error: ScanError| {
             format!("line {}: {} (column {})", error.marker().line(), error.info(), error.marker().col() + 1)
         })?;
@@ -67,7 +67,7 @@ impl<'t> Reader<'t> {
         }
         let mut converted = tree.flatten(line, separator)?;
         for line in unknown_tags {
-            converted.add_note(line, "the tag is left out, and the value is stored as it is written");
+            converted.add_note(line, "the tag is ignored, and the value is stored as written");
         }
         Ok(Some(converted))
     }
@@ -83,7 +83,7 @@ impl<'t> Reader<'t> {
         let (anchor, tree) = match event {
             Event::Alias(id) => {
                 let Some(tree) = self.anchors.get(&id) else {
-                    return self.fail_at_line("an alias stands within what it names");
+                    return self.fail_at_line("an alias refers to a value that contains it");
                 };
                 self.count_copied_bytes(self.measure_copy_size(tree, depth)?)?;
                 return Ok(self.anchors[&id].clone());
@@ -131,7 +131,10 @@ impl<'t> Reader<'t> {
             return Ok(());
         }
         let (bytes, limit) = (self.copied_bytes, COPIED_BYTES_MAX >> 20);
-        self.fail_at_line(&format!("anchors and aliases expand to {bytes} bytes by here, the limit is {limit} MiB; use fewer aliases or split the file"))
+        self.fail_at_line(&format!(
+            "anchors and aliases expand to {bytes} bytes at this point, the limit is {limit} MiB; use fewer \
+             aliases or split the file"
+        ))
     }
 
     fn read_map(&mut self, depth: usize) -> Result<Tree, String> {
@@ -148,7 +151,7 @@ impl<'t> Reader<'t> {
             let name = match name {
                 Tree::Text(name) => name,
                 Tree::Literal(name) => name.into_bytes(),
-                Tree::List(_) | Tree::Map(_) => return self.fail_at_line("a name must be a text"),
+                Tree::List(_) | Tree::Map(_) => return self.fail_at_line("a name must be a string"),
             };
             let value = self.next_event()?;
             let value = self.read_node(value, depth + 1)?;
@@ -164,7 +167,7 @@ impl<'t> Reader<'t> {
         for (line, source) in merged {
             let sources = if let Tree::List(sources) = source { sources } else { vec![source] };
             for source in sources {
-                let Tree::Map(others) = source else { return Err(format!("line {line}: `<<` takes a map")) };
+                let Tree::Map(others) = source else { return Err(format!("line {line}: `<<` requires a map")) };
                 members.extend(others.into_iter().filter(|member| names.insert(member.name.clone())));
             }
         }
@@ -176,7 +179,7 @@ impl<'t> Reader<'t> {
             let encoded: String = text.split_whitespace().collect();
             return match STANDARD.decode(encoded) {
                 Ok(bytes) => Ok(Tree::Text(bytes)),
-                Err(error) => self.fail_at_line(&format!("this is no base64: {error}")),
+                Err(error) => self.fail_at_line(&format!("invalid base64: {error}")),
             };
         }
         Ok(match text {

@@ -68,8 +68,8 @@ impl CommandEnd {
     pub(super) fn into_exit_status(self) -> Result<ExitStatus, CliError> {
         let message = match self {
             Self::Exited(status) => return Ok(status),
-            Self::Stopped => "the command was stopped by its guard",
-            Self::GuardKilled => "the command's guard was killed: it may run on",
+            Self::Stopped => "the command was stopped by its guard process",
+            Self::GuardKilled => "the command's guard process was killed: the command may still be running",
         };
         Err(CliError::new(WRAPPER_FAILED, message))
     }

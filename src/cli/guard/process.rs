@@ -35,7 +35,7 @@ pub(in crate::cli) fn run(arguments: &[OsString]) -> ExitCode {
     match runtime.and_then(|runtime| runtime.block_on(run_guard(arguments))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            print_note(&format!("error: {GUARD_ARGUMENT} is for tenure itself: {error}"));
+            print_note(&format!("error: {GUARD_ARGUMENT} is for internal use only: {error}"));
             ExitCode::from(USAGE)
         }
     }

@@ -67,7 +67,7 @@ impl HoldPlan {
     fn from_args(asking: ClaimOptions, args: HoldArgs) -> Result<Self, CliError> {
         let grace = args.grace.unwrap_or_else(|| GRACE.min(args.ttl / 3));
         if grace > args.ttl / 2 {
-            return Err(CliError::Usage("--grace is at most half of --ttl".to_owned()));
+            return Err(CliError::Usage("--grace must be at most half of --ttl".to_owned()));
         }
         let ClaimOptions { kind, limit, permits, value, should_reacquire } = asking;
         let claim = ClaimPlan {
@@ -122,7 +122,7 @@ async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), 
         };
         match ended {
             Ok(HoldOutcome::Lost) if plan.should_reacquire => {
-                print_note(&format!("{} was lost; standing again", plan.claim))
+                print_note(&format!("{} was lost; waiting to acquire it again", plan.claim))
             }
             Ok(HoldOutcome::Lost) => {
                 let message = format!("{} was lost", plan.claim);
@@ -130,7 +130,10 @@ async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), 
             }
             // Do not release the claim, so that no other client starts before its TTL expires.
             Ok(HoldOutcome::GuardKilled) => {
-                let message = format!("the command's guard was killed: it may run on, and {} is lost", plan.claim);
+                let message = format!(
+                    "the command's guard process was killed: the command may still be running, and {} is lost",
+                    plan.claim
+                );
                 return Err(CliError::new(WRAPPER_FAILED, message));
             }
             Ok(HoldOutcome::Exited(code)) => {
@@ -169,7 +172,7 @@ async fn acquire(client: &Client, plan: &HoldPlan, signals: &mut Signals) -> Res
         Ok(()) => Ok(claim),
         Err(AcquireError::TimedOut) => {
             release_within(&claim, WITHDRAW_TIMEOUT).await;
-            let message = format!("{} was not had within {:?}", plan.claim, plan.claim.wait.unwrap_or_default());
+            let message = format!("{} was not acquired within {:?}", plan.claim, plan.claim.wait.unwrap_or_default());
             Err(CliError::new(plan.conflict_exit_code, message))
         }
         Err(AcquireError::Failed(error)) if error.has_code("lock-held") || error.has_code("leader-exists") => {
@@ -244,7 +247,7 @@ async fn run_command_while_held(
 
 /// Waits for the command to exit. Its guard already has the deadline and stops it.
 async fn wait_for_command_stop(plan: &HoldPlan, command: &mut GuardedCommand) -> Result<HoldOutcome, CliError> {
-    print_note(&format!("{} is lost or in danger: stopping the command", plan.claim));
+    print_note(&format!("{} is lost or about to expire: stopping the command", plan.claim));
     // The command may have just exited on its own.
     command.wait_for_exit().await.map(HoldOutcome::from)
 }
@@ -258,7 +261,7 @@ async fn release_within(claim: &Claim, timeout: Duration) {
     let plan = claim.plan();
     match tokio::time::timeout(timeout, claim.release(None)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => print_note(&format!("{plan} could not be given up, it ends with its TTL: {error}")),
-        Err(_) => print_note(&format!("{plan} could not be given up, it ends with its TTL")),
+        Ok(Err(error)) => print_note(&format!("could not release {plan}; it will expire after its TTL: {error}")),
+        Err(_) => print_note(&format!("could not release {plan}; it will expire after its TTL")),
     }
 }

@@ -181,7 +181,7 @@ async fn print_election_leader(session: &mut Session, name: &str) -> Result<(), 
     let Some(answer) = session.send_or_print_curl(&request).await? else { return Ok(()) };
     let queue: Queue = answer.json()?;
     let Some(leader) = queue.leader else {
-        let message = format!("nobody leads election '{name}'");
+        let message = format!("election '{name}' has no leader");
         return Err(CliError::new(NOT_FOUND, message));
     };
     match mode {
@@ -214,5 +214,5 @@ async fn observe_election(session: &mut Session, name: &str) -> Result<(), CliEr
         }
         session.out.flush()?;
     }
-    Err(CliError::other("the member ended the stream"))
+    Err(CliError::other("the member closed the stream"))
 }

@@ -44,7 +44,7 @@ fn loopback_address(port: u16) -> SocketAddr {
 
 impl Members {
     pub(super) fn from_args(args: &Dev, links: &PeerProxy) -> Result<Self, CliError> {
-        let binary = std::env::current_exe().map_err(|error| CliError::io("this program's own path", &error))?;
+        let binary = std::env::current_exe().map_err(|error| CliError::io("find this program's path", &error))?;
         let own = || std::env::temp_dir().join(format!("tenure-dev-{}", std::process::id()));
         let (root, temporary) = args.data_dir.clone().map_or_else(|| (own(), true), |dir| (dir, false));
         let mut members = Vec::new();
@@ -52,7 +52,9 @@ impl Members {
             let step = u16::try_from(n * 100).unwrap_or(u16::MAX);
             let port = |base: u16, more: u16| {
                 let port = base.checked_add(step).and_then(|port| port.checked_add(more));
-                port.map(loopback_address).ok_or_else(|| CliError::Usage("the ports go beyond 65535".to_owned()))
+                port.map(loopback_address).ok_or_else(|| {
+                    CliError::Usage("the ports would exceed 65535; choose a lower starting port".to_owned())
+                })
             };
             let (client, link, peer) = (port(args.client_port, 0)?, port(args.peer_port, 0)?, port(args.peer_port, 1)?);
             members.push(Member {
@@ -132,7 +134,7 @@ impl Members {
                 if ended.is_some() {
                     let log = self.root.join(format!("n{}/log", n + 1));
                     let said = std::fs::read_to_string(log).unwrap_or_default();
-                    return Err(CliError::other(format!("n{} has ended:\n{}", n + 1, said.trim_end())));
+                    return Err(CliError::other(format!("n{} exited:\n{}", n + 1, said.trim_end())));
                 }
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -190,7 +192,7 @@ impl Members {
     }
 
     fn running_child(&mut self, n: usize) -> Result<&mut Child, String> {
-        self.members[n].child.as_mut().ok_or_else(|| format!("n{0} does not run; `restart {0}` starts it", n + 1))
+        self.members[n].child.as_mut().ok_or_else(|| format!("n{0} is not running; `restart {0}` starts it", n + 1))
     }
 
     pub(super) fn kill(&mut self, n: usize) -> Result<(), String> {

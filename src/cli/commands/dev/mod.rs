@@ -47,7 +47,9 @@ fn parse_prompt_command(line: &str, members: usize) -> Result<PromptCommand, Str
     let number = |text: &str| {
         let number = text.trim_start_matches('n').parse::<usize>().ok();
         let number = number.filter(|number| (1..=members).contains(number));
-        number.map(|number| number - 1).ok_or_else(|| format!("there is no member {text}; they are 1 to {members}"))
+        number
+            .map(|number| number - 1)
+            .ok_or_else(|| format!("there is no member {text}; use a number from 1 to {members}"))
     };
     match words.as_slice() {
         [] => Ok(PromptCommand::Empty),
@@ -64,7 +66,7 @@ fn parse_prompt_command(line: &str, members: usize) -> Result<PromptCommand, Str
         [verb @ ("kill" | "restart" | "pause" | "resume" | "partition" | "heal"), ..] => {
             Err(format!("which member? for example: {verb} 1"))
         }
-        [other, ..] => Err(format!("{other:?} is unknown; `help` says what there is")),
+        [other, ..] => Err(format!("unknown command {other:?}; type `help` to list the commands")),
     }
 }
 

@@ -38,20 +38,20 @@ impl RenderedFile<'_> {
         let mut is_due = false;
         loop {
             if !self.wait_for_debounced_change(&mut rosters, is_due.then_some(again)).await {
-                return CliError::other("nobody tells of changes any more");
+                return CliError::other("the watch for changes stopped unexpectedly");
             }
             let roster = rosters.borrow_and_update().clone().unwrap_or_default();
             match self.write_if_changed(&roster) {
                 Ok(has_changed) => is_due |= has_changed,
                 Err(error) => {
-                    print_note(&format!("discover: {}; {} stays as it is", error.message(), self.file.display()))
+                    print_note(&format!("discover: {}; leaving {} unchanged", error.message(), self.file.display()))
                 }
             }
             if is_due {
                 match self.notify_program().await {
                     Ok(()) => (is_due, again) = (false, RETRY_DELAY),
                     Err(error) => {
-                        print_note(&format!("discover: {}; trying again", error.message()));
+                        print_note(&format!("discover: {}; retrying", error.message()));
                         again = (again * 2).min(RETRY_DELAY_MAX);
                     }
                 }
@@ -97,7 +97,7 @@ impl RenderedFile<'_> {
             let count = roster.addressable_instances(name).count();
             if count < self.args.at_least {
                 return Err(CliError::other(format!(
-                    "{name} has {count} of at least {} instances",
+                    "{name} has {count} instances, but needs at least {}",
                     self.args.at_least
                 )));
             }
@@ -124,7 +124,7 @@ impl RenderedFile<'_> {
             let shown = path.display().to_string();
             let text = crate::env::read_small_text(path).map_err(|error| CliError::io(&shown, &error))?;
             let pid = text.trim().parse().ok().filter(|pid| *pid > 0).and_then(Pid::from_raw);
-            let pid = pid.ok_or_else(|| CliError::other(format!("{shown} has no number of a process")))?;
+            let pid = pid.ok_or_else(|| CliError::other(format!("{shown} does not contain a process ID")))?;
             return kill_process(pid, signal).map_err(|error| CliError::io(&shown, &error.into()));
         }
         let Some((program, arguments)) = self.args.command.split_first() else { return Ok(()) };

@@ -45,7 +45,7 @@ fn render(name: &str, source: &str, names: &[String], roster: &InstanceList) -> 
         let is_escaped = value.is_safe() || !matches!(state.auto_escape(), AutoEscape::None);
         if !is_escaped && mask.has_special_chars(&text) && !intended.contains(&text) {
             let problem = format!(
-                "{text:?} is no plain word: write `| quote` behind it, `| tojson` for JSON, or `| safe` to have it as it is"
+                "{text:?} needs quoting: add `| quote`, `| tojson` for JSON, or `| safe` to insert it unchanged"
             );
             return Err(Error::new(ErrorKind::InvalidOperation, problem));
         }

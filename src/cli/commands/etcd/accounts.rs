@@ -99,7 +99,8 @@ impl AccountCopier {
         out.print_table(&["WHAT", "NAME", "HAS", "OUTCOME"], rows)?;
         if unset > 0 {
             print_note(&format!(
-                "{unset} users have a password that nobody knows: set them, root's before authentication is turned on"
+                "{unset} users have an unknown password: set new passwords, and set root's before you turn \
+                 authentication on"
             ));
         }
         Ok(())
@@ -148,7 +149,7 @@ impl AccountCopier {
         ) {
             (Ok(users), Ok(roles)) => (users, roles),
             (Err(EtcdError::Denied { .. }), _) | (_, Err(EtcdError::Denied { .. })) => {
-                print_note("users and roles are not copied: reading them there takes the role root");
+                print_note("users and roles were not copied: reading them from etcd requires the role root");
                 self.report = Told::default();
                 return Ok(());
             }

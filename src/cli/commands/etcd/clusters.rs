@@ -89,9 +89,10 @@ fn to_cli_error(error: EtcdError, address_hint: &str) -> CliError {
         EtcdError::Unavailable { .. } => (exit::UNAVAILABLE, Some(address_hint)),
         EtcdError::NotEtcd { .. } => (exit::OTHER, Some(address_hint)),
         EtcdError::Compacted { .. } => (exit::COMPACTED, None),
-        EtcdError::Denied { .. } | EtcdError::LoggedOut { .. } => {
-            (exit::DENIED, Some("--etcd-user says who reads there, --user who writes here; it takes the role root"))
-        }
+        EtcdError::Denied { .. } | EtcdError::LoggedOut { .. } => (
+            exit::DENIED,
+            Some("--etcd-user sets the user for etcd, and --user the user for this cluster; the role root is required"),
+        ),
         EtcdError::LeaseNotFound { .. } => (exit::NOT_FOUND, None),
         EtcdError::Refused { .. } => (exit::OTHER, None),
     };

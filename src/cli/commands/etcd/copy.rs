@@ -114,7 +114,7 @@ impl EtcdImport {
     pub(super) fn classify_read_error(&self, error: EtcdError) -> PassError {
         match error {
             EtcdError::Compacted { .. } => {
-                PassError::Recoverable("the etcd has compacted what was to be read next".to_owned())
+                PassError::Recoverable("etcd has compacted the next revision to be read".to_owned())
             }
             error => self.clusters.source.convert_error(error).into(),
         }
@@ -190,7 +190,7 @@ impl EtcdImport {
                 Err(error) => return Err(self.clusters.target.convert_error(error).into()),
             }
         }
-        Err(CliError::other("leases end faster than they can be copied").into())
+        Err(CliError::other("leases expire faster than they can be copied").into())
     }
 }
 

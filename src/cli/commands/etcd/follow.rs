@@ -68,7 +68,8 @@ impl EtcdImport {
                 if !state.synced {
                     state.synced = true;
                     print_note(&format!(
-                        "synced at revision {} of the etcd; following its changes. Stop its writers, then Ctrl-C or SIGTERM cuts over",
+                        "synced at etcd revision {}; following its changes. To cut over, stop its writers, then \
+                         press Ctrl-C or send SIGTERM",
                         state.applied
                     ));
                 }
@@ -77,7 +78,7 @@ impl EtcdImport {
                 _ = signals.next(), if !state.cutting_over => {
                     state.cutting_over = true;
                     state.goal = self.fetch_source_revision().await?;
-                    print_note(&format!("cutting over: waiting for revision {} of the etcd", state.goal));
+                    print_note(&format!("cutting over: waiting for etcd revision {}", state.goal));
                 }
                 change = changes.next() => self.handle_watch_result(change, &mut state, &mut changes).await?,
                 () = tokio::time::sleep(POLL_INTERVAL) => changes.request_progress(),
@@ -88,10 +89,10 @@ impl EtcdImport {
                 told_at = now;
                 let there = self.fetch_source_revision().await?;
                 let (applied, count) = (state.applied, self.changes_applied);
-                print_note(&format!("following: at revision {applied} of the etcd's {there}, {count} changes so far"));
+                print_note(&format!("following: at etcd revision {applied} of {there}, {count} changes so far"));
                 if told.record_and_detect_stall(applied, there) {
                     print_note(&format!(
-                        "the etcd has said nothing for {} s: watching anew",
+                        "no response from etcd for {} s: restarting the watch",
                         REPORT_INTERVAL.as_secs()
                     ));
                     changes = self.watch_source_after(applied).await?;

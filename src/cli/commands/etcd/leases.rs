@@ -83,7 +83,9 @@ impl LeaseMirror {
         for write in writes {
             let Write::Put { lease, .. } = write else { continue };
             if *lease != 0 && self.copied.remove(lease).is_some() && self.ensure_copied(clusters, *lease).await? {
-                return Err(PassError::Recoverable(format!("lease {lease:x} ended here before it was renewed")));
+                return Err(PassError::Recoverable(format!(
+                    "lease {lease:x} expired in this cluster before it was renewed"
+                )));
             }
         }
         Ok(())
@@ -102,7 +104,9 @@ impl LeaseMirror {
         }
         match ended.first() {
             // The lease's keys were deleted with it.
-            Some(id) => Err(PassError::Recoverable(format!("lease {id:x} ended here before it was renewed"))),
+            Some(id) => {
+                Err(PassError::Recoverable(format!("lease {id:x} expired in this cluster before it was renewed")))
+            }
             None => Ok(()),
         }
     }

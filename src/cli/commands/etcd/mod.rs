@@ -26,8 +26,8 @@ use follow::FinalRevisions;
 use leases::LeaseMirror;
 use serde_json::json;
 
-const SOURCE_HINT: &str = "--from-etcd names a client URL of the etcd, such as http://10.0.0.1:2379";
-const TARGET_HINT: &str = "--endpoints names the cluster to import into; `tenure serve` starts one";
+const SOURCE_HINT: &str = "set --from-etcd to a client URL of etcd, such as http://10.0.0.1:2379";
+const TARGET_HINT: &str = "set --endpoints to the cluster to import into, or start one with `tenure serve`";
 /// Maximum number of passes. An import that is interrupted this often would not finish on its own.
 const PASSES_MAX: u32 = 20;
 
@@ -39,14 +39,19 @@ pub(in crate::cli) async fn import(session: &mut Session, urls: &[String], args:
     let shown = Login::Shown(session.client.credentials().clone());
     let target = Cluster::connect(session.client.endpoints().to_vec(), shown, TARGET_HINT).await?;
     if source.about.cluster_id == target.about.cluster_id {
-        return Err(CliError::Usage("--from-etcd names the cluster that is to be imported into".to_owned()));
+        return Err(CliError::Usage(
+            "--from-etcd points to the destination cluster; set it to the etcd that you want to copy".to_owned(),
+        ));
     }
     let (there, revision) = source.etcd.count_keys().await.map_err(|error| source.convert_error(error))?;
     let (already, _) = target.etcd.count_keys().await.map_err(|error| target.convert_error(error))?;
     if already > 0 && !args.replace {
         return Err(CliError::Failed {
-            message: format!("there are {already} keys here already"),
-            hint: Some("import into an empty cluster, or say --replace: what the etcd has not is deleted".to_owned()),
+            message: format!("this cluster already has {already} keys"),
+            hint: Some(
+                "import into an empty cluster, or add --replace, which deletes the keys that etcd does not have"
+                    .to_owned(),
+            ),
             code: exit::CONDITION_FAILED,
         });
     }
@@ -86,7 +91,7 @@ impl EtcdImport {
             let copied = tokio::select! {
                 copied = self.copy_all() => copied,
                 stop = signals.next() => {
-                    print_note("stopped before everything was copied: what is here is a part, and stays");
+                    print_note("stopped before everything was copied; the partial copy remains in this cluster");
                     return Err(CliError::SilentExit(signal_exit_code(stop)));
                 }
             };
@@ -105,8 +110,10 @@ impl EtcdImport {
             }
         }
         Err(CliError::Failed {
-            message: format!("the copy broke off {PASSES_MAX} times"),
-            hint: Some("have the etcd keep more of its history (--auto-compaction-retention) meanwhile".to_owned()),
+            message: format!("the copy was interrupted {PASSES_MAX} times"),
+            hint: Some(
+                "configure etcd to keep more history (--auto-compaction-retention) during the import".to_owned(),
+            ),
             code: exit::COMPACTED,
         })
     }

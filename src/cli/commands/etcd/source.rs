@@ -22,21 +22,23 @@ pub(super) fn resolve_endpoints_and_login(urls: &[String], args: &Import) -> Res
         endpoints.push(url);
         if let Some(user) = user {
             if in_url.as_ref().is_some_and(|known| *known != user) {
-                return Err(CliError::Usage("the URLs of --from-etcd name several users".to_owned()));
+                return Err(CliError::Usage(
+                    "the URLs in --from-etcd contain different users; use only one".to_owned(),
+                ));
             }
             in_url = Some(user);
         }
     }
     let endpoints = Endpoint::parse_all(endpoints.iter().map(String::as_str), &files)?;
     let Some(user) = args.etcd_user.as_ref().map(|user| user.0.clone()).or(in_url) else {
-        let message = "--etcd-password-file takes an --etcd-user";
+        let message = "--etcd-password-file requires --etcd-user";
         return match args.etcd_password_file {
             Some(_) => Err(CliError::Usage(message.to_owned())),
             None => Ok((endpoints, Login::Nobody)),
         };
     };
     if user.contains(':') && args.etcd_password_file.is_some() {
-        return Err(CliError::Usage("--etcd-password-file is given beside a password: say one of them".to_owned()));
+        return Err(CliError::Usage("--etcd-password-file and a password are both given: use only one".to_owned()));
     }
     let instead = "--etcd-password-file FILE, or as --etcd-user NAME:PASSWORD";
     let login = credentials::read_login(&user, args.etcd_password_file.as_deref(), instead)?;
@@ -51,13 +53,13 @@ fn split_credentials_from_url(url: &str) -> Result<(String, Option<String>), Cli
     let Some((user, host)) = authority.rsplit_once('@') else { return Ok((url.to_owned(), None)) };
     let plain = |part: &str| {
         let decoded = percent_decode_str(part).decode_utf8();
-        decoded.map(String::from).map_err(|_| CliError::Usage("a user in --from-etcd is not UTF-8 text".to_owned()))
+        decoded.map(String::from).map_err(|_| CliError::Usage("the user in --from-etcd is not valid UTF-8".to_owned()))
     };
     let user = match user.split_once(':') {
         Some((name, password)) => {
             let name = plain(name)?;
             if name.contains(':') {
-                return Err(CliError::Usage("a user's name has no colon".to_owned()));
+                return Err(CliError::Usage("a user name cannot contain a colon".to_owned()));
             }
             format!("{name}:{}", plain(password)?)
         }

@@ -136,7 +136,7 @@ async fn read_stored(session: &mut Session, batch: &[(Vec<u8>, NewEntry)]) -> Re
     request.read_only = true;
     let answer = session.send(&request).await.map_err(|error| match error.exit_code() {
         DENIED => {
-            error.with_hint("the import itself is allowed, but --dry-run needs the right to read the keys".to_owned())
+            error.with_hint("the import itself is allowed, but --dry-run needs permission to read the keys".to_owned())
         }
         _ => error,
     })?;

@@ -16,7 +16,7 @@ const DEFAULT_TTL: Duration = Duration::from_secs(15);
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 pub(super) async fn run(session: &mut Session, args: &LeaseHold) -> Result<(), CliError> {
-    session.reject_curl("a command with a lease")?;
+    session.reject_curl("running a command with a lease")?;
     map_to_wrapper_failure(run_command_with_lease(&session.client, args).await)
 }
 
@@ -85,14 +85,14 @@ impl LeaseKeeper<'_> {
             };
             match failure {
                 None if has_ended => {
-                    print_note(&format!("lease {} had ended, and is there again", self.lease.id));
+                    print_note(&format!("lease {} had expired or been revoked, and was granted again", self.lease.id));
                     (has_ended, is_told) = (false, false);
                     continue;
                 }
                 None => is_told = false,
                 Some(error) => {
                     if !is_told {
-                        print_note(&format!("lease {} cannot be renewed for now: {error}", self.lease.id));
+                        print_note(&format!("cannot renew lease {} right now: {error}", self.lease.id));
                     }
                     is_told = true;
                 }

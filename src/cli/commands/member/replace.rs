@@ -14,7 +14,8 @@ use serde_json::Value;
 use std::time::Duration;
 
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
-pub(super) const SYSTEMD_HINT: &str = "under systemd, put the last two values into /etc/default/tenure as TENURE_JOIN and TENURE_JOIN_TOKEN, and start the service instead";
+pub(super) const SYSTEMD_HINT: &str = "with systemd, set TENURE_JOIN and TENURE_JOIN_TOKEN in /etc/default/tenure to \
+    the last two values, and start the service instead";
 /// Time allowed for the membership change itself, in addition to the wait for the learner.
 pub(super) const MEMBER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The default wait is long because someone has to go to the host and type the command.
@@ -82,7 +83,7 @@ fn with_wait(request: &Request, wait: Duration) -> Request {
 fn print_start_command(session: &mut Session, new: &Value, is_for_stdout: bool) -> Result<(), CliError> {
     let name = format_cell(&new["name"]);
     let Some(command) = new["join"].as_str() else {
-        print_note(&format!("the new {name} has joined already"));
+        print_note(&format!("the new {name} has already joined"));
         return Ok(());
     };
     for line in [format!("on the host of the new {name}, with an empty data directory, run"), format!("  {command}")] {
@@ -136,5 +137,8 @@ fn explain_replace_failure(error: Error, new: &Value) -> CliError {
     } else {
         error.into()
     };
-    error.with_hint(format!("look at `tenure member ls`, and run this command again to go on; `tenure member remove {id}` gives the new member up"))
+    error.with_hint(format!(
+        "check `tenure member ls`, then run this command again to continue; to abandon the new member, run `tenure \
+         member remove {id}`"
+    ))
 }

@@ -130,7 +130,7 @@ async fn refill_both(session: &mut Session, from: &mut Side, to: &mut Side) -> R
     from.refill(session).await?;
     to.refill(session).await.map_err(|error| match error.exit_code() {
         DENIED => error.with_hint(format!(
-            "--with reads {} with the same credentials: use a user of the cluster who may read both namespaces",
+            "--with reads {} with the same credentials: use a cluster user who may read both namespaces",
             to.name
         )),
         _ => error,
@@ -168,8 +168,8 @@ pub(super) async fn compare(session: &mut Session, mode: Mode, args: &Diff, othe
             "to": { "namespace": other, "revision": to.revision },
             "items": items,
         }))?,
-        Mode::Human if !has_keys => print_note("nothing differs: neither namespace has any such key"),
-        Mode::Human if !differs => print_note("nothing differs"),
+        Mode::Human if !has_keys => print_note("no differences: neither namespace has a matching key"),
+        Mode::Human if !differs => print_note("no differences"),
         _ => {}
     }
     Ok(())

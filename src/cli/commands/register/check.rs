@@ -37,7 +37,7 @@ enum Probe {
 impl HealthCheck {
     pub(super) fn from_args(args: &Register, at: &Address) -> Result<Self, CliError> {
         if args.every < EVERY_MIN || args.check_timeout < EVERY_MIN {
-            return Err(CliError::Usage("--every and --check-timeout are at least 100ms".to_owned()));
+            return Err(CliError::Usage("--every and --check-timeout must be at least 100ms".to_owned()));
         }
         let authority = format!("{}:{}", at.host, at.port);
         let way = match at.scheme.as_deref() {
@@ -65,7 +65,7 @@ impl HealthCheck {
         let (mut failed, mut has_passed) = (0_u32, false);
         loop {
             let outcome = tokio::time::timeout(self.timeout, self.probe_once()).await;
-            let outcome = outcome.unwrap_or_else(|_| Err(format!("no answer within {:?}", self.timeout)));
+            let outcome = outcome.unwrap_or_else(|_| Err(format!("no response within {:?}", self.timeout)));
             failed = if outcome.is_ok() { 0 } else { failed.saturating_add(1) };
             has_passed |= outcome.is_ok();
             let now = match outcome {

@@ -50,7 +50,8 @@ impl Environment {
     /// Lists what is allowed but probably a mistake.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         let empty = self.empty_prefixes.iter().map(|prefix| format!("no key begins with {}", escape_bytes(prefix)));
-        let path = self.variables.contains_key("PATH").then_some("a key replaces PATH, where programs are looked for");
+        let path =
+            self.variables.contains_key("PATH").then_some("a key overrides PATH, which is used to find programs");
         empty.chain(path.map(str::to_owned))
     }
 
@@ -72,7 +73,7 @@ impl Layer<'_> {
         let key = entry.key_bytes();
         let refuse = |problem: &str| Err(CliError::other(format!("{}: {problem}", escape_bytes(&key))));
         let Some(name) = env_name(&key, self.prefix) else {
-            return refuse("the key does not make a variable's name, so rename it");
+            return refuse("the key cannot be converted to a variable name, so rename it");
         };
         let Some(value) = String::from_utf8(entry.value_bytes()).ok().filter(|value| !value.contains('\0')) else {
             return refuse("the value is not text, so store it as base64 or under another prefix");
@@ -80,11 +81,12 @@ impl Layer<'_> {
         if value.len() > VALUE_BYTES_MAX {
             let length = value.len();
             return refuse(&format!(
-                "the value has {length} bytes and a variable holds {VALUE_BYTES_MAX}, so store it under another prefix"
+                "the value has {length} bytes and the limit for a variable is {VALUE_BYTES_MAX}, so store it under \
+                 another prefix"
             ));
         }
         if let Some(other) = self.keys_by_name.insert(name.clone(), key.clone()) {
-            return refuse(&format!("{} gives the same name, {name}, so rename one of them", escape_bytes(&other)));
+            return refuse(&format!("{} maps to the same name, {name}, so rename one of them", escape_bytes(&other)));
         }
         let Environment { variables, bytes, empty_prefixes } = &mut *self.environment;
         empty_prefixes.remove(self.prefix);
@@ -92,7 +94,7 @@ impl Layer<'_> {
         *bytes += overhead + value.len();
         *bytes -= variables.insert(name, value).map_or(0, |replaced| overhead + replaced.len());
         if *bytes > TOTAL_BYTES_MAX {
-            return refuse(&format!("the environment would exceed {TOTAL_BYTES_MAX} bytes, so give a longer --prefix"));
+            return refuse(&format!("the environment would exceed {TOTAL_BYTES_MAX} bytes, so use a longer --prefix"));
         }
         Ok(())
     }
@@ -131,8 +133,8 @@ mod tests {
         let (long, longest) = ("x".repeat(VALUE_BYTES_MAX + 1), "x".repeat(VALUE_BYTES_MAX));
         let many = ["a/0", "a/1", "a/2", "a/3", "a/4", "a/5", "a/6", "a/7", "a/8", "a/9"].map(|key| (key, &*longest));
         for (pairs, problem) in [
-            (&[("a/b/c", "1"), ("a/b_c", "2")][..], "a/b_c: a/b/c gives the same name, B_C"),
-            (&[("a//", "1")], "a//: the key does not make"),
+            (&[("a/b/c", "1"), ("a/b_c", "2")][..], "a/b_c: a/b/c maps to the same name, B_C"),
+            (&[("a//", "1")], "a//: the key cannot be converted"),
             (&[("a/b", "x\0")], "a/b: the value is not text"),
             (&[("a/b", &*long)], "a/b: the value has 100001 bytes"),
             (&many, "a/9: the environment would exceed"),

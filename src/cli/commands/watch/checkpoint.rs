@@ -26,7 +26,7 @@ impl Checkpoint {
     pub(super) fn open(path: &Path) -> Result<Self, CliError> {
         let revision = match crate::env::read_small_text(path) {
             Ok(text) => Some(text.trim().parse().ok().filter(|revision| *revision >= 0).ok_or_else(|| {
-                CliError::Usage(format!("{} does not hold a revision: it is no checkpoint of a watch", path.display()))
+                CliError::Usage(format!("{} is not a watch checkpoint: it does not contain a revision", path.display()))
             })?),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
             Err(error) => return Err(CliError::io(&path.display().to_string(), &error)),

@@ -36,10 +36,10 @@ pub(super) async fn print_events(
 pub(super) async fn next_change(follow: &mut ReconnectingWatch<'_>) -> Result<WatchUpdate, CliError> {
     let followed = follow.next().await?;
     if let Some(error) = follow.take_disconnect_error() {
-        print_note(&format!("watch: {error}; connected again"));
+        print_note(&format!("watch: {error}; reconnected"));
     }
     if let WatchUpdate::Reset(revision) = &followed {
-        print_note(&format!("watch: what came between was compacted; the state of revision {revision} follows"));
+        print_note(&format!("watch: the missed changes were compacted; the state at revision {revision} follows"));
     }
     Ok(followed)
 }
