@@ -12,7 +12,7 @@ pub enum BackupError {
     #[error("{what}: {why}")]
     Store { what: String, why: String },
     /// An object disappeared after it was listed, which happens when log segments are merged.
-    #[error("{0} is missing in the backup")]
+    #[error("{0} is missing from the backup")]
     Gone(String),
     #[error("{what} is damaged: {why}")]
     Damaged { what: String, why: String },

@@ -96,17 +96,19 @@ impl Place {
         };
         let (bucket, path) = rest.split_once('/').unwrap_or((rest, ""));
         if bucket.is_empty() {
-            return Err(wanted("a bucket is missing, as in s3://bucket/path".to_owned()));
+            return Err(wanted("the bucket name is missing; write s3://bucket/path".to_owned()));
         }
         if !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:$%".contains(&byte)) {
-            return Err(wanted("a bucket's name has only letters, digits, dots, dashes and underscores".to_owned()));
+            return Err(wanted(
+                "a bucket name may contain only letters, digits, dots, dashes and underscores".to_owned(),
+            ));
         }
         tls::install_crypto_provider();
         let backend = match scheme {
             "s3" => aws::open(bucket),
             "gs" => google::open(bucket),
             "az" => azure::open(bucket),
-            _ => return Err(wanted(format!("{scheme}:// is unknown: say s3://, gs:// or az://, or name a directory"))),
+            _ => return Err(wanted(format!("{scheme}:// is not supported: use s3://, gs://, az:// or a directory"))),
         };
         Ok(Self::from_backend(backend.map_err(wanted)?, path, text))
     }
@@ -166,7 +168,7 @@ impl Place {
     pub(crate) fn timeout_error(&self) -> BackupError {
         BackupError::store(
             &self.display_name,
-            format!("{} does not answer in time", self.backend.host.as_deref().unwrap_or("it")),
+            format!("{} did not respond in time", self.backend.host.as_deref().unwrap_or("it")),
         )
     }
 

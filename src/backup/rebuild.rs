@@ -81,7 +81,7 @@ async fn select_cluster_catalog(wanted: &RebuildRequest) -> Result<(u64, Catalog
     };
     match found.len() {
         0 => Err(BackupError::Wanted(match wanted.cluster {
-            Some(id) => format!("{shown} has no backups of a cluster {id:x}"),
+            Some(id) => format!("{shown} has no backups of cluster {id:x}"),
             None => format!("{shown} has no backups"),
         })),
         1 => Ok(found.remove(0)),
@@ -91,7 +91,7 @@ async fn select_cluster_catalog(wanted: &RebuildRequest) -> Result<(u64, Catalog
                 .map(|(id, catalog)| format!("{id:x} (until {})", format_timestamp(catalog.newest_log_time_ms())));
             let each: Vec<String> = each.collect();
             Err(BackupError::Wanted(format!(
-                "{shown} has backups of several clusters, choose one with --cluster: {}",
+                "{shown} has backups of several clusters; choose one with --cluster: {}",
                 each.join(", ")
             )))
         }
@@ -157,7 +157,7 @@ pub(super) fn panic_fault<T>() -> Result<T, Fault> {
 
 pub(crate) fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> BackupError {
     let (Some(at_ms), Some(oldest)) = (at_ms, catalog.images.first()) else {
-        return BackupError::Wanted("there is no whole image yet".to_owned());
+        return BackupError::Wanted("there is no full image yet".to_owned());
     };
     if at_ms < oldest.at_ms {
         return BackupError::Wanted(format!("the backups begin at {}", format_timestamp(oldest.at_ms)));
@@ -170,7 +170,9 @@ pub(crate) fn uncovered_time_error(catalog: &Catalog, at_ms: Option<u64>) -> Bac
         .max();
     let after = catalog.images.iter().map(|image| image.at_ms).filter(|image_ms| *image_ms > at_ms).min();
     let [before, after] = [before, after].map(|at_ms| at_ms.map_or("the end".to_owned(), format_timestamp));
-    BackupError::Wanted(format!("a part of the log is missing there: choose {before} or before, or {after} or after"))
+    BackupError::Wanted(format!(
+        "part of the log is missing at that time: choose {before} or earlier, or {after} or later"
+    ))
 }
 
 /// Returns a warning if the log continues after a gap, at which a restore from this image would stop.
@@ -179,7 +181,8 @@ pub(super) fn describe_log_gap(catalog: &Catalog, image: &Image) -> Option<Strin
     let last = catalog.segments.last().filter(|last| last.last > reached)?;
     let (from, until) = (format_timestamp(reached_ms), format_timestamp(last.at_ms));
     Some(format!(
-        "a part of the log is missing, so the newest state is that of {from}, though writes went on until {until}"
+        "part of the log is missing, so the newest restorable state is from {from}, although writes continued until \
+         {until}"
     ))
 }
 
@@ -238,8 +241,7 @@ fn replay_entries(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<
             Replayed::Applied => count += 1,
             Replayed::Later => return Ok(ReplayOutcome { machines, count, has_reached_time: true }),
             Replayed::Restores => {
-                let why =
-                    "a backup was put in the place of the state then: choose a time before that, or some minutes later";
+                let why = "a backup was restored at that time: choose an earlier time, or one a few minutes later";
                 return Err(Fault::Invariant(why.to_owned()));
             }
         }

@@ -87,7 +87,7 @@ fn decrypt_key_object(
     passphrase.set_max_work_factor(SCRYPT_WORK_FACTOR_MAX);
     let opened = block_in_place_if(true, || age::decrypt(&passphrase, object)).map_err(|why| match why {
         DecryptError::DecryptionFailed | DecryptError::KeyDecryptionFailed => {
-            BackupError::Wanted(format!("{}: it is not the passphrase", file.display()))
+            BackupError::Wanted(format!("{}: wrong passphrase", file.display()))
         }
         _ => BackupError::damaged(name, why),
     })?;
@@ -195,14 +195,14 @@ impl Seal {
         match (self.is_encryption_enabled(), is_sealed) {
             (_, false) => Ok(Box::new(from)),
             (false, true) => {
-                Err(BackupError::Wanted(format!("{what} is encrypted: name its key by --backup-key-file")))
+                Err(BackupError::Wanted(format!("{what} is encrypted: pass its key with --backup-key-file")))
             }
             (true, true) => {
                 let decryptor = age::Decryptor::new(from).map_err(|why| BackupError::damaged(what, why))?;
                 let opened =
                     decryptor.decrypt(self.identities.iter().map(|identity| &**identity as &dyn age::Identity));
                 let opened =
-                    opened.map_err(|_| BackupError::Wanted(format!("{what} was encrypted with another key")))?;
+                    opened.map_err(|_| BackupError::Wanted(format!("{what} was encrypted with a different key")))?;
                 Ok(Box::new(opened))
             }
         }

@@ -56,21 +56,21 @@ fn encode_entries<'a>(entries: impl IntoIterator<Item = &'a WalEntry>) -> Vec<u8
 
 fn decode_entries(name: &str, mut bytes: Bytes) -> Result<Vec<WalEntry>, BackupError> {
     let damaged = |why: &str| BackupError::damaged(name, why);
-    let body = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or_else(|| damaged("it is cut short"))?;
+    let body = bytes.len().checked_sub(CHECKSUM_BYTES).ok_or_else(|| damaged("it is truncated"))?;
     let told = bytes.split_off(body).get_u32_le();
     if crc32c::crc32c(&bytes) != told {
         return Err(damaged("its checksum does not match"));
     }
     if !bytes.starts_with(MAGIC) {
-        return Err(damaged("it is no log, or one of a later release"));
+        return Err(damaged("it is not a log file, or a later release wrote it"));
     }
     bytes.advance(MAGIC.len());
     let mut entries = Vec::new();
     while bytes.has_remaining() {
         let head = bytes.try_get_u64_le().and_then(|index| Ok((index, bytes.try_get_u64_le()?)));
-        let (index, length) = head.map_err(|_| damaged("an entry is cut short"))?;
+        let (index, length) = head.map_err(|_| damaged("an entry is truncated"))?;
         let length = usize::try_from(length).ok().filter(|length| *length <= bytes.len());
-        let length = length.ok_or_else(|| damaged("an entry is cut short"))?;
+        let length = length.ok_or_else(|| damaged("an entry is truncated"))?;
         entries.push(WalEntry { index, bytes: bytes.split_to(length) });
     }
     Ok(entries)

@@ -220,7 +220,8 @@ impl Shipper {
                     // Nothing is sent until this member has applied that far. If that takes long, the alarm needs a
                     // cause.
                     let why = format!(
-                        "it has entries up to {end}, beyond this member's log. If the data was put back from a copy, choose a new --backup-to"
+                        "it has entries up to {end}, beyond this member's log. If the data directory was restored \
+                         from a copy, choose a new --backup-to"
                     );
                     work.alarms
                         .lock()
@@ -320,7 +321,7 @@ impl Shipper {
         {
             return Err(BackupError::damaged(
                 &name,
-                "it holds other entries than this member's log. Does a copy of this cluster write there?",
+                "its entries differ from this member's log. Check whether a copy of this cluster writes there",
             ));
         }
         Ok(())

@@ -139,7 +139,7 @@ impl Provider {
     /// The provider does not offer the device flow, or not to this client.
     pub async fn start_device_flow(&self) -> Result<Device, Error> {
         let Some(url) = &self.discovery.device_authorization_endpoint else {
-            return Err(provider_error(&self.issuer, "it offers no log-in by a code (device flow)"));
+            return Err(provider_error(&self.issuer, "it does not support login with a code (device flow)"));
         };
         let offered =
             |scope: &&str| *scope == "openid" || self.discovery.scopes_supported.iter().any(|has| has == scope);
@@ -177,7 +177,7 @@ impl Provider {
         let form: Vec<_> = form.iter().copied().chain([("client_id", self.client_id.as_str())]).collect();
         let (status, answer) = self.post_form(&self.discovery.token_endpoint, &form).await?;
         if answer.get("access_token").is_some() && answer.get("id_token").is_none() {
-            let text = "it gave no `id_token`, which says who somebody is".to_owned();
+            let text = "it returned no `id_token` to identify the user".to_owned();
             return Err(RequestError::Refused { code: String::new(), text });
         }
         Tokens::deserialize(&answer).map_err(|_| RequestError::from_response(status, &answer))
@@ -228,7 +228,7 @@ where
     let in_time = tokio::time::timeout(Duration::from_secs(device.expires_in), polling).await;
     in_time.unwrap_or_else(|_| match last_failure {
         Some(text) => Err(format!("the code expired while the provider was unavailable: {text}")),
-        None => Err("nobody confirmed the code in time".to_owned()),
+        None => Err("the code was not confirmed in time".to_owned()),
     })
 }
 
@@ -285,6 +285,6 @@ mod tests {
         assert!(outcome.unwrap_err().contains("503"));
         assert_eq!(seconds, [5, 15, 35, 75, 135, 195, 255]);
         let (outcome, _) = run_polls(&[(400, "authorization_pending"); 99]).await;
-        assert_eq!(outcome.unwrap_err(), "nobody confirmed the code in time");
+        assert_eq!(outcome.unwrap_err(), "the code was not confirmed in time");
     }
 }

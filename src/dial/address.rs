@@ -25,7 +25,7 @@ impl Address {
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         if text.contains('@') {
-            return Err(format!("an address has no user or password; {EXPECTED}"));
+            return Err(format!("an address cannot contain a user or password; {EXPECTED}"));
         }
         let (scheme, rest) = match text.split_once("://") {
             None => (None, text),
@@ -39,7 +39,7 @@ impl Address {
         if let Some((authority, _)) = rest.split_once(['/', '?', '#']) {
             let has_port = split_host_and_port(authority, &prefix).is_ok_and(|(_, port)| port.is_some());
             let fix = if has_port { format!("write {prefix}{authority}") } else { EXPECTED.to_owned() };
-            return Err(format!("an address has no path; {fix}"));
+            return Err(format!("an address cannot contain a path; {fix}"));
         }
         if scheme.is_none() && is_port(rest) {
             return Err(describe_missing_host("", rest));

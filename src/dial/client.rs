@@ -20,7 +20,7 @@ pub struct ClientFiles {
 
 fn new_config_builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, TlsError> {
     let builder = ClientConfig::builder_with_provider(client_crypto_provider()).with_safe_default_protocol_versions();
-    builder.map_err(|error| TlsError(format!("TLS cannot be spoken: {error}")))
+    builder.map_err(|error| TlsError(format!("cannot set up TLS: {error}")))
 }
 
 fn new_trusting_builder(trusted: TrustStore) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, TlsError> {
@@ -61,7 +61,7 @@ impl ClientTls {
                 builder
                     .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(read_certified_key(certificate, key)?)))
             }
-            (None, Some(key)) => return Err(TlsError::for_file(key, "a key takes its certificate, too")),
+            (None, Some(key)) => return Err(TlsError::for_file(key, "a private key requires its certificate")),
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
         config.resumption = Resumption::disabled();

@@ -62,8 +62,8 @@ fn find_rustls_error<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a Erro
 pub(crate) fn describe_tls_error(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(why) => describe_certificate_error(why),
-        Error::AlertReceived(alert) => format!("the other end refuses: {}", describe_alert(*alert)),
-        Error::NoCertificatesPresented => "no certificate was shown, and one is required".to_owned(),
+        Error::AlertReceived(alert) => format!("the other end refused the connection: {}", describe_alert(*alert)),
+        Error::NoCertificatesPresented => "no certificate was presented, and one is required".to_owned(),
         Error::InvalidMessage(_) => "this is not TLS".to_owned(),
         Error::InvalidCertRevocationList(CertRevocationListError::UnsupportedSignatureAlgorithmContext {
             signature_algorithm_id,
@@ -73,7 +73,7 @@ pub(crate) fn describe_tls_error(error: &Error) -> String {
             name_algorithm(signature_algorithm_id)
         ),
         Error::PeerIncompatible(PeerIncompatible::NoSignatureSchemesInCommon) => {
-            "the other end does not support the type of the key that is used here".to_owned()
+            "the other end does not support the type of this side's key".to_owned()
         }
         other => other.to_string(),
     }
@@ -86,39 +86,39 @@ fn describe_certificate_error(error: &CertificateError) -> String {
             format!("the certificate ended on {}; the clock here says {}", at(not_after.as_secs()), at(time.as_secs()))
         }
         CertificateError::NotValidYetContext { time, not_before } => format!(
-            "the certificate is not valid before {}; the clock here says {}: is it right?",
+            "the certificate is not valid before {}; the clock here says {}; check that it is correct",
             at(not_before.as_secs()),
             at(time.as_secs())
         ),
         CertificateError::ApplicationVerificationFailure => {
-            "another key was shown than the one that this member is known by".to_owned()
+            "the member presented a different key from the one it is registered with".to_owned()
         }
         CertificateError::Revoked => "the certificate was revoked".to_owned(),
-        CertificateError::UnknownIssuer => "the certificate is from an authority that is not trusted here".to_owned(),
+        CertificateError::UnknownIssuer => "the certificate was issued by a CA that is not trusted here".to_owned(),
         CertificateError::NotValidForNameContext { expected, presented } if presented.is_empty() => {
             let (kind, host) =
                 (if matches!(expected, ServerName::IpAddress(_)) { "IP" } else { "DNS" }, expected.to_str());
             format!(
-                "the certificate is not for {host}, but for no host: a common name does not count. Make it again with \
-                 `openssl req … -addext subjectAltName={kind}:{host}`"
+                "the certificate is not valid for {host} or any other host: the common name is ignored. Create it \
+                 again with `openssl req … -addext subjectAltName={kind}:{host}`"
             )
         }
         CertificateError::NotValidForNameContext { expected, presented } => {
             let presented = presented.join(", ");
-            format!("the certificate is not for {}, but for {presented}", expected.to_str())
+            format!("the certificate is not valid for {}, only for {presented}", expected.to_str())
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-            "the certificate is not meant for this (see its extended key usage)".to_owned()
+            "the certificate is not valid for this purpose (see its extended key usage)".to_owned()
         }
         CertificateError::Other(why) if why.to_string().contains("CaUsedAsEndEntity") => {
-            "the certificate is self-signed or an authority's own, and is not trusted here".to_owned()
+            "the certificate is self-signed or a CA certificate, and is not trusted here".to_owned()
         }
         CertificateError::Other(why) if why.to_string().contains("UnsupportedCertVersion") => {
             "the certificate is X.509 version 1, which is not supported. Issue it again with an extension, as in \
              `openssl x509 -req … -extfile <(echo basicConstraints=CA:false)`"
                 .to_owned()
         }
-        CertificateError::Other(why) => format!("the certificate is refused: {why}"),
+        CertificateError::Other(why) => format!("the certificate was rejected: {why}"),
         CertificateError::UnsupportedSignatureAlgorithmContext { signature_algorithm_id, .. } => format!(
             "the certificate is signed with {}, which is not supported. Have it signed with SHA-256, by a key that is \
              {SUPPORTED_KEYS}",
@@ -132,34 +132,34 @@ fn describe_certificate_error(error: &CertificateError) -> String {
             name_algorithm(signature_algorithm_id),
             name_algorithm(public_key_algorithm_id)
         ),
-        other => format!("the certificate is refused: {other}"),
+        other => format!("the certificate was rejected: {other}"),
     }
 }
 
 /// Explains an alert from the receiver's point of view.
 fn describe_alert(alert: AlertDescription) -> String {
     match alert {
-        AlertDescription::UnknownCA => "it does not trust the authority of the certificate shown to it".to_owned(),
+        AlertDescription::UnknownCA => "it does not trust the authority of this side's certificate".to_owned(),
         AlertDescription::CertificateRequired => "it requires a certificate".to_owned(),
         AlertDescription::CertificateExpired => {
             "the certificate shown to it has ended, or its clock is wrong".to_owned()
         }
-        AlertDescription::CertificateRevoked => "the certificate shown to it was revoked".to_owned(),
-        AlertDescription::BadCertificate => "it does not accept the certificate shown to it".to_owned(),
-        AlertDescription::ProtocolVersion => "there is no version of TLS that both speak".to_owned(),
+        AlertDescription::CertificateRevoked => "this side's certificate was revoked".to_owned(),
+        AlertDescription::BadCertificate => "it does not accept this side's certificate".to_owned(),
+        AlertDescription::ProtocolVersion => "the two sides have no TLS version in common".to_owned(),
         AlertDescription::CertificateUnknown => {
-            "it does not accept the certificate shown to it, which may be self-signed \
-             and not trusted there, or have an RSA key of less than 2048 bits"
+            "it does not accept this side's certificate, which may be self-signed and not trusted there, or have an \
+             RSA key of less than 2048 bits"
                 .to_owned()
         }
         AlertDescription::DecryptError => {
-            "it cannot verify the signature of the certificate shown to it, which may use \
-             an algorithm that it does not support, such as SHA-1"
+            "it cannot verify the signature of this side's certificate, which may use an algorithm that it does not \
+             support, such as SHA-1"
                 .to_owned()
         }
         AlertDescription::HandshakeFailure => {
-            "there is nothing that both accept. It may require a certificate, or have \
-             a key of a type that is not supported here, such as Ed448 or DSA"
+            "the two sides have no TLS settings in common. It may require a certificate, or have a key of a type that \
+             is not supported here, such as Ed448 or DSA"
                 .to_owned()
         }
         other => format!("{other:?}"),

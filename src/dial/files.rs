@@ -37,7 +37,7 @@ pub fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
         return PrivateKeyDer::try_from(bytes).map_err(|why| TlsError::for_file(path, why));
     }
     if decode_text(&bytes).contains("ENCRYPTED") {
-        return Err(TlsError::for_file(path, "the key is encrypted; decrypt it by `openssl pkey -in FILE -out NEW`"));
+        return Err(TlsError::for_file(path, "the key is encrypted; decrypt it with `openssl pkey -in FILE -out NEW`"));
     }
     let key = |(kind, der): Section| PrivateKeyDer::from_pem(kind, der);
     parse_pem_sections(path, &bytes)?
@@ -123,7 +123,7 @@ fn read_limited(path: &Path) -> Result<Vec<u8>, TlsError> {
     let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
     read.map_err(|error| TlsError::for_file(path, error))?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > FILE_BYTES_MAX {
-        return Err(TlsError::for_file(path, format!("it has more than {FILE_BYTES_MAX} bytes")));
+        return Err(TlsError::for_file(path, format!("it is larger than {FILE_BYTES_MAX} bytes")));
     }
     if is_pkcs12(&bytes) {
         let why = format!(
@@ -167,7 +167,7 @@ fn missing_section_error(path: &Path, bytes: &[u8], what: &str) -> TlsError {
         match has.as_slice() {
             [] if text.trim().is_empty() => format!("it is empty; expected a {what} as PEM"),
             [] => format!("there is no {what} in it; expected PEM, `-----BEGIN …`"),
-            has => format!("there is no {what} in it, but: {}", has.join(", ")),
+            has => format!("there is no {what} in it, only: {}", has.join(", ")),
         },
     )
 }

@@ -57,7 +57,7 @@ impl Security {
         };
         let connected = tokio::time::timeout(patience.connect, connected).await;
         let wire: io::Result<Wire> =
-            connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "no answer to the connection"))?;
+            connected.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, "the connection attempt timed out"))?;
         let wire = wire?;
         wire.set_ack_timeout(patience.unacknowledged)?;
         Ok(wire)

@@ -264,7 +264,7 @@ async fn read_proxied_client(stream: &mut TcpStream, proxy: Client, shared: &Sha
         Ok(Ok(said)) => Some(said.map_or(proxy, |address| Client(address.to_canonical()))),
         Ok(Err(error)) => {
             if error.kind() == io::ErrorKind::InvalidData && shared.log_throttle.should_log(&proxy.0.to_string()) {
-                tracing::warn!(proxy = %proxy.0, "a connection from a load balancer is refused: {error}");
+                tracing::warn!(proxy = %proxy.0, "refused a connection from a load balancer: {error}");
             }
             None
         }

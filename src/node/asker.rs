@@ -54,7 +54,7 @@ impl FormingClient {
         let own = self.settings.tls.key().hash();
         if let Some((token, invitation)) = invitation {
             if !invitation.members.contains(&key) {
-                return Err(format!("{url}: whoever answers there was no member when the token was made"));
+                return Err(format!("{url}: the server there was not a member when the token was created"));
             }
             asked.token = Some(token.clone());
         }
@@ -63,7 +63,7 @@ impl FormingClient {
         let told: Told = codec::decode("peer's answer", &told).map_err(failed)?;
         if self.secret.as_ref().is_some_and(|secret| invitation.is_none() && !secret.verify_proof(told.proof, key, own))
         {
-            return Err(format!("{url}: the member there has no --cluster-secret-file, or another secret in it"));
+            return Err(format!("{url}: the member there has no --cluster-secret-file, or a different secret"));
         }
         Ok(PeerResponse { response: told, key: by })
     }
@@ -73,7 +73,7 @@ impl FormingClient {
         let PeerResponse { response: told, key } = self.send_question(url, Question::Describe(own.clone())).await?;
         match told.answer {
             Answer::Card { card, others } => Ok((DiscoveredMember { card, key }, others)),
-            _ => Err(format!("{url} answered something else")),
+            _ => Err(format!("{url} sent an unexpected response")),
         }
     }
 
@@ -93,7 +93,8 @@ impl FormingClient {
             return Ok(());
         }
         Err(setting_error(format!(
-            "another process runs with a copy of this data directory, at {}\nhint: for a new member, give this one an empty --data-dir and start it with --join; to move the member, stop the other process first",
+            "another process is running with a copy of this data directory, at {}\nhint: for a new member, give this \
+             one an empty --data-dir and start it with --join; to move the member, stop the other process first",
             own.peer_url
         )))
     }

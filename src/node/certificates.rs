@@ -130,7 +130,11 @@ impl PortTls {
             let loading = Arc::clone(&this);
             match tasks.run_blocking(move || (loading.load)(&loading.files)).await {
                 Some(Ok(served)) => {
-                    tracing::info!(subject = %served.own.subject, ends = %format_unix_seconds(served.own.ends), "certificates read again");
+                    tracing::info!(
+                        subject = %served.own.subject,
+                        ends = %format_unix_seconds(served.own.ends),
+                        "certificates reloaded"
+                    );
                     log_if_expired_or_not_yet_valid(&served.own, &*this.clock);
                     this.served.send_replace(Arc::new(served));
                     (bad_for, failure) = (0, None);
@@ -247,7 +251,7 @@ fn log_if_expired_or_not_yet_valid(about: &CertificateInfo, clock: &dyn Clock) {
     let (subject, begins, ends, clock) =
         (&about.subject, format_unix_seconds(about.begins), format_unix_seconds(about.ends), format_unix_seconds(now));
     if now < about.begins {
-        tracing::error!(%subject, begins, clock, "the certificate is not valid yet: is the clock right?");
+        tracing::error!(%subject, begins, clock, "the certificate is not valid yet: check the system clock");
     } else if now >= about.ends {
         let hint = "renew it with `tenure cert issue --server NAME --san HOST` or at your CA, and replace its files";
         tracing::error!(%subject, ends, clock, hint, "the certificate has expired: clients will reject it");

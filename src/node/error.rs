@@ -20,14 +20,15 @@ pub enum NodeError {
     #[error(transparent)]
     Fault(#[from] crate::model::Fault),
     #[error(
-        "the log is empty although this member had begun one: it is lost\nhint: restore the whole data directory, or start from a backup with `tenure snapshot restore`"
+        "this member's log is lost: it had one, but the log is now empty\nhint: restore the whole data directory, or \
+         start from a backup with `tenure snapshot restore`"
     )]
     LogLost,
     #[error(
         "this member was removed from its cluster\nhint: to bring this host back, give it an empty --data-dir and start it with --join"
     )]
     Removed,
-    #[error("what was logged before the start was not applied within {} s", RECOVERY_TIMEOUT.as_secs())]
+    #[error("replaying the log at startup did not finish within {} s", RECOVERY_TIMEOUT.as_secs())]
     NotRecovered,
     #[error("{context}: {source}{hint}")]
     Io { context: String, source: io::Error, hint: String },
@@ -40,7 +41,7 @@ pub(super) fn io_error(context: String, flag: &'static str) -> impl FnOnce(io::E
     move |source| {
         let in_use = source.kind() == io::ErrorKind::AddrInUse && !flag.is_empty();
         let hint = if in_use {
-            format!("\nhint: another process listens there; choose {flag} HOST:PORT")
+            format!("\nhint: another process is listening there; choose a different address with {flag} HOST:PORT")
         } else {
             String::new()
         };

@@ -107,7 +107,7 @@ async fn save_restored_membership(
 
 fn require_name(found: DiscoveredMember, name: &str) -> Result<DiscoveredMember, String> {
     let there = &found.card.name;
-    if there == name { Ok(found) } else { Err(format!("the member there is called {there}")) }
+    if there == name { Ok(found) } else { Err(format!("the member there is named {there}")) }
 }
 
 /// Fails if the peer already runs another cluster. A member without data cannot enter it under a name that it knows.
@@ -116,7 +116,9 @@ fn reject_if_in_other_cluster(card: &Card, own: &Identity) -> Result<(), NodeErr
         return Ok(());
     }
     Err(setting_error(format!(
-        "{} belongs to cluster {:x} already, and this member's data directory is empty: it is not a member of it, or has lost its disk\nhint: run `tenure member replace NAME` for a lost disk, or `tenure member add` for a new member, and start this one with the --join that it prints",
+        "{} already belongs to cluster {:x}, and this member's data directory is empty: this member is not part of \
+         that cluster, or has lost its disk\nhint: run `tenure member replace NAME` for a lost disk, or `tenure \
+         member add` for a new member, and start this one with the --join that it prints",
         card.name, card.cluster_id
     )))
 }
@@ -144,7 +146,7 @@ async fn wait_for_founder(
             (Some(JoinOutcome::NotYet(why)), _) => progress.log_reason(why),
             (None, Ok((found, _))) => {
                 reject_if_in_other_cluster(&found.card, &reception.identity())?;
-                progress.log_reason(format!("waiting for {founder} to found the cluster"));
+                progress.log_reason(format!("waiting for {founder} to create the cluster"));
             }
             (None, Err(why)) => progress.log_reason(format!("waiting for {founder} ({why})")),
         }
@@ -190,7 +192,7 @@ async fn form_with_expected_count(
             let lower = all.iter().filter(|found| order(&found.card) < order(&own)).count();
             if all.iter().any(|found| found.card.name == own.name) {
                 return Err(setting_error(format!(
-                    "another member is called {:?} too; give each its own --name",
+                    "another member is also named {:?}; give each its own --name",
                     own.name
                 )));
             }
@@ -198,7 +200,7 @@ async fn form_with_expected_count(
                 let others = all.into_iter().take(expect - 1).map(|found| (found.card.node_id, found)).collect();
                 return self::found_new_cluster(reception, asker, others).await;
             }
-            progress.log_reason(format!("waiting for {} to found the cluster", all[0].card.name));
+            progress.log_reason(format!("waiting for {} to create the cluster", all[0].card.name));
         } else {
             progress.log_reason(format!("found {} of {expect} members, waiting for the others", found.len() + 1));
         }
@@ -234,7 +236,7 @@ async fn found_new_cluster(
                 match asker.send_request(&card.peer_url, Asked { members: keys.clone(), ..Asked::new(question) }).await
                 {
                     Ok(heard) if heard.key == *key => break,
-                    Ok(_) => "it has another key now".to_owned(),
+                    Ok(_) => "its key has changed".to_owned(),
                     Err(why) => why,
                 };
             progress.log_reason(format!("waiting for {} to agree to the new cluster ({why})", card.name));
@@ -271,7 +273,7 @@ async fn join_as_learner(
                     tracing::info!(cluster = format!("{cluster_id:x}"), "joined as a learner");
                     return Ok(FormedCluster { identity, members: None });
                 }
-                Ok(_) => problems.push(format!("{url} answered something else")),
+                Ok(_) => problems.push(format!("{url} sent an unexpected response")),
                 Err(why) => problems.push(why),
             }
         }

@@ -56,7 +56,9 @@ pub enum IdentityError {
     )]
     InUse(PathBuf),
     #[error(
-        "{missing} is missing while {present} is there: part of this member's disk is lost\nhint: do not copy the file back by hand; restore the whole data directory, or move it away and start from a backup with `tenure snapshot restore`"
+        "{missing} is missing but {present} exists: part of this member's disk is lost\nhint: do not copy the file \
+         back by hand; restore the whole data directory, or move it away and start from a backup with `tenure \
+         snapshot restore`"
     )]
     HalfMissing { missing: PathBuf, present: PathBuf },
     #[error(
@@ -68,7 +70,8 @@ pub enum IdentityError {
     )]
     Damaged(PathBuf, String),
     #[error(
-        "{0} holds a log or snapshots but no IDENTITY file\nhint: give an empty --data-dir, or restore the whole directory"
+        "{0} holds a log or snapshots but no IDENTITY file\nhint: use an empty --data-dir, or restore the whole \
+         directory"
     )]
     Unnamed(PathBuf),
     #[error("{context}: {source}")]

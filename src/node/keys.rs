@@ -84,7 +84,7 @@ pub(super) async fn register_member_key(consensus: Consensus, id: MemberId, own:
             let all_can = consensus.reader().view().feature_level() >= OWNERS_FEATURE_LEVEL;
             let change = Change::Rekey { id, from: known, to: own };
             if all_can && consensus.membership().change(change, CHANGE_TIMEOUT).await.is_ok() {
-                tracing::info!("the others know this member by its key from now on");
+                tracing::info!("the other members now identify this member by its key");
                 return;
             }
         }
@@ -103,7 +103,7 @@ mod tests {
         assert_eq!(load_or_generate_key(dir.path()).unwrap().hash(), first);
         std::fs::write(dir.path().join(KEY_FILE), "no key").unwrap();
         let refused = load_or_generate_key(dir.path()).unwrap_err().to_string();
-        assert!(refused.contains("peer.key: this is no member's key"), "{refused}");
+        assert!(refused.contains("peer.key: this is not a member key"), "{refused}");
     }
 
     #[test]

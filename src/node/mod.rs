@@ -203,10 +203,13 @@ async fn serve_until_stopped(
         ended = tokio::time::timeout(within, ended) => match ended {
             Ok(true) => tracing::info!("stopped"),
             Ok(false) | Err(_) => {
-                tracing::warn!("stopped with work left after {} s: no acknowledged write is lost", within.as_secs());
+                tracing::warn!(
+                    "stopped with unfinished work after {} s: no acknowledged write is lost",
+                    within.as_secs()
+                );
             }
         },
-        _ = interrupt.recv() => tracing::warn!("interrupted again: stopped with work left"),
+        _ = interrupt.recv() => tracing::warn!("interrupted again: stopped with unfinished work"),
     }
     if removed { Err(NodeError::Removed) } else { Ok(()) }
 }

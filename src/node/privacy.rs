@@ -37,7 +37,7 @@ pub(super) fn restrict_permissions(root: &Path) {
     let closed = if has_only_member_files(root) {
         make_owner_only(root)
     } else {
-        Err(io::Error::other("it holds other things too"))
+        Err(io::Error::other("it also contains other files"))
     };
     if let Err(error) = closed {
         let path = root.display();

@@ -320,7 +320,9 @@ impl JoinHandler {
         let Some(key) = key else {
             if self.requires_tls() {
                 return Err(
-                    "members speak TLS to each other here, and who asks does not: is its release too old?".into()
+                    "this cluster requires TLS between members, but the caller does not use it: its release may be \
+                     too old"
+                        .into(),
                 );
             }
             let asked = Asked::new(codec::decode("peer's question", question).map_err(failed)?);
@@ -331,7 +333,7 @@ impl JoinHandler {
         let is_proven = secret.as_ref().is_some_and(|secret| secret.verify_proof(asked.proof, key, own.hash()));
         let forms = !matches!(asked.question, Question::Join(_) | Question::Session);
         if forms && secret.is_some() && !is_proven {
-            return Err(format!("{} is given only to who has the same --cluster-secret-file", self.0.card.name));
+            return Err(format!("{} accepts only members that have the same --cluster-secret-file", self.0.card.name));
         }
         let mut told = self.dispatch_request(asked, Requester { key: Some(key), has_proven_secret: is_proven }).await?;
         told.proof = secret.as_ref().and_then(|secret| secret.create_proof(own.hash(), key));
@@ -347,7 +349,7 @@ impl JoinHandler {
     async fn dispatch_request(&self, asked: Asked, visitor: Requester) -> Result<Told, String> {
         match asked.question {
             Question::Describe(_) if matches!(self.restore_report().stage, Stage::Waiting | Stage::Starting) => {
-                Err(format!("{} was restored from a backup, and does not serve yet", self.0.card.name))
+                Err(format!("{} was restored from a backup and is not serving yet", self.0.card.name))
             }
             Question::Expect(expectation) => {
                 if expectation.cluster_id != self.identity().cluster_id
@@ -386,25 +388,25 @@ impl JoinHandler {
     ) -> Result<(), String> {
         let own = self.identity();
         if (own.node_id, own.incarnation) != (node_id, incarnation) {
-            return Err(format!("{} has got another data directory meanwhile", self.0.card.name));
+            return Err(format!("{} now has a different data directory", self.0.card.name));
         }
         if own.cluster_id == cluster_id {
             return Ok(());
         }
         if own.cluster_id != 0 {
             return Err(format!(
-                "{} belongs to cluster {:x} already: give it an empty data directory, or correct the members' settings",
+                "{} already belongs to cluster {:x}: give it an empty data directory, or correct the members' settings",
                 self.0.card.name, own.cluster_id
             ));
         }
         if !self.0.is_adoptable {
-            return Err(format!("{} is not waiting for a cluster to be founded", self.0.card.name));
+            return Err(format!("{} is not waiting for a cluster to be created", self.0.card.name));
         }
         let identity = Identity { cluster_id, ..own };
         let by_key = !met.members.is_empty();
         self.save_identity_and_peers(identity, met).await.map_err(|error| error.to_string())?;
         let cluster = format!("{cluster_id:x}");
-        tracing::info!(cluster, founder, by_key, "joined a newly founded cluster");
+        tracing::info!(cluster, founder, by_key, "joined a newly created cluster");
         Ok(())
     }
 
@@ -414,7 +416,7 @@ impl JoinHandler {
         };
         // A member with new URLs sends a join request too, and may have reached the wrong address.
         if card.begun && card.cluster_id != self.identity().cluster_id {
-            return Err(format!("{} belongs to another cluster than {}", card.name, self.0.card.name));
+            return Err(format!("{} and {} belong to different clusters", card.name, self.0.card.name));
         }
         let (cluster_id, members) = (self.identity().cluster_id, consensus.roster().list());
         // While members are identified by incarnation number, one of them may run a release without keys.
@@ -460,7 +462,9 @@ impl JoinHandler {
         if visitor.has_proven_secret || *is_by_authority || (secret.is_none() && !is_auth_enabled) {
             return Ok(None);
         }
-        Err("this cluster takes nobody in unasked: start the new member with the command that `tenure member add` prints, with the cluster's --cluster-secret-file, or with a certificate by --peer-tls-cert if all members have one".to_owned())
+        Err("this cluster requires credentials to join: start the new member with the command that `tenure member \
+             add` prints, with the cluster's --cluster-secret-file, or with --peer-tls-cert if all members have one"
+            .to_owned())
     }
 
     /// Builds what a new member needs until it has the membership: the members' keys, and an introduction for members

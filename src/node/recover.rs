@@ -54,7 +54,10 @@ pub fn recover_offline(from: &Path, into: &Path, name: &str) -> Result<RecoverRe
 pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(into)?;
     if !from.join("IDENTITY").exists() {
-        return Err(RestoreError::Io(format!("{} is no member's data directory: it has no IDENTITY", from.display())));
+        return Err(RestoreError::Io(format!(
+            "{} is not a member's data directory: it has no IDENTITY file",
+            from.display()
+        )));
     }
     let old = DataDir::open(from)?;
     let cluster_id = old.load_or_create_identity(&SystemEntropy)?.cluster_id;

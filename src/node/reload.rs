@@ -66,7 +66,12 @@ impl Targets {
             let (from, to) = (before.value.clone(), after.clone());
             if from != to.value {
                 if !key.live {
-                    tracing::warn!(setting = key.name, from, to = to.value, "changed, but only a restart applies it");
+                    tracing::warn!(
+                        setting = key.name,
+                        from,
+                        to = to.value,
+                        "the setting changed, but takes effect only after a restart"
+                    );
                     continue;
                 }
                 if let Err(problem) = self.apply_setting(key.name, &mut now, &new).await {
@@ -109,7 +114,7 @@ impl Targets {
             }
             // The disk watcher reads this from the current settings.
             "disk-reserve-bytes" => now.disk_reserve_bytes = new.disk_reserve_bytes,
-            _ => return Err("it has no way to change while running".to_owned()),
+            _ => return Err("it cannot be changed while the member is running".to_owned()),
         }
         Ok(())
     }

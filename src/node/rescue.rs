@@ -48,7 +48,7 @@ async fn handle_password_reset(mut stream: UnixStream, service: &Service) -> io:
     let mut line = String::new();
     BufReader::new((&mut stream).take(LINE_BYTES_MAX)).read_line(&mut line).await?;
     let said = match line.strip_suffix('\n') {
-        None | Some("") => "a password has at least one byte, and at most 8000".to_owned(),
+        None | Some("") => "a password must be 1 to 8000 bytes long".to_owned(),
         Some(password) => {
             let request =
                 || Request { api: "host", operation: "auth_reset_root", administers: true, ..Request::default() };

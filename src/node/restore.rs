@@ -127,7 +127,7 @@ pub struct SnapshotReport {
 
 #[derive(Debug, Error)]
 pub enum RestoreError {
-    #[error("{path} is not empty; restore writes only a fresh data directory")]
+    #[error("{path} is not empty; restore into a new or empty data directory")]
     NotEmpty { path: String },
     #[error("not a usable snapshot: {0}")]
     BadSnapshot(String),

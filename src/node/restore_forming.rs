@@ -63,7 +63,7 @@ async fn survey_peers(contacts: &[Contact], reception: &JoinHandler, asker: &For
                 Ok(Peer { contact: contact.clone(), report, key, has_same_origin })
             }
             Ok(Err(why)) => Err(why),
-            Ok(Ok(_)) | Err(_) => Err(format!("{} does not answer", contact.url)),
+            Ok(Ok(_)) | Err(_) => Err(format!("{} does not respond", contact.url)),
         }
     });
     let mut survey = Survey::default();
@@ -134,7 +134,7 @@ impl FoundingRules<'_> {
     fn find_reason_to_exclude(&self, peer: &Peer) -> Option<String> {
         let Report { card, stage, label, .. } = &peer.report;
         let objection = match stage {
-            _ if peer.contact.name.as_ref() != Some(&card.name) => "is not listed there by --initial-cluster",
+            _ if peer.contact.name.as_ref() != Some(&card.name) => "is not listed at that address in --initial-cluster",
             Stage::Waiting if peer.has_same_origin => return None,
             Stage::Waiting => &format!("was restored from another backup or with other options, from {label}"),
             Stage::Empty if self.are_peers_verified || !self.origin.is_auth_enabled => return None,
@@ -194,7 +194,8 @@ fn list_contacts(mark: &Mark, forming: &Forming, name: &str) -> Result<Vec<Conta
         _ if !voters.is_empty() => {
             let names: Vec<&str> = voters.iter().map(|(name, _)| name.as_str()).collect();
             Err(setting_error(format!(
-                "this data directory was restored for the members {}, but this one is called {name}\nhint: start it with the --name that you restored it with",
+                "this data directory was restored for the members {}, but this member is named {name}\nhint: start it \
+                 with the --name that you restored it with",
                 names.join(", ")
             )))
         }
@@ -222,11 +223,11 @@ fn plan_founding(mark: &Mark, present: &[&Peer], reception: &JoinHandler, asker:
         }
     }
     let names = voters.values().map(|voter| voter.name.as_str()).collect::<Vec<_>>().join(", ");
-    tracing::info!(backup = mark.origin.label, voters = names, "founding the restored cluster");
+    tracing::info!(backup = mark.origin.label, voters = names, "creating the restored cluster");
     if voters.len() <= mark.awaited.len() {
         tracing::warn!(
-            "starting without some of the members that the settings name. If they were restored too and cannot reach \
-             this one, they form a second cluster. Restoring with --initial-cluster rules that out"
+            "starting without some of the members listed in the settings. If they were restored too and cannot reach \
+             this one, they form a second cluster. Restoring with --initial-cluster prevents this"
         );
     }
     Phase::Founding { founder: own.node_id, voters }
@@ -245,7 +246,7 @@ async fn request_to_join(
 ) -> Result<JoinOutcome, NodeError> {
     let (url, other) = (&peer.contact.url, &peer.report.card.name);
     let why = match asker.send_question(url, Question::JoinRestored(reception.restore_report())).await {
-        Ok(heard) if heard.key != Some(peer.key) => "it has another key now".to_owned(),
+        Ok(heard) if heard.key != Some(peer.key) => "its key has changed".to_owned(),
         Ok(PeerResponse { response: Told { answer: Answer::Welcome { cluster_id, node_id }, met, .. }, .. }) => {
             tracing::info!(cluster = format!("{cluster_id:x}"), through = other, "joining the restored cluster");
             let identity =
@@ -254,7 +255,9 @@ async fn request_to_join(
         }
         Ok(_) => {
             return Err(setting_error(format!(
-                "{other} serves a restored cluster that has a member called {} already, with another data directory\nhint: remove that member with `tenure member remove`, then start this one with an empty --data-dir and --join {url}",
+                "{other} serves a restored cluster that already has a member named {}, with a different data \
+                 directory\nhint: remove that member with `tenure member remove`, then start this one with an empty \
+                 --data-dir and --join {url}",
                 reception.own_card().name
             )));
         }
@@ -318,7 +321,7 @@ pub(super) async fn watch_for_split(
                 member,
                 url,
                 cluster,
-                "one restore has made two clusters, and both accept writes: run `tenure doctor`"
+                "one restore has created two clusters, and both accept writes: run `tenure doctor`"
             );
         }
         twin_heard_at.take_if(|heard_at| now.saturating_sub(*heard_at) > SPLIT_ALARM_TIMEOUT);

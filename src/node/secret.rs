@@ -33,8 +33,8 @@ impl Secret {
         let bytes = crate::env::read_small_file(path).map_err(|error| wrong(error.to_string()))?;
         let secret = bytes.trim_ascii();
         if secret.len() < BYTES_MIN {
-            let hint = "`openssl rand -hex 32` makes a good one";
-            return Err(wrong(format!("a secret has at least {BYTES_MIN} bytes; {hint}")));
+            let hint = "create one with `openssl rand -hex 32`";
+            return Err(wrong(format!("the secret must have at least {BYTES_MIN} bytes; {hint}")));
         }
         Ok(Self(secret.to_vec()))
     }

@@ -77,7 +77,7 @@ impl OidcKeyFetcher {
             .timeout(HTTP_TIMEOUT)
             .tls_backend_preconfigured(tls.to_http1().config())
             .build()
-            .map_err(|error| setting_error(format!("the identity provider cannot be asked: {}", root_cause(&error))))?;
+            .map_err(|error| setting_error(format!("cannot query the identity provider: {}", root_cause(&error))))?;
         let relay = HttpRelay {
             http: http.clone(),
             discovery_url: build_discovery_url(&settings.issuer),
@@ -153,7 +153,7 @@ impl OidcKeyFetcher {
         let text = self.fetch_text(&description).await?;
         let described: Description = serde_json::from_str(&text).map_err(|error| format!("{description}: {error}"))?;
         if described.issuer != issuer {
-            return Err(format!("it calls itself {:?}: set oidc-issuer to that", described.issuer));
+            return Err(format!("it reports its issuer as {:?}: set oidc-issuer to that", described.issuer));
         }
         let text = self.fetch_text(&described.jwks_uri).await?;
         let keys = text.parse().map_err(|problem| format!("{}: {problem}", described.jwks_uri))?;
@@ -184,10 +184,10 @@ async fn read_response_text(url: &str, answer: reqwest::Result<reqwest::Response
     while let Some(chunk) = answer.chunk().await.map_err(failed)? {
         body.extend_from_slice(&chunk);
         if body.len() > ANSWER_BYTES_MAX {
-            return Err(format!("{url}: the answer is longer than {ANSWER_BYTES_MAX} bytes"));
+            return Err(format!("{url}: the response is longer than {ANSWER_BYTES_MAX} bytes"));
         }
     }
-    String::from_utf8(body).map_err(|_| format!("{url}: this is no text"))
+    String::from_utf8(body).map_err(|_| format!("{url}: the response is not text"))
 }
 
 #[derive(Debug)]
@@ -200,7 +200,7 @@ struct HttpRelay {
 impl HttpRelay {
     /// Ignores the status, because the provider's refusals are JSON too.
     async fn fetch_json(&self, url: &str, request: reqwest::RequestBuilder) -> Result<Value, String> {
-        let _turn = self.permits.try_acquire().map_err(|_| "too many sign-ins are waiting for it")?;
+        let _turn = self.permits.try_acquire().map_err(|_| "too many logins are waiting for it")?;
         serde_json::from_str(&read_response_text(url, request.send().await).await?)
             .map_err(|error| format!("{url}: {error}"))
     }

@@ -61,7 +61,8 @@ pub(super) fn load_out_of_service_reason(data_dir: &Path, forming: &Forming) -> 
     let Ok(reason) = crate::env::read_small_text(data_dir.join(FILE)) else { return Ok(None) };
     if *forming != Forming::Alone {
         return Err(setting_error(format!(
-            "{} holds a separate store that was founded by mistake\nhint: empty that directory, then run this command again",
+            "{} holds a separate store that was created by mistake\nhint: empty that directory, then run this command \
+             again",
             data_dir.display()
         )));
     }

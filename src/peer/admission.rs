@@ -45,7 +45,7 @@ impl Caller {
         let before = known.members.get(&id).copied().filter(|before| !before.is_awaiting_join());
         let Some(key) = self.key_hash else {
             if is_known_by_key {
-                let why = "has shown no key: it is no member, or of a release that is too old for this cluster";
+                let why = "presented no key: it is not a member, or its release is too old for this cluster";
                 return Err(HandshakeError(format!("member {id:x} {why}")));
             }
             return check_incarnation(id, incarnation, before.unwrap_or_default());
@@ -54,7 +54,8 @@ impl Caller {
             Some(before) => match before.key_hash() {
                 Some(before) if before == key => Ok(()),
                 Some(_) => Err(HandshakeError(format!(
-                    "member {id:x} has shown another key than the one it joined with: put back its data directory, or remove it and add it again with an empty one"
+                    "member {id:x} presented a different key from the one it joined with: restore its data directory, \
+                     or remove it and add it again with an empty one"
                 ))),
                 None => check_incarnation(id, incarnation, before),
             },
@@ -65,7 +66,7 @@ impl Caller {
                 if met.contains(&key) || self.introduction.verify_chain(cluster_id, key, known.since, knows) {
                     return Ok(());
                 }
-                Err(HandshakeError(format!("member {id:x} is not a member of this cluster, or not any more")))
+                Err(HandshakeError(format!("member {id:x} is not a member of this cluster, or was removed")))
             }
         }
     }

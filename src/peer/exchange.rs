@@ -157,7 +157,7 @@ impl Exchange {
         match tokio::time::timeout(within, told).await {
             Ok(told) => told.unwrap_or_else(|_| Err(TransportError::Failed(CONNECTION_ENDED.to_owned()))),
             Err(_) => {
-                let why = format!("no answer within {} ms", within.as_millis());
+                let why = format!("no response within {} ms", within.as_millis());
                 let pending = self.shared.calls.lock().pending.remove(&number);
                 Err(pending.map_or_else(
                     || TransportError::Failed(why.clone()),
@@ -316,7 +316,7 @@ mod tests {
         let mut sent = pin!(sent);
         assert!(poll!(sent.next()).is_pending());
         let late = exchange.call(number_to_bytes(1), Duration::from_millis(5)).await;
-        assert!(matches!(late, Err(TransportError::Unreachable(why)) if why == "no answer within 5 ms"));
+        assert!(matches!(late, Err(TransportError::Unreachable(why)) if why == "no response within 5 ms"));
         let mut second = pin!(exchange.call(number_to_bytes(2), Duration::from_millis(5)));
         assert!(poll!(&mut second).is_pending());
         open.send(()).unwrap();

@@ -41,9 +41,8 @@ pub(super) struct HandshakeError(pub(super) String);
 impl HandshakeError {
     /// The refusal for an endpoint that does not speak the peer protocol.
     pub(super) fn not_a_peer_port() -> Self {
-        let hint =
-            "is one of the addresses a client port, or another program's? Members meet at the address of --listen-peer";
-        Self(format!("the other end does not say who it is; {hint}"))
+        let hint = "check that the address is the member's --listen-peer address, not a client port or another program";
+        Self(format!("the other end did not identify itself; {hint}"))
     }
 }
 
@@ -77,7 +76,9 @@ impl Hello {
         let version = parts.next().unwrap_or_default();
         if version != PROTOCOL.to_string() {
             let hint = "upgrade the older member";
-            return Err(HandshakeError(format!("peer protocol {version} meets protocol {PROTOCOL}; {hint}")));
+            return Err(HandshakeError(format!(
+                "peer protocol {version} is incompatible with protocol {PROTOCOL}; {hint}"
+            )));
         }
         let mut identity = || parts.next().and_then(parse_identity).ok_or_else(missing);
         Ok(Self { from: identity()?, to: identity()? })
@@ -87,14 +88,14 @@ impl Hello {
     pub(super) fn check_recipient(&self, me: Identity) -> Result<(), HandshakeError> {
         let Self { from, to } = self;
         if from.cluster_id != me.cluster_id {
-            let hint = "correct the peer URLs, or give the member that came last an empty data directory";
+            let hint = "correct the peer URLs, or give the member that was added last an empty data directory";
             return Err(HandshakeError(format!(
                 "cluster id differs: member {:x} belongs to cluster {:x}, member {:x} to {:x}; {hint}",
                 from.node_id, from.cluster_id, me.node_id, me.cluster_id
             )));
         }
         if to.node_id != me.node_id {
-            let hint = "two members have exchanged their peer URLs, or one is registered with another's";
+            let hint = "two members have swapped their peer URLs, or one is registered with another's";
             return Err(HandshakeError(format!(
                 "node id differs: member {:x} was called as member {:x}; {hint}",
                 me.node_id, to.node_id
@@ -111,7 +112,8 @@ pub(super) fn check_incarnation(id: MemberId, own: Incarnation, known: Incarnati
         return Ok(());
     }
     Err(HandshakeError(format!(
-        "incarnation differs: member {id:x} runs on another data directory than the one it joined with; remove it and add it again, with an empty data directory, as a new member"
+        "incarnation differs: member {id:x} is using a different data directory from the one it joined with; remove \
+         it and add it again, with an empty data directory, as a new member"
     )))
 }
 

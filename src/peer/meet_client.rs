@@ -76,7 +76,7 @@ impl MeetClient {
             let key = self.key.map(|shown| resolve_member_key(answer.metadata(), shown));
             Ok((answer.into_inner(), key))
         };
-        let late = || Err(format!("{} did not answer in time", self.url));
+        let late = || Err(format!("{} did not respond in time", self.url));
         tokio::time::timeout(within, exchange).await.unwrap_or_else(|_| late())
     }
 
@@ -84,7 +84,7 @@ impl MeetClient {
     /// name is left in the error.
     fn describe_failure(&self, why: String) -> String {
         let is_refused = why.contains("alert");
-        let hint = if is_refused { "; are --peer-tls-cert and --peer-tls-ca those of its cluster?" } else { "" };
+        let hint = if is_refused { "; check that --peer-tls-cert and --peer-tls-ca belong to its cluster" } else { "" };
         format!("{}: {why}{hint}", self.url)
     }
 }

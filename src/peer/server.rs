@@ -190,9 +190,13 @@ impl PeerServer {
     fn reject_non_peer_request<B>(&self, request: &http::Request<B>) -> http::Response<Body> {
         if self.0.log_throttle.should_log("a client") {
             let (method, path) = (request.method(), request.uri().path());
-            tracing::warn!(%method, path, "a client came to the peer port; clients go to the address of --listen-client");
+            tracing::warn!(
+                %method,
+                path,
+                "a client connected to the peer port; clients must use the --listen-client address"
+            );
         }
-        let text = "this is the port for other members; clients go to the address of --listen-client\n";
+        let text = "this is the port for other members; clients must use the --listen-client address\n";
         let mut answer = http::Response::new(Body::new(text.to_owned()));
         *answer.status_mut() = StatusCode::MISDIRECTED_REQUEST;
         answer.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
@@ -231,7 +235,7 @@ impl PeerServer {
 fn authenticate_sender<T>(request: &Request<T>) -> Result<Option<u128>, HandshakeError> {
     if request.extensions().get::<Unprotected>().is_some() {
         return Err(HandshakeError(
-            "members here speak TLS to each other, by certificates of their authority".to_owned(),
+            "this cluster requires TLS between members, with certificates from its CA".to_owned(),
         ));
     }
     let shown = request.extensions().get::<Certificate>().map(|Certificate(about)| about.key_hash);
@@ -297,10 +301,10 @@ impl StreamingService<Call> for ExchangeService {
 async fn answer_call(answerer: Arc<dyn Answerer>, Call { number, timeout: within, request }: Call) -> Answered {
     let outcome = match tokio::time::timeout(within, answerer.answer(request)).await {
         Ok(Ok(answer)) if answer.len() > Answered::OUTCOME_MAX => {
-            Err(format!("the answer of {} bytes is too long", answer.len()))
+            Err(format!("the response of {} bytes is too long", answer.len()))
         }
         Ok(outcome) => outcome.map_err(|error| error.to_string()),
-        Err(_) => Err("no answer in time".to_owned()),
+        Err(_) => Err("no response in time".to_owned()),
     };
     Answered { number, outcome }
 }

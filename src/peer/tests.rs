@@ -571,7 +571,7 @@ async fn ca_certificate_without_the_member_key_is_rejected() {
         transport.call(peer.clone(), Lane::Control, Bytes::from_static(b"hello"), LONG).await
     };
     assert_eq!(call(by("member", caller)).await.unwrap(), "hello");
-    for (name, why) in [("ann", "another key"), ("member", "another key")] {
+    for (name, why) in [("ann", "different key"), ("member", "different key")] {
         let refused = call(by(name, generate_member_key())).await;
         assert!(
             matches!(&refused, Err(TransportError::Unreachable(said)) if said.contains(why)),
@@ -593,7 +593,7 @@ async fn caller_rejects_a_peer_with_an_unexpected_key() {
     };
     assert_eq!(call_peer(N1, known(there.tls.key().hash()), "hello").await.unwrap(), "hello");
     match call_peer(N1, known(generate_member_key().hash()), "hello").await {
-        Err(TransportError::Unreachable(why)) => assert!(why.contains("another key"), "{why}"),
+        Err(TransportError::Unreachable(why)) => assert!(why.contains("different key"), "{why}"),
         other => panic!("{other:?}"),
     }
     assert_eq!(there.request_count(), 1);

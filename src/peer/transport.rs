@@ -245,7 +245,7 @@ impl Connections {
                 Some(Ok(Err(TransportError::Unreachable(why) | TransportError::Failed(why)))) => {
                     return reading.fail_all_calls(&why);
                 }
-                Some(Err(_)) => return reading.fail_all_calls("no answer in time"),
+                Some(Err(_)) => return reading.fail_all_calls("no response in time"),
                 None => return,
             };
             // Don't keep the connections alive. They are dropped once they are unused, which ends the stream.
@@ -348,7 +348,7 @@ impl Connections {
 
     fn timeout_error(&self, timeout: Duration) -> TransportError {
         let url = &self.peer.member.peer_url;
-        TransportError::Failed(format!("{url}: no answer within {} ms", timeout.as_millis()))
+        TransportError::Failed(format!("{url}: no response within {} ms", timeout.as_millis()))
     }
 }
 

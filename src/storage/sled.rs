@@ -113,7 +113,7 @@ impl SledEngine {
 }
 
 fn create_private_dir(dir: &Path) -> Result<(), Fault> {
-    RealDisk.create_dir_all(dir).map_err(|error| Fault::io("make the engine's directory", &error))
+    RealDisk.create_dir_all(dir).map_err(|error| Fault::io("create the engine's directory", &error))
 }
 
 fn wipe_dir(dir: &Path) -> Result<(), Fault> {

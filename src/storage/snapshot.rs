@@ -181,7 +181,7 @@ impl SnapshotStore {
     /// Same as `open`.
     pub fn open_with_hooks(disk: Arc<dyn Disk>, dir: impl Into<PathBuf>, courtesy: YieldHooks) -> Result<Self, Fault> {
         let dir = dir.into();
-        disk.create_dir_all(&dir).map_err(|error| Fault::io("make the snapshot directory", &error))?;
+        disk.create_dir_all(&dir).map_err(|error| Fault::io("create the snapshot directory", &error))?;
         if let Some(parent) = dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             disk.sync_dir(parent).map_err(|error| Fault::io("flush the data directory", &error))?;
         }
@@ -456,7 +456,7 @@ impl Inner {
         let path = self.snapshot_path(id);
         let summary = verify_open_file(&self.open_file(&path)?, path.display().to_string(), self.yield_hooks.give_way)?;
         if SnapshotId::from_meta(&summary.meta) != id {
-            return Err(Fault::corrupt(path.display().to_string(), "it is of another log position than its name says"));
+            return Err(Fault::corrupt(path.display().to_string(), "its log position does not match its name"));
         }
         Ok(summary)
     }

@@ -40,7 +40,7 @@ pub enum LogFormat {
 
 #[derive(Debug, Error)]
 pub enum LogError {
-    #[error("`{0}` is not a log level: off, error, warn, info, debug or trace, or target=level")]
+    #[error("`{0}` is not a log level: use off, error, warn, info, debug or trace, or target=level")]
     Level(String),
     #[error(transparent)]
     Taken(#[from] TryInitError),

@@ -120,7 +120,7 @@ impl CredentialSource for CredentialOrigin {
                 call_token_service(client, url, header.as_slice(), String::new()).await?
             }
         };
-        let json = parse_json(&text, "the answer with the credentials")?;
+        let json = parse_json(&text, "the credentials response")?;
         let token = require_string_field(&json, "SessionToken").or_else(|_| require_string_field(&json, "Token")).ok();
         let credential = build_credential(
             require_string_field(&json, "AccessKeyId")?,

@@ -74,7 +74,7 @@ pub(super) async fn call_token_service(
     let body = String::from_utf8_lossy(&body);
     if !status.is_success() {
         let words: Vec<&str> = body.split_whitespace().take(40).collect();
-        return Err(format!("the token service at {host} answered {status}: {}", words.join(" ")));
+        return Err(format!("the token service at {host} returned {status}: {}", words.join(" ")));
     }
     Ok(body.trim().to_owned())
 }

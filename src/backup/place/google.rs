@@ -119,7 +119,7 @@ impl Federation {
     }
 
     async fn post(&self, url: &str, headers: &[(&str, &str)], body: String) -> Result<Value, String> {
-        parse_json(&call_token_service(&self.client, url, headers, body).await?, "the token service's answer")
+        parse_json(&call_token_service(&self.client, url, headers, body).await?, "the token service's response")
     }
 
     fn build_token_exchange_form(&self, subject_token: &str) -> Result<String, String> {

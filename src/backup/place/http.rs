@@ -110,7 +110,7 @@ impl Connection {
         if is_plain && !self.allows_http {
             "plain HTTP is not allowed for this service; use https://".to_owned()
         } else if cause.contains("not trusted") {
-            format!("{cause}; set {} to a file with the authority's certificate", self.bundle_variable)
+            format!("{cause}; set {} to a file with the CA certificate", self.bundle_variable)
         } else if cause.contains("not TLS") {
             "it speaks plain HTTP, not TLS; write the endpoint with http://".to_owned()
         } else {

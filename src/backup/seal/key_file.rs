@@ -20,7 +20,7 @@ pub(super) enum Key {
 const FOREIGN_FILE_PREFIXES: &[(&str, &str)] = &[
     ("-----BEGIN OPENSSH", "an SSH private key"),
     ("---- BEGIN SSH2", "an SSH key"),
-    ("PuTTY-User-Key-File", "an SSH key of PuTTY"),
+    ("PuTTY-User-Key-File", "a PuTTY SSH key"),
     ("-----BEGIN AGE ENCRYPTED", "an armored, encrypted age identity"),
     ("age-encryption.org/", "an encrypted age identity"),
     ("AGE-PLUGIN-", "the identity of an age plugin"),
@@ -41,7 +41,7 @@ fn detect_foreign_file_kind(line: &str) -> Option<&'static str> {
 }
 
 pub(super) fn unusable_key_error(file: &Path, kind: &str) -> BackupError {
-    let fix = "make a key with `age-keygen -o FILE`, or put a passphrase on the file's first line";
+    let fix = "create a key with `age-keygen -o FILE`, or put a passphrase on the file's first line";
     BackupError::Wanted(format!("{} is {kind}, which cannot encrypt backups: {fix}", file.display()))
 }
 
@@ -73,7 +73,9 @@ pub(super) fn read(file: &Path) -> Result<Key, BackupError> {
         return x25519::Identity::from_str(line).map(Key::Identity).map_err(wanted);
     }
     if line.starts_with("age1") {
-        return Err(wanted("this is a public key, and each backup is read back: give the file with the secret one"));
+        return Err(wanted(
+            "this is a public key, but each backup is read back to verify it: use the file with the private key",
+        ));
     }
     Ok(Key::Passphrase { text: SecretString::from(line.to_owned()), foreign_file_kind: detect_foreign_file_kind(line) })
 }

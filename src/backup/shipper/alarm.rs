@@ -31,7 +31,7 @@ impl FailureStreak {
     pub(super) fn record_attempt(&mut self, error: Option<&BackupError>, now: Duration) {
         let (before, Some(error)) = (self.0.take(), error) else { return };
         if before.as_ref().is_none_or(|before| describe_cause(&before.error) != describe_cause(error)) {
-            tracing::warn!("the backup does not go on: {error}");
+            tracing::warn!("the backup is failing: {error}");
         }
         self.0 = Some(Failures { first: before.map_or(now, |before| before.first), last: now, error: error.clone() });
     }

@@ -190,7 +190,7 @@ impl Shipper {
             let is_same = found.applied == Some(at) && expected.is_none_or(|expected| expected == found.state_hash);
             is_same
                 .then_some((found, took))
-                .ok_or_else(|| BackupError::damaged(&image.object_name(), "it holds another state than this member's"))
+                .ok_or_else(|| BackupError::damaged(&image.object_name(), "its state differs from this member's"))
         });
         if let Err(BackupError::Damaged { .. } | BackupError::Fault(Fault::Corrupt { .. })) = &loaded {
             // If it is under retention, it stays without a proof, and so does not count.
@@ -240,6 +240,6 @@ impl Write for ChunkSender {
             return Ok(());
         }
         let chunk = Bytes::from(std::mem::take(&mut self.buffer));
-        self.chunks.blocking_send(Ok(chunk)).map_err(|_| io::Error::other("nobody takes it any more"))
+        self.chunks.blocking_send(Ok(chunk)).map_err(|_| io::Error::other("the upload has stopped"))
     }
 }

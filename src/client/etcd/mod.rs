@@ -66,18 +66,18 @@ pub enum EtcdError {
     Usage(String),
     #[error("cannot reach {endpoint}: {message}")]
     Unavailable { endpoint: String, message: String },
-    #[error("{endpoint} does not answer as an etcd does: {message}")]
+    #[error("{endpoint} does not respond like an etcd server: {message}")]
     NotEtcd { endpoint: String, message: String },
-    #[error("{endpoint} has compacted what was to be read")]
+    #[error("{endpoint} has compacted the requested revision")]
     Compacted { endpoint: String },
     #[error("{endpoint} does not know lease {id:x}")]
     LeaseNotFound { endpoint: String, id: i64 },
-    #[error("{endpoint} does not let us: {message}")]
+    #[error("{endpoint} denied access: {message}")]
     Denied { endpoint: String, message: String },
     /// Logging in again fixes this, unless the password has changed.
-    #[error("{endpoint} has ended our login: {message}")]
+    #[error("{endpoint} no longer accepts the login: {message}")]
     LoggedOut { endpoint: String, message: String },
-    #[error("{endpoint} refuses: {message}")]
+    #[error("{endpoint} rejected the request: {message}")]
     Refused { endpoint: String, message: String },
 }
 
@@ -145,7 +145,7 @@ impl Etcd {
     /// # Errors
     /// No endpoint responds, the server is not an etcd, or the login is refused.
     pub async fn connect(endpoints: Vec<Endpoint>, login: Login) -> Result<(Self, ServerInfo), EtcdError> {
-        let mut failure = EtcdError::Usage("there is no endpoint to talk to".to_owned());
+        let mut failure = EtcdError::Usage("no endpoint is configured".to_owned());
         for current in 0..endpoints.len() {
             match Self::dial(&endpoints[current]).await {
                 Ok(channel) => {
@@ -381,7 +381,7 @@ impl Etcd {
             let mut ended = Vec::new();
             while left > 0 {
                 let Some(answer) = answers.message().await? else {
-                    return Err(Status::unavailable("the stream ended before its answers"));
+                    return Err(Status::unavailable("the stream ended before all responses arrived"));
                 };
                 left -= 1;
                 if answer.ttl <= 0 {

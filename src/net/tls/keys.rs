@@ -80,7 +80,7 @@ impl MemberKey {
     /// # Errors
     /// The text is not a member key.
     pub fn from_pem(text: &str) -> Result<Self, TlsError> {
-        let no_key = || TlsError::new("this is no member's key".to_owned());
+        let no_key = || TlsError::new("this is not a member key".to_owned());
         let pair = KeyPair::from_pem(text).map_err(|_| no_key())?;
         let public = pair.public_key_raw().try_into().map_err(|_| no_key())?;
         let certificate =
@@ -116,7 +116,7 @@ impl MemberKey {
     /// None are known.
     pub fn sign(&self, statement: &[u8]) -> Result<Signature, TlsError> {
         let signature = self.pair.sign(statement).map_err(to_tls_error)?;
-        signature.try_into().map_err(|_| TlsError::new("a signature has another length".to_owned()))
+        signature.try_into().map_err(|_| TlsError::new("the signature has the wrong length".to_owned()))
     }
 
     pub(super) fn to_certified_key(&self, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {

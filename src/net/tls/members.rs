@@ -145,7 +145,7 @@ impl MemberTls {
 }
 
 fn tls_setup_error(error: impl std::fmt::Display) -> TlsError {
-    TlsError::new(format!("members cannot speak TLS: {error}"))
+    TlsError::new(format!("cannot set up TLS between members: {error}"))
 }
 
 fn verify_handshake_signature(

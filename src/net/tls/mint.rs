@@ -70,7 +70,7 @@ impl Authority {
         let own = read_certificates(certificate)?.swap_remove(0);
         let about = parse_certificate(&own).map_err(|why| TlsError::for_file(certificate, why))?;
         if !about.is_authority {
-            return Err(TlsError::for_file(certificate, "this is no authority's certificate"));
+            return Err(TlsError::for_file(certificate, "this is not a CA certificate"));
         }
         let pair = KeyPair::try_from(&read_key(key)?).map_err(|_| {
             let why = format!(
@@ -198,7 +198,7 @@ pub(super) fn build_certificate_params(
 
 /// Parses a subject alternative name: an IP address, a URI, or else a host name.
 fn parse_subject_alt_name(host: &str) -> Result<SanType, TlsError> {
-    let wrong = |error: rcgen::Error| TlsError::new(format!("{host:?} cannot stand in a certificate: {error}"));
+    let wrong = |error: rcgen::Error| TlsError::new(format!("{host:?} cannot be used in a certificate: {error}"));
     if let Ok(address) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
         return Ok(SanType::IpAddress(address));
     }
@@ -207,5 +207,5 @@ fn parse_subject_alt_name(host: &str) -> Result<SanType, TlsError> {
 }
 
 pub(super) fn to_tls_error(error: rcgen::Error) -> TlsError {
-    TlsError::new(format!("no certificate could be made: {error}"))
+    TlsError::new(format!("cannot create the certificate: {error}"))
 }

@@ -101,7 +101,7 @@ impl LoadedTls {
         };
         let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&files.versions.to_rustls_versions())
-            .map_err(|error| TlsError::new(format!("TLS cannot be offered: {error}")))?;
+            .map_err(|error| TlsError::new(format!("cannot set up TLS: {error}")))?;
         let mut config = match &verifier {
             None => builder.with_no_client_auth(),
             Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
@@ -140,8 +140,10 @@ fn build_client_verifier(files: &ServerFiles) -> Result<(Arc<dyn ClientCertVerif
         builder.build().map_err(|error| TlsError::for_file(named, error))
     };
     let verifiers = authorities.iter().map(verifier).collect::<Result<Vec<_>, _>>()?;
-    let host =
-        |host: &String| ServerName::try_from(host.clone()).map_err(|_| TlsError::new(format!("{host:?} is no host")));
+    let host = |host: &String| {
+        ServerName::try_from(host.clone())
+            .map_err(|_| TlsError::new(format!("{host:?} is not a valid host name or IP address")))
+    };
     let hosts = files.client_hosts.iter().map(host).collect::<Result<_, _>>()?;
     let hints = verifiers.iter().flat_map(|verifier| verifier.root_hint_subjects()).cloned().collect();
     let about = |own: &CertificateDer<'_>| parse_certificate(own).map_err(|why| TlsError::for_file(path, why));

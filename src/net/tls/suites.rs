@@ -57,7 +57,7 @@ pub(super) fn restrict_cipher_suites(
     let unknown = |name: &&String| !is_weak(name) && !known.iter().any(|ours| is_same_suite(ours, name));
     if let Some(name) = names.iter().find(unknown) {
         let known = known.join(", ").replace("TLS13_", "TLS_");
-        return Err(format!("there is no cipher suite {name:?}; there are {known}"));
+        return Err(format!("there is no cipher suite {name:?}; choose from {known}"));
     }
     let mut restricted = (*provider).clone();
     let is_tls13 = |suite: &rustls::SupportedCipherSuite| suite.tls13().is_some();

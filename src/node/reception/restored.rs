@@ -129,7 +129,7 @@ impl JoinHandler {
     pub(super) async fn handle_restored_join(&self, other: Report, visitor: Requester) -> Result<Told, String> {
         let (Some(consensus), Some(mark), Some(key)) = (self.0.consensus.get(), self.restore_mark(), visitor.key)
         else {
-            return Err(format!("{} serves no restored cluster", self.0.card.name));
+            return Err(format!("{} is not serving a restored cluster", self.0.card.name));
         };
         let (members, mut member) = (consensus.roster().list(), other.card.to_member(Some(key)));
         let (mut node_id, is_awaited) = (other.card.restored_member_id(key), mark.is_awaiting_member(&member.name));

@@ -80,8 +80,8 @@ pub enum StartError {
     )]
     AppliedBeyondLog { snapshot: u64, last: u64 },
     #[error(
-        "the log begins at entry {first}, but no snapshot that verifies reaches that far (the newest: {snapshot:?}): \
-         the entries between are lost on this member"
+        "the log begins at entry {first}, but no valid snapshot reaches that far (the newest: {snapshot:?}): the \
+         entries between are lost on this member"
     )]
     LogBeginsTooLate { first: u64, snapshot: Option<u64> },
 }

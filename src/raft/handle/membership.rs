@@ -74,7 +74,7 @@ impl Membership {
         match self.replica.link.raft.initialize(members).await {
             Ok(()) => Ok(()),
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {
-                Err(Fault::Invariant("this member has a log already: it must not begin a new cluster".into()))
+                Err(Fault::Invariant("this member already has a log, so it cannot create a new cluster".into()))
             }
             Err(error) => Err(Fault::Invariant(format!("bootstrap: {error}"))),
         }

@@ -89,10 +89,10 @@ pub(crate) async fn run_watchdog(stall: DiskStall, raft: Arc<impl TransferLeader
             }
             Action::RetryTransfer => {}
             Action::ReportEnd(lasted) => {
-                tracing::warn!(lasted_ms = to_millis(lasted), "the log's disk answers again: resuming service");
+                tracing::warn!(lasted_ms = to_millis(lasted), "the log's disk is responding again: resuming service");
             }
             Action::Abort(lasted) => {
-                let message = format!("the disk has not answered for {} s (disk-stall-abort)", lasted.as_secs());
+                let message = format!("the disk has not responded for {} s (disk-stall-abort)", lasted.as_secs());
                 fatal(&Fault::Io { context: "log".into(), message });
             }
         }

@@ -267,7 +267,9 @@ impl RaftLogStorage<Types> for LogStore {
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         // A different first entry comes from a different `initialize`, so this log belongs to another cluster.
         let Some(keep) = last_log_id else {
-            return Err(io::Error::other("the log's first entry contradicts the leader's: it is of another cluster"));
+            return Err(io::Error::other(
+                "the log's first entry contradicts the leader's: it belongs to another cluster",
+            ));
         };
         let generation = self.flush_tracker.record_truncation(keep.index + 1);
         self.state.lock().last = Some(keep);

@@ -222,7 +222,10 @@ impl Snapshots {
         if stored.meta.cluster_id == self.cluster_id {
             return Ok(());
         }
-        let why = format!("it is of cluster {:x}, this member is of {:x}", stored.meta.cluster_id, self.cluster_id);
+        let why = format!(
+            "it belongs to cluster {:x}, but this member belongs to {:x}",
+            stored.meta.cluster_id, self.cluster_id
+        );
         Err(Fault::corrupt("snapshot", why))
     }
 

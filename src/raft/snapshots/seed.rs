@@ -102,7 +102,7 @@ fn write_durably(write: impl FnOnce(CompletionCallback)) -> Result<(), Fault> {
 /// If entries between the machine's state and the log are missing, or cannot be read or applied.
 pub fn replay(wal: &Wal, machine: &mut Machines) -> Result<(), Fault> {
     let Some(RestoreEntry { at, .. }) = replay_until_restore(wal, machine)? else { return Ok(()) };
-    Err(Fault::Invariant(format!("entry {} put a backup in the place of the state: start from that", at.index)))
+    Err(Fault::Invariant(format!("entry {} restored a backup: start from that backup", at.index)))
 }
 
 /// Like `replay`, but also applies restores from their staged files. If such a file never reached this member, it stops

@@ -152,7 +152,7 @@ impl Snapshots {
             of.replace_state(restored);
             let at = local.meta.last_log_id.map_or(0, |last| last.index);
             this.set_newest(local);
-            tracing::info!(at, "brought up to the others by a snapshot");
+            tracing::info!(at, "caught up from a snapshot");
             Ok(())
         })
         .await

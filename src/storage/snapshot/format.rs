@@ -49,7 +49,7 @@ pub(super) fn parse_meta_length(what: &str, fixed: &[u8]) -> Result<usize, Fault
     }
     let length = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
     if length > limits::SNAPSHOT_META_BYTES_MAX {
-        return Err(corrupt("its header promises too much"));
+        return Err(corrupt("its header has an invalid length"));
     }
     Ok(length)
 }

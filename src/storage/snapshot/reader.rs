@@ -215,7 +215,7 @@ impl SnapshotReader {
     fn verify_trailer(&mut self) -> Result<(), Fault> {
         let promised = self.source.read_hashed(COUNTS_BYTES)?;
         if promised != encode_trailer_counts(self.blocks, self.payload_bytes)[4..] {
-            return Err(self.source.corruption_fault("blocks are missing or too many"));
+            return Err(self.source.corruption_fault("it has the wrong number of blocks"));
         }
         self.source.read_hashed(trailer_padding_len(self.source.position()))?;
         let found: [u8; DIGEST_BYTES] = self.source.digest.clone().finalize().into();
@@ -223,7 +223,7 @@ impl SnapshotReader {
             return Err(self.source.corruption_fault("its digest does not match"));
         }
         if self.source.remaining_bytes() != 0 {
-            return Err(self.source.corruption_fault("something follows its end"));
+            return Err(self.source.corruption_fault("it has extra data after its end"));
         }
         self.digest = Some(found);
         Ok(())

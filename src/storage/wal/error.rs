@@ -25,18 +25,22 @@ pub enum Missing {
     Entries { from: u64 },
 }
 
-const RECOVERY_ADVICE: &str = "Nothing was changed. Don't edit or delete files of the log. If other members hold the data, \
-     remove this member from the cluster and add it again with an empty data directory under a new identity; a sole \
-     member is restored from a backup, or with `tenure recover`, which gives up what can't be read";
+const RECOVERY_ADVICE: &str = "Nothing was changed. Don't edit or delete log files. If other members hold the data, \
+     remove this member from the cluster and add it again with an empty data directory \
+     under a new identity. If it is the only member, restore it from a backup, or run \
+     `tenure recover`, which discards what can't be read";
 
 #[derive(Debug, Clone, Error)]
 pub enum WalError {
-    #[error("the log file {} is damaged at byte {offset}: {later}, so this is no torn write. {RECOVERY_ADVICE}", file_name(*segment))]
+    #[error(
+        "the log file {} is damaged at byte {offset}: {later}, so this is not a torn write. {RECOVERY_ADVICE}",
+        file_name(*segment)
+    )]
     DamagedMiddle { segment: u32, offset: u32, later: Damage },
     #[error("the header of the log file {} is damaged. {RECOVERY_ADVICE}", file_name(*segment))]
     DamagedHeader { segment: u32 },
     #[error(
-        "the log file {} is {actual} bytes long, {expected} were allocated: it was cut. {RECOVERY_ADVICE}",
+        "the log file {} is {actual} bytes long, but {expected} were allocated: it was truncated. {RECOVERY_ADVICE}",
         file_name(*segment)
     )]
     Truncated { segment: u32, expected: u64, actual: u64 },
@@ -45,7 +49,8 @@ pub enum WalError {
     #[error("the log file {} says it is {}: it was renamed or copied. {RECOVERY_ADVICE}", file_name(*segment), file_name(*header))]
     Misnamed { segment: u32, header: u32 },
     #[error(
-        "the log file {} has format version {version}, this release reads only version 1. Start the release that wrote it",
+        "the log file {} has format version {version}, but this release reads only version 1. Start the release that \
+         wrote it",
         file_name(*segment)
     )]
     ForeignVersion { segment: u32, version: u32 },
@@ -63,8 +68,8 @@ pub enum WalError {
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Record(offset) => write!(f, "the sound record at byte {offset} was written after it was durable"),
-            Self::NextSegment => f.write_str("the next file was begun after it was durable"),
+            Self::Record(offset) => write!(f, "the intact record at byte {offset} was written after it was durable"),
+            Self::NextSegment => f.write_str("the next file was started after it was durable"),
             Self::Checkpoint => f.write_str("the file got its name after it was durable"),
         }
     }
@@ -73,7 +78,7 @@ impl fmt::Display for Damage {
 impl fmt::Display for Missing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Between => f.write_str("older ones are there"),
+            Self::Between => f.write_str("older files exist"),
             Self::Entries { from } => write!(f, "entries from {from} on are in none of the files"),
         }
     }

@@ -197,7 +197,7 @@ impl Builder {
             return Err(Error::invalid("`timeout` must be more than zero, and at most 5 minutes"));
         }
         if self.endpoints.contains('@') {
-            return Err(Error::invalid("an endpoint cannot name a user: use `Builder::user` or TENURE_USER"));
+            return Err(Error::invalid("an endpoint cannot contain a user name: use `Builder::user` or TENURE_USER"));
         }
         let texts = self.endpoints.split(',').map(str::trim).filter(|text| !text.is_empty());
         let http = http::Client::new(Options {

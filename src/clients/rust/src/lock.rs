@@ -308,7 +308,7 @@ impl Deref for Lock {
 
 /// The options of a candidate. Await it to get the [`Leadership`] once it is this candidate's turn.
 #[derive(Debug, Clone)]
-#[must_use = "nobody stands until you await it or call `run`"]
+#[must_use = "the campaign does not start until you await it or call `run`"]
 pub struct ElectBuilder(LockBuilder);
 
 impl ElectBuilder {

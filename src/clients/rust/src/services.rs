@@ -69,8 +69,8 @@ impl Tenure {
 fn log_notice(notice: Notice<'_>) {
     match notice {
         Notice::Invalid { key, why } => tracing::warn!(key = %key.escape_ascii(), why, "ignoring an invalid instance"),
-        Notice::Unreachable(error) => tracing::warn!(%error, "no member answers; keeping the known instances"),
-        Notice::Reachable => tracing::info!("the members answer again"),
+        Notice::Unreachable(error) => tracing::warn!(%error, "no member responds; keeping the known instances"),
+        Notice::Reachable => tracing::info!("the members are responding again"),
     }
 }
 

@@ -178,7 +178,7 @@ fn trusted_certificate_still_needs_its_name_purpose_and_validity() {
     let Some(files) = Files::new() else { return };
     let connect = || shake_hands(&files.server("own", Some("own")), &files.client(Some("own"), "own"));
     for (extensions, why) in [
-        ("-addext subjectAltName=DNS:elsewhere".to_owned(), "not for localhost"),
+        ("-addext subjectAltName=DNS:elsewhere".to_owned(), "not valid for localhost"),
         (String::new(), LOCALHOST),
         (format!("{LOCALHOST} -addext extendedKeyUsage=clientAuth"), "extended key usage"),
         (format!("{LOCALHOST} -addext extendedKeyUsage=critical,serverAuth"), "extended key usage"),

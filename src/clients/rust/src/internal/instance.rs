@@ -39,7 +39,7 @@ impl InstanceName {
         if is_valid_name(name) {
             Ok(name.to_owned())
         } else {
-            Err(format!("a service is called by {ALLOWED_NAME_CHARS}, such as web"))
+            Err(format!("a service name consists of {ALLOWED_NAME_CHARS}, such as web"))
         }
     }
 
@@ -88,7 +88,7 @@ impl FromStr for Address {
 
     fn from_str(text: &str) -> Result<Self, String> {
         if !is_plain_word(text) {
-            return Err("expected [SCHEME://]HOST:PORT, without blanks, quotes and the like".to_owned());
+            return Err("expected [SCHEME://]HOST:PORT, without spaces, quotes or similar characters".to_owned());
         }
         let (scheme, rest) = match text.split_once("://") {
             Some((scheme, rest)) => (Some(scheme), rest),
@@ -101,10 +101,12 @@ impl FromStr for Address {
             _ => (authority, None),
         };
         let port = match (port, scheme) {
-            (Some(port), _) => port.parse().ok().filter(|port| *port > 0).ok_or(format!("{port:?} is no port"))?,
+            (Some(port), _) => {
+                port.parse().ok().filter(|port| *port > 0).ok_or(format!("{port:?} is not a valid port"))?
+            }
             (None, Some("http")) => 80,
             (None, Some("https")) => 443,
-            (None, _) => return Err("expected [SCHEME://]HOST:PORT: there is no port".to_owned()),
+            (None, _) => return Err("expected [SCHEME://]HOST:PORT: the port is missing".to_owned()),
         };
         let inside = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let is_host = match inside {
@@ -112,7 +114,7 @@ impl FromStr for Address {
             None => !host.is_empty() && host.chars().all(|c| c.is_alphanumeric() || "-._".contains(c)),
         };
         if !is_host {
-            return Err(format!("{host:?} is no host; an IPv6 address stands in brackets, such as [::1]:8080"));
+            return Err(format!("{host:?} is not a valid host; put an IPv6 address in brackets, such as [::1]:8080"));
         }
         Ok(Self {
             text: text.to_owned(),
@@ -172,7 +174,7 @@ impl Instance {
     pub fn from_entry(key: &[u8], value: &[u8]) -> Result<Self, String> {
         let name = InstanceName::from_key(key)
             .ok_or(format!("its name is not NAME/INSTANCE, each of {ALLOWED_NAME_CHARS}"))?;
-        let text = std::str::from_utf8(value).map_err(|_| "its value is no text".to_owned())?.trim();
+        let text = std::str::from_utf8(value).map_err(|_| "its value is not text".to_owned())?.trim();
         let mut value = match serde_json::from_str(text) {
             Ok(Value::Object(value)) => value,
             _ => Map::from_iter([("address".to_owned(), text.into())]),
@@ -180,7 +182,7 @@ impl Instance {
         let address = match value.remove("address") {
             Some(Value::String(text)) => Some(text.parse::<Address>().map_err(|why| format!("its address: {why}"))?),
             Some(Value::Null) | None => None,
-            Some(_) => return Err("its address is no text".to_owned()),
+            Some(_) => return Err("its address is not text".to_owned()),
         };
         let node =
             value.remove("node").and_then(|node| node.as_str().filter(|node| is_plain_word(node)).map(str::to_owned));

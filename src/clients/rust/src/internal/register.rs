@@ -172,7 +172,7 @@ impl Registrar {
                 Err(_) => {
                     let timed_out =
                         Error::NoAnswer { endpoint: "the members".to_owned(), message: "timed out".to_owned() };
-                    (format!("no answer within {} s", REGISTER_TIMEOUT.as_secs()), timed_out)
+                    (format!("no response within {} s", REGISTER_TIMEOUT.as_secs()), timed_out)
                 }
             };
             if error.is_transient() {
@@ -227,7 +227,7 @@ impl Registrar {
             }
             Ok(Some(other)) => other,
             Ok(None) => {
-                let message = format!("{} is there without a lease: it does not go by itself", self.key);
+                let message = format!("{} exists without a lease, so it will not expire", self.key);
                 return Err(RegisterError::KeyWithoutLease { message, key: self.key.clone() });
             }
             Err(error) if error.kind() == Kind::NotFound || error.is_transient() => {
@@ -248,11 +248,14 @@ impl Registrar {
         let left = patience.saturating_sub(began.elapsed());
         if left.is_zero() {
             return Err(RegisterError::NameTaken {
-                message: format!("{} is registered already{by}", self.plan.name),
+                message: format!("{} is already registered{by}", self.plan.name),
                 node,
             });
         }
-        self.report_status(format!("is registered{by}: waiting until that ends, at most {} s", patience.as_secs()));
+        self.report_status(format!(
+            "is registered{by}: waiting up to {} s for that registration to end",
+            patience.as_secs()
+        ));
         // If this times out, the next attempt reports it.
         tokio::time::timeout(left, self.wait_for_key_change(entry.mod_revision)).await.ok();
         Ok(())
@@ -387,8 +390,8 @@ impl Registrar {
             match now {
                 Health::Passing => return,
                 Health::Starting => {}
-                Health::Failing(why) => self.report_status(format!("is not registered, its check fails: {why}")),
-                Health::Leaving => self.report_status("has left the register: it was told to end".to_owned()),
+                Health::Failing(why) => self.report_status(format!("is not registered because its check fails: {why}")),
+                Health::Leaving => self.report_status("was deregistered: it was asked to stop".to_owned()),
             }
             if health.changed().await.is_err() {
                 std::future::pending::<()>().await;

@@ -44,7 +44,7 @@ impl Credentials {
     /// The name is empty or contains a colon, which HTTP Basic authentication cannot carry.
     pub fn from_password(user: &str, password: &str) -> Result<Self, Error> {
         if user.is_empty() || user.contains(':') {
-            return Err(Error::Usage("a user's name is not empty and has no colon".to_owned()));
+            return Err(Error::Usage("a user name must not be empty or contain a colon".to_owned()));
         }
         let encoded = BASE64_STANDARD.encode(format!("{user}:{password}"));
         let header = sensitive_header(&format!("Basic {encoded}"), "a password")?;
@@ -65,7 +65,9 @@ impl Credentials {
     /// The token is empty or has characters other than visible ASCII.
     pub fn from_token(token: &str) -> Result<Self, Error> {
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(Error::Usage("a token is not empty and has only visible ASCII characters".to_owned()));
+            return Err(Error::Usage(
+                "a token must not be empty, and may contain only visible ASCII characters".to_owned(),
+            ));
         }
         let header = sensitive_header(&format!("Bearer {token}"), "a token")?;
         Ok(Self { header: Some(header), ..Self::default() })

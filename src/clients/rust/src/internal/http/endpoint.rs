@@ -19,7 +19,7 @@ impl Endpoint {
     pub fn parse(text: &str) -> Result<Self, Error> {
         let parsed = Self::parse_with_default_scheme(text, "http")?;
         if parsed.base.starts_with("https://") {
-            return Err(Error::Usage(format!("endpoint {parsed}: TLS is not possible here; use http://")));
+            return Err(Error::Usage(format!("endpoint {parsed}: TLS is not supported here; use http://")));
         }
         Ok(parsed)
     }
@@ -45,13 +45,13 @@ impl Endpoint {
         let shown = text.rsplit_once('@').map_or_else(|| text.to_owned(), |(_, host)| format!("…@{host}"));
         let wrong = |why: &str| Error::Usage(format!("endpoint {shown:?}: {why}"));
         if text.contains('@') {
-            return Err(wrong("a user is not named in an endpoint, but by --user"));
+            return Err(wrong("an endpoint cannot contain a user name; use --user"));
         }
         let address = Address::parse(text).or_else(|why| parse_released_spelling(text).ok_or_else(|| wrong(&why)))?;
         // Normalise the host as the HTTP client will, so that equal endpoints compare equal.
         let url = reqwest::Url::parse(&format!("http://{}", address.host()));
         let url = url.map_err(|error| wrong(&error.to_string()))?;
-        let host = url.host_str().ok_or_else(|| wrong("there is no host"))?;
+        let host = url.host_str().ok_or_else(|| wrong("the host is missing"))?;
         let scheme = address.scheme().unwrap_or(scheme);
         let authority = format!("{host}:{}", address.port().unwrap_or(DEFAULT_PORT));
         Ok(Self { base: format!("{scheme}://{authority}"), authority, tls: None })

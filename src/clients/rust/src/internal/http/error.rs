@@ -70,12 +70,12 @@ pub enum Error {
     #[error("no secure connection to {endpoint}: {message}")]
     Insecure { endpoint: String, message: String },
     /// A read got no response.
-    #[error("no answer from {endpoint}: {message}")]
+    #[error("no response from {endpoint}: {message}")]
     NoAnswer { endpoint: String, message: String },
     /// A write was sent but got no response.
-    #[error("no answer from {endpoint}: {message}; the write may have happened")]
+    #[error("no response from {endpoint}: {message}; the write may have happened")]
     Lost { endpoint: String, message: String },
-    #[error("{endpoint} does not answer as a tenure member: {message}")]
+    #[error("{endpoint} does not respond like a tenure member: {message}")]
     NotTenure { endpoint: String, message: String },
     #[error("{context}: {message}")]
     Local { context: String, message: String },

@@ -35,7 +35,7 @@ impl Lines {
             None => self.remaining_lines > 0,
         };
         if is_cut {
-            return Err(self.stream.broken_stream_error("the answer broke off before its end".to_owned()));
+            return Err(self.stream.broken_stream_error("the response was cut off".to_owned()));
         }
         self.remaining_lines = self.remaining_lines.saturating_sub(1);
         match line.as_deref().and_then(Problem::from_stream_line) {

@@ -66,7 +66,7 @@ pub struct Client {
 impl Client {
     pub fn new(options: Options) -> Result<Self, Error> {
         if options.endpoints.is_empty() {
-            return Err(Error::Usage("there is no endpoint to talk to".to_owned()));
+            return Err(Error::Usage("no endpoint is configured".to_owned()));
         }
         let tls = match options.endpoints.iter().find_map(Endpoint::tls) {
             Some(tls) => tls.clone(),
@@ -175,7 +175,7 @@ impl Client {
                 Err(error) => return Err(uncertain.unwrap_or(error)),
             }
         }
-        Err(uncertain.or(failure).unwrap_or_else(|| Error::Usage("there is no endpoint to talk to".to_owned())))
+        Err(uncertain.or(failure).unwrap_or_else(|| Error::Usage("no endpoint is configured".to_owned())))
     }
 
     async fn send_with_legacy_fallback(
@@ -294,7 +294,7 @@ impl Client {
         let is_from_member = head.header("tenure-served-by").is_some() || problem.retryable;
         if matches!(status, 502..=504) && !is_from_member {
             return Err(
-                head.truncated_response_error(request.read_only, format!("a proxy answered with status {status}"))
+                head.truncated_response_error(request.read_only, format!("a proxy responded with status {status}"))
             );
         }
         if request.read_only {
@@ -349,7 +349,9 @@ fn read_bounded(name: &str, source: impl Read) -> Result<Bytes, Error> {
     let mut bytes = Vec::new();
     source.take(BODY_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| Error::from_local_error(name, &error))?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > BODY_BYTES_MAX {
-        return Err(Error::Usage(format!("{name} has more than {BODY_BYTES_MAX} bytes; a value may not be that long")));
+        return Err(Error::Usage(format!(
+            "{name} has more than {BODY_BYTES_MAX} bytes, which is too long for a value"
+        )));
     }
     Ok(bytes.into())
 }
@@ -428,7 +430,7 @@ impl Stream {
                 Ok(body) => body,
                 Err(_) => {
                     return Err(
-                        head.truncated_response_error(read_only, "timed out in the middle of the answer".to_owned())
+                        head.truncated_response_error(read_only, "timed out in the middle of the response".to_owned())
                     );
                 }
             },
@@ -463,7 +465,7 @@ impl Answer {
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, Error> {
         serde_json::from_slice(&self.body).map_err(|error| Error::NotTenure {
             endpoint: self.head.endpoint.clone(),
-            message: format!("the answer is not the expected JSON: {error}"),
+            message: format!("the response is not the expected JSON: {error}"),
         })
     }
 }
