@@ -75,7 +75,7 @@ export async function call(method, path, { query, headers, body, signal, timeout
 /** @param {string} method */
 function noAnswer(method, status = 0) {
   const detail = status ? `A proxy answered with the status ${status}.` : undefined;
-  return new ApiError({ code: "no-answer", title: "The member does not answer", status, detail, applied: method === "GET" ? undefined : "unknown" });
+  return new ApiError({ code: "no-answer", title: "The member is not responding", status, detail, applied: method === "GET" ? undefined : "unknown" });
 }
 
 /** Sends a request, and returns its JSON body. @param {string} method @param {string} path @param {Options} [options] @returns {Promise<any>} */

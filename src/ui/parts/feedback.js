@@ -17,8 +17,8 @@ export const Notice = ({ tone = "accent", title, children }) => html`<div class=
 
 /** Titles for the problems whose own title speaks of the protocol. @type {Record<string, string>} */
 const TITLES = {
-  forbidden: "You are missing a right for this",
-  "precondition-failed": "Somebody else has changed this meanwhile",
+  forbidden: "You do not have permission for this",
+  "precondition-failed": "Somebody else has changed this in the meantime",
   "invalid-parameter": "Check what you entered",
   "invalid-body": "Check what you entered",
   "no-such-route": "This member runs an older version, which cannot do this",

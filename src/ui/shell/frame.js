@@ -89,7 +89,7 @@ export function ConnectionNotice() {
   return html`<div class="connection-notice">
     ${state === "offline"
       ? html`<${Notice} tone="bad" title="The connection is lost">
-          <p>${location.host} has not answered since ${time(since)}. What you see may be out of date. The page catches up as soon as it reconnects.</p>
+          <p>${location.host} has not responded since ${time(since)}. What you see may be out of date. The page catches up as soon as it reconnects.</p>
         <//>`
       : html`<${Notice} tone="warn" title="This member has no leader">
           <p>Since ${time(since)} it cannot take changes, and what you see may be out of date. The page catches up as soon as there is a leader.</p>

@@ -36,7 +36,7 @@ export function Check({ accounts }) {
   const question = { user: user || undefined, action, ...(hasTarget && targetFields(target)) };
   return html`
     <${Card} title="May somebody do this?" icon="shield-check"
-      about=${!accounts && "You can check your own rights. Checking another user's takes the role root."}>
+      about=${!accounts && "You can check your own permissions. To check another user's, you need the role root."}>
       <${Form} submit="Check" onSubmit=${() => setAsked(JSON.stringify(question))}
         actions=${html`<${CopyAsCurl} method="POST" path="/v1/auth/check" options=${jsonBody(question)} />`}>
         <div class="question">

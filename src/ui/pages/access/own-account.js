@@ -18,12 +18,12 @@ export function OwnAccount({ me: { user, user_namespace, roles, rules = [] } }) 
     return html`<${Card} flush><${Empty} icon="lock-open" title="You have no account"><p>Nobody has to log in while authentication is off.</p><//><//>`;
   }
   return html`<div class="own-account">
-    <${Card} title="Your rights" icon="shield-check" actions=${html`<${CopyAsCurl} path="/v1/auth/whoami" />`}>
+    <${Card} title="Your permissions" icon="shield-check" actions=${html`<${CopyAsCurl} path="/v1/auth/whoami" />`}>
       <${Facts} items=${{ User: user, "Belongs to": user_namespace === "default" ? "the cluster" : `the namespace ${user_namespace}`,
         Roles: html`<${RoleBadges} roles=${roles} />` }} />
       <h3>You may</h3>
       ${rules.length > 0
-        ? html`<${RuleList} label="Your rights" rules=${rules} max=${50} />`
+        ? html`<${RuleList} label="Your permissions" rules=${rules} max=${50} />`
         : html`<p class="dim">Nothing yet. Ask an administrator for a role.</p>`}
     <//>
     <${Card} title="Your password" icon="key-round"><${OwnPassword} user=${user} ns=${user_namespace} /><//>

@@ -74,7 +74,7 @@ function DeleteRole({ role: { name }, accounts, onClose, onDone }) {
   return html`<${FormDialog} title=${`Delete ${name}?`} kind="danger" submit="Delete role" disabled=${!now} onSubmit=${remove} onClose=${onClose}>
     ${now
       ? html`
-          <p>${users.length > 0 ? `This takes the role from ${plural(users.length, "user")} at once: ${listNames(users)}.` : "No user has this role."}</p>
+          <p>${users.length > 0 ? `This removes the role from ${plural(users.length, "user")} at once: ${listNames(users)}.` : "No user has this role."}</p>
           <h3>Its users may</h3>
           <${RuleList} rules=${now.rules} />
         `

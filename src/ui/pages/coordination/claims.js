@@ -46,7 +46,7 @@ export function Claims({ kind, search }) {
   const root = `/v1/${kind.path}`;
   const curl = scopes[0].isPrefix ? { path: root, query: { prefix: scopes[0].name || undefined } } : nameAddress(root, scopes[0].name);
   const patterns = scopes.map(({ name, isPrefix }) => name + (isPrefix ? "*" : "")).join(", ");
-  return html`<${Card} flush class="claims" icon=${kind.icon} about=${patterns !== "*" && `Your rights cover ${patterns}`}
+  return html`<${Card} flush class="claims" icon=${kind.icon} about=${patterns !== "*" && `Your permissions cover ${patterns}`}
     title=${html`${kind.title}${state.data && html` <span class="count">${count(state.data.queues.length)}${state.data.more && "+"}</span>`}`}
     actions=${html`<${CopyAsCurl} path=${curl.path} options=${{ query: curl.query }} />`}>
     <${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { queues, more }) => html`

@@ -47,7 +47,7 @@ export function Leases({ search }) {
   const state = useLoaded((signal) => loadLeases(latestSearch.current, signal), [], { every: EVERY_MS });
   useEffect(() => void (state.data?.more && state.reload()), [search]);
   const [dialog, setDialog] = useState(/** @type {{ lease: Lease, isRevoking?: boolean } | null} */ (null));
-  const about = `${isRoot() ? "" : "Your own, and those whose keys you may read. "}Leases made for one claim or one key with a TTL are not listed.`;
+  const about = `${isRoot() ? "" : "Your own, and those whose keys you may read. "}Leases created for one claim or one key with a TTL are not listed.`;
   return html`<${Card} flush class="leases" icon="timer" about=${about} actions=${html`<${CopyAsCurl} path="/v1/leases" />`}
     title=${html`Leases${state.data && html` <span class="count">${count(state.data.leases.length)}${state.data.more && "+"}</span>`}`}>
     <${Loaded} state=${state}>${(/** @type {NonNullable<typeof state.data>} */ { leases, more }) => html`

@@ -76,7 +76,7 @@ function SessionNotice() {
     <//>`;
   }
   if (session === "ended") return html`<${Notice} title="Your session has ended"><p>Log in again to go on where you were.</p><//>`;
-  return session === "elsewhere" && namespace.value && html`<${Notice} tone="warn" title=${`You have no rights in the namespace ${namespace.value}`}>
+  return session === "elsewhere" && namespace.value && html`<${Notice} tone="warn" title=${`You have no permissions in the namespace ${namespace.value}`}>
     <p>Log in as one of its users, or go back.</p>
     <p><${Button} onClick=${() => chooseNamespace("")}>Back to your namespace<//></p>
   <//>`;

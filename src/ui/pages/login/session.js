@@ -12,8 +12,8 @@ export const inNamespace = (name) => ({ ns: name || undefined });
 export const namespaceMessages = (name) => ({
   "namespace-not-found": `There is no namespace ${name}. Check its name, or leave the field empty.`,
   forbidden: name
-    ? `Your account has no rights in the namespace ${name}. Enter your own namespace, or leave the field empty.`
-    : "Your account has no rights here. If it belongs to a namespace, enter that one.",
+    ? `Your account has no permissions in the namespace ${name}. Enter your own namespace, or leave the field empty.`
+    : "Your account has no permissions here. If it belongs to a namespace, enter that one.",
 });
 
 /** @param {string} user @param {string} password @param {string} name The namespace. */

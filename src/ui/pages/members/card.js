@@ -49,7 +49,7 @@ function describeContact({ state, last_contact_ms }) {
 /** Says why figures are missing. @param {{ member: Member, problem?: string }} props */
 function Absence({ member, problem }) {
   if (isUp(member)) return problem && html`<${Notice} title="Some figures are missing"><p>${problem}</p><//>`;
-  if (member.role === "voter" || member.client_url) return html`<${Notice} tone="bad" title=${`${member.name} does not answer`}>${problem && html`<p>${problem}</p>`}<//>`;
+  if (member.role === "voter" || member.client_url) return html`<${Notice} tone="bad" title=${`${member.name} is not responding`}>${problem && html`<p>${problem}</p>`}<//>`;
   return html`<${Notice} tone="warn" title=${`${member.name} has not joined yet`}>
     <p>Run its join command on its host. If you no longer want it, remove it:</p>
     <${Command} text=${`tenure member remove ${shellQuote(member.name)}`} />

@@ -11,14 +11,14 @@
 
 /** @type {Record<string, string>} */
 const ALARMS = {
-  "storage-full": "The store is full, so writes that add data are refused. Delete, compact, or make room.",
+  "storage-full": "The store is full, so writes that add data are refused. Delete keys, compact, or add space.",
   "disk-low": "The disk is nearly full. Free some space before it runs out.",
   corrupt: "The member's data differs from the majority's. It fetches a good copy by itself.",
   "clock-skew": "The clock differs from the other members'. Run NTP.",
-  "slow-disk": "The disk does not answer. Look at the host's kernel log.",
+  "slow-disk": "The disk is not responding. Check the host's kernel log.",
   "snapshot-failed": "A snapshot could not be written, and the log grows until one can.",
   certificate: "A certificate expires soon, or a newer one could not be read.",
-  "split-restore": "One restore has made two clusters, and both take writes. Keep only one.",
+  "split-restore": "One restore has created two clusters, and both accept writes. Keep only one.",
   "wrong-cluster": "This server runs at the address of another cluster's member, without that cluster's data.",
   "namespace-stopped": "A namespace is damaged. It is read-only until you restore a backup there.",
   "backup-behind": "The backup is behind, or its key needs attention.",

@@ -43,7 +43,7 @@ export default function Members() {
   `;
 }
 
-const MissingRights = () => html`<${Notice} title="You are missing a right to see more">
+const MissingRights = () => html`<${Notice} title="You do not have permission to see more">
   ${!isClusterUser() && html`<p>Uptime, disk, memory and alarms of all members need a user of the namespace default. Your account belongs to another namespace.</p>`}
   <p>The doctor's advice and moving leadership need the cluster's role on-call, operator or root. Adding a member needs operator or root.</p>
 <//>`;

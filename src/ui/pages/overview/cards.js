@@ -65,7 +65,7 @@ export function RecentChanges() {
     return pages.flatMap(({ items }) => items).sort((a, b) => b.revision - a.revision).slice(0, CHANGES_MAX);
   }, [JSON.stringify(parts)], { every: 2000 });
   const about = readable.length > PARTS_MAX && `Only in ${parts.flatMap(Object.values).join(", ")}`;
-  const nothing = parts.length > 0 ? "The history holds no changes yet." : "To see changes, you need the right to read a key or a prefix.";
+  const nothing = parts.length > 0 ? "The history holds no changes yet." : "To see changes, you need permission to read a key or a prefix.";
   return html`<${Card} flush title="Recent changes" icon="activity" about=${about} actions=${more("live", "Follow live")}>
     <${Loaded} state=${state}>${(/** @type {Change[]} */ changes) => changes.length > 0
       ? html`<ul class="plain rows">${changes.map((change) => html`<${ChangeRow} key=${`${change.revision} ${nameOf(change)}`} change=${change} />`)}</ul>`

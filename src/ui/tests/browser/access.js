@@ -155,7 +155,7 @@ test("the check says who may, and follows a change of rights", async () => {
 
 test("a namespace's own user learns her rights and which one is missing, and changes her password", async () => {
   const page = await suite.open("access", { user: "tina", userNs: "team" });
-  await page.getByRole("list", { name: "Your rights" }).getByText("read keys that begin with app/").waitFor();
+  await page.getByRole("list", { name: "Your permissions" }).getByText("read keys that begin with app/").waitFor();
   const change = async (current, repeated) => {
     await field(page, "Current password").fill(current);
     await field(page, "New password").fill("new");

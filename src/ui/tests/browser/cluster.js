@@ -65,7 +65,7 @@ describe("one member", () => {
     await chartOf(tina, "Reads").waitFor();
 
     const olga = await suite.open("", { user: "olga" });
-    await olga.getByText("you need the right to read").waitFor();
+    await olga.getByText("you need permission to read").waitFor();
     await go(olga, "Members");
     await olga.locator(".page-members .findings").waitFor();
     await olga.getByText("To add a member, you need the role operator or root").waitFor();

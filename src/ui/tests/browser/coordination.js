@@ -94,7 +94,7 @@ test("a namespace's user sees the locks that her rights cover, and which rights 
   assert.doesNotMatch(await page.locator("main").innerText(), /secret/);
   await page.getByRole("button", { name: "Break: deploy" }).click();
   await confirm(page, "Break");
-  await page.getByRole("dialog").getByText("You are missing a right").waitFor();
+  await page.getByRole("dialog").getByText("You do not have permission").waitFor();
   await confirm(page, "Cancel");
   await page.getByRole("button", { name: "Break: ci-build" }).click();
   await confirm(page, "Break");

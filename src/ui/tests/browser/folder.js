@@ -76,10 +76,10 @@ test("a user is offered the parts that they may read, and is told which right is
   await page.getByRole("list", { name: "What you may read" }).getByRole("link", { name: "shared/docs/" }).click();
   await press(panel, "Delete");
   await press(dialog, "Delete 1 key");
-  await see(dialog, "You are missing a right for this");
+  await see(dialog, "You do not have permission for this");
   await page.evaluate(() => (location.hash = "#/keys/secret%2F"));
   await dialog.waitFor({ state: "detached" });
-  await see(panel, "You are missing a right for this");
+  await see(panel, "You do not have permission for this");
 });
 
 test("the history is live, groups by revision, and pages past a huge revision", async () => {

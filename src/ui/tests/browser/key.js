@@ -220,7 +220,7 @@ test("a namespace's user with rules for single keys reads one, writes another, a
   await suite.api("POST", "/v1/users?ns=team", { name: "tina", password: "tinapw", roles: ["few"] });
   for (const key of ["one", "own", "secret"]) await put(`app/${key}?ns=team`, key);
   const { page, value, button, see, holds, saved } = await open("app/one", { user: "tina", userNs: "team" });
-  await see("missing the right to write app/one");
+  await see("you need permission to write app/one");
   assert.equal(await value.isEditable(), false);
   assert.equal(await button("Delete").count(), 0);
   await put("app/one?ns=team", "newer");
@@ -233,5 +233,5 @@ test("a namespace's user with rules for single keys reads one, writes another, a
   await see("by tina");
   assert.equal(await suite.api("GET", "/v1/kv/app/own?ns=team"), "mine");
   await page.evaluate(() => (location.hash = "#/keys/app%2Fsecret"));
-  await see("right to read app/secret");
+  await see(/(right|permission) to read app\/secret/);
 });

@@ -44,7 +44,7 @@ test("mistakes are explained, a user who may read app/ lands there, and no scrip
   await logIn(page, "ann", { ns: "<b>nope</b>" });
   await alert(page, "There is no namespace <b>nope</b>");
   await logIn(page, "ann", { ns: "team" });
-  await alert(page, "Your account has no rights in the namespace team");
+  await alert(page, "Your account has no permissions in the namespace team");
   assert.deepEqual(await page.context().cookies(), []);
 
   await logIn(page, "ann");
@@ -72,7 +72,7 @@ test("root lands in a namespace and stays after a reload; others log in after ro
 
 test("a link into a foreign namespace offers the way back", async () => {
   const page = await suite.open("access/account", { user: "ann", ns: "team" });
-  await page.getByText("You have no rights in the namespace team").waitFor();
+  await page.getByText("You have no permissions in the namespace team").waitFor();
   await button(page, "Back to your namespace").click();
   await expectSession(page, "ann", "default");
 });

@@ -66,7 +66,7 @@ describe("with an audit log and a backup", () => {
   test("both pages name the right that is missing", async () => {
     for (const route of ["audit", "backups"]) {
       const page = await open(route, { user: "ann" });
-      await page.getByText("You are missing a right").waitFor();
+      await page.getByText("You do not have permission").waitFor();
       assert.match(await page.getByRole("main").innerText(), /\broot\b/);
     }
   });

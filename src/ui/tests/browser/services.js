@@ -97,7 +97,7 @@ test("a namespace's user sees the one service that she may read, and which right
   await row(page, "Services", "web:80").getByText("1 healthy").waitFor();
   await suite.api("PUT", "/v1/kv/services/one/1?ns=team", "one:80");
   await row(page, "Services", "one:80").waitFor();
-  assert.doesNotMatch(await page.locator("main").innerText(), /secret|missing a right/);
+  assert.doesNotMatch(await page.locator("main").innerText(), /secret|not have permission/);
   await page.evaluate(() => (location.hash = "#/services/secret"));
-  await page.getByText("the right to read every key that begins with services/secret/").waitFor();
+  await page.getByText(/(right|permission) to read every key that begins with services\/secret\//).waitFor();
 });

@@ -161,12 +161,12 @@ test("a namespace's own user sees and searches exactly what she may read", async
   await page.getByLabel("Search names").fill("a");
   await matchesAre(page, ["app/a", "app/b", "shared/motd"]);
   await page.getByLabel("Prefix", { exact: true }).fill("secret/");
-  await page.getByText("You need the right to read keys that begin with secret/").waitFor();
+  await page.getByText("You need permission to read keys that begin with secret/").waitFor();
 });
 
 test("a user without rights is told which one is missing", async () => {
   const page = await suite.open("keys", { user: "nora" });
-  await page.getByRole("region", { name: "Find keys" }).getByText("You need the right to read keys.").waitFor();
+  await page.getByRole("region", { name: "Find keys" }).getByText("You need permission to read keys.").waitFor();
 });
 
 test("a user who may read only a range is told to enter a prefix, and sees its keys", async () => {

@@ -49,7 +49,7 @@ export function NewKeyPanel({ prefix }) {
     if (root.current) location.hash = keyLink(name);
   };
   const folder = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-  const hint = name.startsWith("base64:") ? "What follows base64: is decoded, and gives the bytes of the key." : "Slashes make folders, as in app/db/host.";
+  const hint = name.startsWith("base64:") ? "The text after base64: is decoded into the bytes of the key." : "Slashes create folders, as in app/db/host.";
   const actions = html`
     <${Button} href=${folderLink(folder)} onClick=${() => updateDraft(() => undefined)}>Cancel<//>
     ${name !== "" && html`<${CopyAsCurl} method="PUT" ...${request} />`}

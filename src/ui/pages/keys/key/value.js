@@ -78,7 +78,7 @@ export function ValueTab({ name, snapshot: { entry, latest }, source, draft, upd
     <${CodeEditor} text=${text} contentType=${source.content_type} isHexDump=${isBinary} status=${status} tools=${tools}
       onChange=${canWrite && !isBinary ? edit : undefined} />
     ${isBinary && bytes.length > HEX_BYTES_MAX && html`<p class="dim">The first ${size(HEX_BYTES_MAX)} are shown. Download the value to see all of it.</p>`}
-    ${!canWrite && html`<p class="dim">You cannot change this key: you are missing the right to write <code>${name}</code>.</p>`}
+    ${!canWrite && html`<p class="dim">You cannot change this key: you need permission to write <code>${name}</code>.</p>`}
     <${Problem} error=${error} />
     ${(draft || (canWrite && !isBinary)) && html`<div class="row key-actions">
       <${Button} kind="primary" icon="save" disabled=${!draft || hasConflict || !canWrite} aria-busy=${isBusy} aria-keyshortcuts="Control+S Meta+S" onClick=${save}>Save<//>

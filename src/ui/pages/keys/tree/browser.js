@@ -63,15 +63,15 @@ const NoKeys = ({ scope }) => html`<${Empty} icon="key-round" title=${scope ? `N
 /** @param {{ scope: string }} props */
 function NoRight({ scope }) {
   const rules = identity.value?.rules ?? [];
-  const rights = rules.length > 0 && html`<p>Your rights: ${rules.map(describeRule).join("; ")}.</p>`;
+  const rights = rules.length > 0 && html`<p>Your permissions: ${rules.map(describeRule).join("; ")}.</p>`;
   if (hasUnlistedParts()) {
     return html`<${Empty} icon="shield" title="Enter a prefix that you may read">
-      <p>The tree cannot list a range or a binary name by itself. It shows a prefix that lies wholly within your rights.</p>
+      <p>The tree cannot list a range or a binary name by itself. It shows a prefix that your permissions cover completely.</p>
       ${rights}
     <//>`;
   }
-  return html`<${Empty} icon="shield" title="You are missing a right for this">
-    <p>You need the right to read ${scope ? html`keys that begin with <code>${scope}</code>` : "keys"}.</p>
+  return html`<${Empty} icon="shield" title="You do not have permission for this">
+    <p>You need permission to read ${scope ? html`keys that begin with <code>${scope}</code>` : "keys"}.</p>
     ${rights}
     <p>An administrator can add it to one of your roles.</p>
   <//>`;
