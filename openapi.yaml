@@ -2,53 +2,51 @@ openapi: 3.1.0
 info:
   title: Tenure REST API
   version: 0.3.0
-  summary: A strongly consistent store for the small data a fleet must agree on.
+  summary: A strongly consistent store for the small data that your services must agree on.
   license:
     name: Apache-2.0
     identifier: Apache-2.0
   description: |
-    Tenure keeps keys and values, every former version of them, counters and multi-key transactions.
-    Every answer is linearizable unless the request asks for less, and a write that was answered has
-    been flushed to disk.
+    Tenure stores keys and values with their history, and supports counters and multi-key transactions. Every response
+    is linearizable unless you ask for weaker consistency. An acknowledged write has been flushed to disk.
 
     ## Values
-    What you PUT is what you GET, byte for byte, with the content type it was given. A content type
-    that was not declared (none, or the `application/x-www-form-urlencoded` that `curl -d` sends by
-    itself) is served as `text/plain; charset=utf-8` when the bytes are UTF-8 and as
-    `application/octet-stream` otherwise.
+    What you PUT is what you GET, byte for byte, with the content type it was given. A value stored without a content
+    type (or with `application/x-www-form-urlencoded`, the default of `curl -d`) is served as
+    `text/plain; charset=utf-8` when the bytes are UTF-8 and as `application/octet-stream` otherwise.
 
-    JSON answers that contain keys and values (`format=json`, lists, history, transactions) write a
-    key as `key` when it is UTF-8 and as `key_base64` when it is not, never both; values likewise as
-    `value` or `value_base64`. Base64 here is the standard alphabet with padding.
+    JSON responses that contain keys and values (`format=json`, lists, history, transactions) write a key as `key` when
+    it is UTF-8 and as `key_base64` when it is not, never both. In the same way, a value is either `value` or
+    `value_base64`. Base64 here is the standard alphabet with padding.
 
     ## Keys in paths
     The rest of the path after `/v1/kv/`, `/v1/history/`, `/v1/counters/` or `/v1/ratelimits/` is the key,
-    percent-decoded to bytes. `/` may be left as it is; `/` and `%2F` mean the same byte. With
-    `key_encoding=base64url` the rest of the path is the base64url form of the key (no padding), for
-    keys that a proxy or an HTTP client would rewrite.
+    percent-decoded to bytes. Slashes need no encoding, and `/` and `%2F` mean the same byte. With
+    `key_encoding=base64url` the rest of the path is the base64url form of the key (no padding), for keys that a proxy
+    or an HTTP client would rewrite.
 
     ## Revisions
-    Every write that changes something gets the store's next revision, a plain integer that can be
-    compared and that never goes back. An entry's `mod_revision` is also its `ETag`. Answers under
-    `/v1` say in `Tenure-Revision` which revision they reflect.
+    Every write that changes something gets the store's next revision, a plain integer that can be compared and that
+    never goes back. An entry's `mod_revision` is also its `ETag`. Under `/v1`, the `Tenure-Revision` header gives the
+    revision that a response reflects.
 
     ## Namespaces
-    A namespace is a store of its own: its keys, revisions, history, leases, claims and limits are no other's.
-    `ns=<name>` says which one a request is for, and so may the header `Tenure-Namespace`, the port or the host name.
-    Without any, it is that of the token, or else `default`; where they differ, the request is refused. Members and
-    settings are the cluster's, and so are the users of `default`: its root may do anything in all namespaces.
+    A namespace is a separate store with its own keys, revisions, history, leases, claims and limits. Select one with
+    `ns=<name>`, the `Tenure-Namespace` header, the port or the host name. If none of these selects one, the request
+    uses the token's namespace, or else `default`. If they disagree, the request is rejected. Members, settings and the
+    users of `default` belong to the whole cluster, and the root user of `default` has full access to every namespace.
 
     ## Conditions
-    `If-Match: "<revision>"`, `If-Match: *` (must exist) and `If-None-Match: *` (must not exist) are
-    checked atomically with the write. `cas=<revision>` and `cas=0` say the same without a header. A
-    condition that does not hold is answered 412 with the current entry.
+    `If-Match: "<revision>"`, `If-Match: *` (must exist) and `If-None-Match: *` (must not exist) are checked atomically
+    with the write. `cas=<revision>` and `cas=0` do the same without a header. A failed condition returns 412 with the
+    current entry.
 
     ## Guards
-    A guard makes the keys below a prefix accept only writes that carry the fence of one lock, semaphore or election.
-    It is the key `_tenure/guards/<prefix>`, with a value such as `deploy`, `sem:builders` or `election:scheduler`.
-    Put that key to set the guard, and delete it to remove the guard. Both need the right to write that key and the
-    prefix. Guards belong to a namespace, and work once all members run release 0.3.0 or later. A malformed value, or a
-    prefix below `_tenure/`, gets 400.
+    A guard makes the keys below a prefix accept only writes that carry the fence of one lock, semaphore or election. It
+    is the key `_tenure/guards/<prefix>`, with a value such as `deploy`, `sem:builders` or `election:scheduler`. Put
+    that key to set the guard, and delete it to remove the guard. Both need permission to write that key and the prefix.
+    Guards belong to a namespace, and work once all members run release 0.3.0 or later. A malformed value, or a prefix
+    below `_tenure/`, gets 400.
 
     A write needs the fence of every guard that covers one of its keys. Send it in `Tenure-Fence`. A transaction may
     instead compare `{"lock":…,"token":…}`, or the create revision of the holder's key, as etcd's clients do. A write
@@ -57,46 +55,46 @@ info:
     their lease expires or is revoked, and a restore is not checked.
 
     ## Errors
-    Every error under `/v1` is an RFC 9457 problem document. `code` is the stable name to switch on.
-    `applied` says whether the request changed the store: `no` is certain; `unknown` (with 504
-    `outcome-unknown` and 500 `internal`) means it may have, and that it may be repeated safely only
-    with the `Idempotency-Key` it was sent with. `retryable` says whether the same request can succeed later.
-    All errors have the schema `Problem`. Each response's description names its codes and the members that are always
-    there, and its `x-tenure-refinements` say the same as JSON Schema.
+    Every error under `/v1` is an RFC 9457 problem document. `code` is the stable name for programs to check. `applied`
+    says whether the request changed the store. `no` means that it did not. `unknown` (with 504 `outcome-unknown` and
+    500 `internal`) means that it may have, so a retry is safe only with the original `Idempotency-Key`. `retryable`
+    says whether the same request can succeed later. All errors have the schema `Problem`. Each response's description
+    lists its codes and the fields that are always present. Its `x-tenure-refinements` give the same information as JSON
+    Schema.
 
-    A query parameter or JSON field that is not known is answered 400 with the nearest known name,
-    never ignored.
+    An unknown query parameter or JSON field is never ignored. It returns 400 with the closest known name.
 
     ## Idempotency
-    A write sent with `Idempotency-Key` is performed at most once: a repetition within ten minutes is
-    answered with the first answer and `Idempotency-Replayed: true`. The same key with another request
-    is 422 `idempotency-key-reused`. Answers above 4 KiB are replayed by their outcome and revision only.
+    A write sent with `Idempotency-Key` is performed at most once. A retry within ten minutes returns the original
+    response with `Idempotency-Replayed: true`. Using the same key for a different request returns 422
+    `idempotency-key-reused`. If the original response was larger than 4 KiB, only its outcome and revision are
+    replayed.
 
     ## Parameters
-    A flag without a value is true. Durations are `500ms`, `30s`, `5m`, `24h`, or a number of seconds.
-    Times in answers are RFC 3339 in UTC.
+    A flag without a value is true. Durations are `500ms`, `30s`, `5m`, `24h`, or a number of seconds. Times in
+    responses are RFC 3339 in UTC.
 
     The schemas show the usual form of each parameter. The server also accepts what generated clients send:
-    - A parameter that has its default counts as left out. If the query has the default and the body has another value,
+    - A parameter set to its default is treated as omitted. If the query has the default and the body has another value,
       or the reverse, the other value is used.
-    - `null` for an optional body or field counts as left out. There are two exceptions: `value_json: null` without
+    - `null` for an optional body or field is treated as omitted. There are two exceptions: `value_json: null` without
       another form of the value stores `null`, and `null` for a namespace's limit removes the limit.
     - A boolean in a query may be `true` or `false` in any letter case, or `1` or `0`.
     - A whole number may be written as `5.0` or `1e+06`, and a number of seconds as `15.0`.
 
-    Wherever a revision is asked for, a time does as well, whatever type the parameter has: `2026-12-17T09:00Z`, or
-    `2h`, which is so long ago. Answers name the revision that it was.
+    Any parameter that takes a revision also accepts a time, regardless of its declared type: `2026-12-17T09:00Z`, or
+    `2h` for two hours ago. The response gives the revision that the time resolved to.
 
     ## HEAD
-    HEAD answers wherever GET does, with the same status and headers and no body; streams (`/v1/watch`
-    and `/v1/snapshot`) have none.
+    HEAD works wherever GET does, and returns the same status and headers without a body. Streams (`/v1/watch` and
+    `/v1/snapshot`) do not support it.
 
     ## Compatibility
-    `/v1` only ever grows: the schemas below say exactly what this release sends, and a client must
-    ignore response members that it does not know.
+    Changes to `/v1` are always additive. The schemas below describe exactly what this release sends. Clients must
+    ignore response fields that they do not recognize.
 servers:
   - url: http://127.0.0.1:2379
-    description: A node with its default settings
+    description: A member with default settings
 security:
   - {}
   - token: []
@@ -105,31 +103,31 @@ tags:
   - name: keys
     description: One key, or a range of keys.
   - name: history
-    description: Former versions of a key.
+    description: Earlier versions of a key.
   - name: watch
     description: Changes as they happen.
   - name: counters
     description: Keys that hold a decimal 64-bit integer.
   - name: leases
-    description: Time to live, of one key or of many that share a lease.
+    description: Expiry for one key, or for many keys that share a lease.
   - name: ratelimits
-    description: How often something may happen, decided by one store for all.
+    description: Rate limits shared by all clients.
   - name: locks
-    description: One holder at a time, waiters in their order, a fencing token with every grant.
+    description: Mutual exclusion with a first-come, first-served queue and fencing tokens.
   - name: semaphores
-    description: Up to a limit of holders at a time.
+    description: Locks that allow a limited number of holders at a time.
   - name: elections
-    description: One leader at a time, which says who it is.
+    description: Leader election. The leader can publish a value, such as its address.
   - name: transactions
-    description: Several compares and operations at one revision.
+    description: Multiple comparisons and operations, applied atomically at one revision.
   - name: cluster
-    description: The members, and changes of them.
+    description: Cluster status and membership changes.
   - name: namespaces
-    description: Stores of their own for teams and environments.
+    description: Separate stores for teams and environments.
   - name: users
-    description: Who may do what, while authentication is on.
+    description: Authentication, users, roles and tokens.
   - name: maintenance
-    description: This member, its data and its settings.
+    description: A member's status, data and settings.
   - name: operations
     description: Health, metrics and this document.
 
@@ -152,11 +150,11 @@ paths:
       tags: [keys]
       summary: Store a value
       description: |
-        The request body is the value. Without a condition the write always happens; with one it
-        happens only if the condition holds at that moment.
+        The request body is the value. If you give a condition, the write happens only if the condition holds at that
+        moment.
 
-        To keep a key alive, repeat the same put with `ttl` and `renew`. It restarts the TTL without a new revision,
-        and writes the key again if it has expired or changed.
+        To keep a key alive, repeat the same put with `ttl` and `renew`. It restarts the TTL without a new revision, and
+        writes the key again if it has expired or changed.
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/app/db/host -d db1.internal   # → 201 {"key":"app/db/host","revision":…,"version":1,"created":true}
         curl -X PUT localhost:2379/v1/kv/app/db/host -d db2.internal   # → 200 {"key":"app/db/host","revision":…,"version":2,"created":false}
@@ -178,10 +176,11 @@ paths:
         - name: renew
           in: query
           description: |
-            If the key already has this value and content type, only restart or set its TTL. The answer is then 200 with
-            the key's existing revision and version, and watchers get no event. Otherwise this is an ordinary put, as it
-            also is for a key on a shared lease, and for a caller who may not read the key. Needs `ttl`. Not together
-            with `cas`, `prev`, `If-Match` or `If-None-Match`. An `Idempotency-Key` has no effect on a renewal.
+            If the key already has this value and content type, only restart or set its TTL. The response is then 200
+            with the key's existing revision and version, and watchers get no event. Otherwise this is an ordinary put,
+            as it also is for a key on a shared lease, and for a caller who may not read the key. Requires `ttl`. Cannot
+            be combined with `cas`, `prev`, `If-Match` or `If-None-Match`. An `Idempotency-Key` has no effect on a
+            renewal.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Cas'
         - $ref: '#/components/parameters/Prev'
@@ -190,7 +189,7 @@ paths:
         - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:
         description: |
-          The value, at most 1572864 bytes, stored as it is with its content type, which may be any. It may be empty.
+          The value, from 0 to 1572864 bytes. It is stored unchanged with its content type, which can be any type.
         required: false
         content:
           application/octet-stream:
@@ -263,15 +262,13 @@ paths:
       tags: [keys]
       summary: Read a value
       description: |
-        Answers the value itself, with the content type it was stored with, or with `format=json` the
-        whole entry.
+        Returns the value with its stored content type. With `format=json`, returns the whole entry.
 
-        `wait` makes the call block: with `If-None-Match: "<revision>"` until the key's revision is
-        another one or the key is deleted, without it until the key exists. When `wait` has passed
-        without that, the answer is 304 or 404. Curl's own `--etag-save` and `--etag-compare` make a
-        configuration watcher of this.
+        With `wait`, the call blocks until the key exists. If you also send `If-None-Match: "<revision>"`, it blocks
+        until the key's revision changes or the key is deleted instead. If the wait times out, the response is 304 or
+        404. You can combine this with curl's `--etag-save` and `--etag-compare` to watch a configuration key.
 
-        A 404 carries the `revision` at which the key did not exist.
+        A 404 includes the `revision` at which the key did not exist.
       x-curl: |
         curl localhost:2379/v1/kv/app/db/host   # → 200 db2.internal
         curl 'localhost:2379/v1/kv/app/db/host?format=json'   # → 200 {"key":"app/db/host","value":"db2.internal","create_revision":…,"mod_revision":…,"version":2}
@@ -285,22 +282,22 @@ paths:
         - $ref: '#/components/parameters/At'
         - name: format
           in: query
-          description: '`raw` answers the value itself, `json` the entry with its metadata.'
+          description: "`raw` returns only the value. `json` returns the entry with its metadata."
           schema: { type: string, enum: [raw, json], default: raw }
           example: raw
         - name: wait
           in: query
           description: |
-            Block up to this long for a change. More than ten minutes counts as ten minutes; the wait
-            that was used is in `Tenure-Wait-Ms`. Not together with `revision`.
+            Block up to this long for a change. The wait is capped at ten minutes, and `Tenure-Wait-Ms` reports the
+            value used. Cannot be combined with `revision`.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 100ms
         - $ref: '#/components/parameters/IfMatchRead'
         - name: If-None-Match
           in: header
           description: |
-            The revision that the caller has, as `"<revision>"`; if it is still the current one the
-            answer is 304. A list, `*` and the empty tag `""` (which matches nothing) are understood.
+            The revision that you already have, as `"<revision>"`. If it is still current, the response is 304. Also
+            accepts a list, `*` and the empty tag `""` (which matches nothing).
           schema: { type: string, maxLength: 1024 }
           example: '"7"'
         - $ref: '#/components/parameters/Consistency'
@@ -332,7 +329,7 @@ paths:
               schema: { type: string, format: binary }
             application/json:
               schema:
-                description: An entry with `format=json`; without, any value that was stored as JSON.
+                description: With `format=json`, the entry. Otherwise, any value that was stored as JSON.
                 anyOf:
                   - $ref: '#/components/schemas/Entry'
                   - {}
@@ -359,8 +356,8 @@ paths:
     head:
       operationId: kvHead
       tags: [keys]
-      summary: Ask whether a key exists
-      description: The headers of `kvGet` without the value. Cannot wait.
+      summary: Check whether a key exists
+      description: Returns the headers of `kvGet` without the value. Does not support `wait`.
       x-curl: |
         curl -I localhost:2379/v1/kv/app/db/host   # → 200 HTTP/1.1 200 OK…
         curl -I localhost:2379/v1/kv/app/none   # → 404
@@ -369,13 +366,13 @@ paths:
         - $ref: '#/components/parameters/At'
         - name: format
           in: query
-          description: As in `kvGet`; it decides the content type.
+          description: Selects the content type, as in `kvGet`.
           schema: { type: string, enum: [raw, json], default: raw }
           example: raw
         - $ref: '#/components/parameters/IfMatchRead'
         - name: If-None-Match
           in: header
-          description: As in `kvGet`.
+          description: The revision that you already have, as in `kvGet`.
           schema: { type: string, maxLength: 1024 }
           example: '"1"'
         - $ref: '#/components/parameters/Consistency'
@@ -424,8 +421,8 @@ paths:
       tags: [keys]
       summary: Merge into a JSON value
       description: |
-        Applies an RFC 7396 merge patch to a value that is JSON, atomically: members of the patch
-        replace those of the value, `null` removes. The key must exist.
+        Atomically applies an RFC 7396 merge patch to a JSON value. Fields in the patch replace those in the value, and
+        `null` removes a field. The key must exist.
       x-curl: |
         curl -X PATCH -H 'Content-Type: application/merge-patch+json' localhost:2379/v1/kv/app/db/opts -d '{"tls":true}'   # → 200 {"key":"app/db/opts",…"version":2,"created":false}
         curl localhost:2379/v1/kv/app/db/opts   # → 200 {"pool":5,"tls":true}
@@ -495,8 +492,8 @@ paths:
       tags: [keys]
       summary: Delete a key
       description: |
-        Deleting a key that does not exist is no error: the answer is 200 with `deleted: 0`, and the
-        store's revision stays. A condition is checked first.
+        Deleting a key that does not exist is not an error. It returns 200 with `deleted: 0` and does not change the
+        store's revision. Any condition is checked first.
       x-curl: |
         curl -X DELETE localhost:2379/v1/kv/jobs/2   # → 200 {"deleted":1,"revision":…}
         curl -X DELETE localhost:2379/v1/kv/jobs/2   # → 200 {"deleted":0,"revision":…}
@@ -511,7 +508,7 @@ paths:
         - $ref: '#/components/parameters/IdempotencyKey'
       responses:
         '200':
-          description: The key is not there now.
+          description: The key was deleted or did not exist.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -550,17 +547,16 @@ paths:
       - name: prefix
         in: query
         description: |
-          Every key that begins with this. Listing with an empty prefix lists everything; deleting
-          everything needs `all`.
+          Select the keys with this prefix. An empty prefix lists all keys. To delete all keys, use `all`.
         schema: { type: string, maxLength: 4096 }
         example: app/
       - name: start
         in: query
-        description: The first key of the range. Needs `end`, and not together with `prefix`.
+        description: The first key of the range. Requires `end`. Cannot be combined with `prefix`.
         schema: { type: string, maxLength: 4096 }
       - name: end
         in: query
-        description: The first key after the range. Needs `start`.
+        description: The first key after the range. Requires `start`.
         schema: { type: string, minLength: 1, maxLength: 4096 }
       - $ref: '#/components/parameters/NamespaceParameter'
       - $ref: '#/components/parameters/Timeout'
@@ -571,18 +567,18 @@ paths:
       tags: [keys]
       summary: List keys
       description: |
-        A page of entries in key order, all read at one revision. A page ends at `limit` entries or at
-        4 MiB; then `more` is true and `next` is the `cursor` of the next page, also given as a `Link`
-        header. All pages of one listing are read at the revision of the first; if that has been
-        compacted meanwhile the answer is 410 and the listing must be started again.
+        Returns a page of entries in key order, all read at one revision. A page ends at `limit` entries or at 4 MiB. In
+        that case `more` is true, and `next` is the `cursor` for the next page, which is also in the `Link` header. All
+        pages are read at the revision of the first page. If that revision has been compacted, the response is 410 and
+        you must restart the listing.
 
-        With `delimiter` the keys that continue after it are grouped into `prefixes`, as folders would
-        be. With `Accept: application/x-ndjson` the whole range is answered as one entry a line, by key;
-        `sort`, `delimiter`, `count` and `count_only` do not go with it.
+        With `delimiter`, keys that continue past the delimiter are grouped into `prefixes`, like folders. With
+        `Accept: application/x-ndjson`, the whole range is returned in key order, one entry per line. NDJSON cannot be
+        combined with `sort`, `delimiter`, `count` or `count_only`.
 
-        With `match` only the keys that match a pattern are listed. Such a page also ends after it has
-        skipped 10000 keys or 4 MiB of their names, so it can be short or empty while `more` is true.
-        Follow `next` until `more` is false. A search needs the right to read the whole range.
+        With `match`, only keys that match the pattern are listed. A page then also ends after skipping 10000 keys or 4
+        MiB of key names, so it can be short or empty while `more` is true. Follow `next` until `more` is false. A
+        search requires permission to read the whole range.
       x-curl: |
         curl 'localhost:2379/v1/kv?prefix=app/'   # → 200 {"revision":…,"items":[{"key":"app/db/host",…},{"key":"app/db/opts",…}],"more":false}
         curl 'localhost:2379/v1/kv?prefix=app/&keys_only'   # → 200
@@ -594,58 +590,58 @@ paths:
       parameters:
         - name: limit
           in: query
-          description: Entries in a page; more than 10000 counts as 10000. With NDJSON, entries altogether.
+          description: Maximum number of entries per page, capped at 10000. With NDJSON, the maximum in total.
           schema: { type: integer, minimum: 1, default: 1000 }
           example: 2
         - name: cursor
           in: query
-          description: The `next` of the page before. The other parameters must be as they were.
+          description: The `next` value from the previous page. Keep the other parameters the same.
           schema: { type: string, minLength: 1, maxLength: 5600 }
         - name: keys_only
           in: query
-          description: Leave values out; `size` says how long they are.
+          description: Omit values, and report their length in `size`.
           schema: { type: boolean, default: false }
         - name: match
           in: query
           description: |
-            Only keys that match this pattern of at most 127 bytes. The whole key must match, including
-            its prefix, and case matters. `*` stands for any text, also with `/`, and `?` for one character.
-            A backslash makes the next character literal. Not together with `count`, `count_only`, a `sort`
-            other than `key`, or NDJSON.
+            Only keys that match this pattern of at most 127 bytes. The whole key must match, including its prefix, and
+            case matters. `*` matches any text, including `/`, and `?` matches one character. A backslash makes the next
+            character literal. Cannot be combined with `count`, `count_only`, a `sort` other than `key`, or NDJSON.
           schema: { type: string, minLength: 1, maxLength: 127 }
         - name: count_only
           in: query
-          description: Only count the keys of the range.
+          description: Return only the number of keys in the range.
           schema: { type: boolean, default: false }
         - name: count
           in: query
-          description: Also count the keys of the whole range.
+          description: Also return the number of keys in the whole range.
           schema: { type: boolean, default: false }
         - name: delimiter
           in: query
-          description: Group the keys by their part up to and including the first delimiter after the prefix.
+          description: Group keys that are identical up to and including the first delimiter after the prefix.
           schema: { type: string, minLength: 1, maxLength: 256 }
           example: /
         - $ref: '#/components/parameters/RevisionParameter'
         - $ref: '#/components/parameters/At'
         - name: modified_after
           in: query
-          description: Only entries whose `mod_revision` is greater.
+          description: Only entries whose `mod_revision` is greater than this.
           schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
         - name: order
           in: query
-          description: The direction of the listing.
+          description: The sort direction.
           schema: { type: string, enum: [asc, desc], default: asc }
         - name: sort
           in: query
-          description: What to sort by. Anything but `key` gives a single page and takes no `cursor`.
+          description: |
+            The field to sort by. Any field other than `key` returns a single page and cannot be combined with `cursor`.
           schema: { type: string, enum: [key, create, mod, version], default: key }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
       responses:
         '200':
-          description: One page, or with `Accept` of `application/x-ndjson` the whole range.
+          description: "One page, or the whole range with `Accept: application/x-ndjson`."
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -670,7 +666,7 @@ paths:
             application/x-ndjson:
               schema:
                 description: |
-                  One entry a line. If the listing fails midway, the last line is the problem instead.
+                  One entry per line. If the listing fails partway, the last line is a problem document.
                 anyOf:
                   - $ref: '#/components/schemas/Entry'
                   - $ref: '#/components/schemas/ProblemLine'
@@ -691,8 +687,8 @@ paths:
       tags: [keys]
       summary: Delete a range of keys
       description: |
-        Needs exactly one of a non-empty `prefix`, `start` with `end`, or `all`. All keys go at one
-        revision. `dry_run` only counts what would go, and names the first of it.
+        Requires exactly one of a non-empty `prefix`, `start` with `end`, or `all`. All keys are deleted at one
+        revision. With `dry_run`, the call only counts the keys and lists the first ones.
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/tmp/a -d 1   # → 201
         curl -X DELETE 'localhost:2379/v1/kv?prefix=tmp/&dry_run'   # → 200 {"deleted":1,"revision":…}
@@ -703,17 +699,17 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
         - name: all
           in: query
-          description: Every key. Not together with `prefix` or `start`.
+          description: Every key. Cannot be combined with `prefix` or `start`.
           schema: { type: boolean, default: false }
         - name: dry_run
           in: query
-          description: Count, but delete nothing.
+          description: Count the keys without deleting them.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Prev'
         - $ref: '#/components/parameters/IdempotencyKey'
       responses:
         '200':
-          description: No key of the range is there now (with `dry_run`, nothing has changed).
+          description: The range is now empty. With `dry_run`, nothing has changed.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -755,9 +751,9 @@ paths:
     get:
       operationId: ttlGet
       tags: [leases]
-      summary: Read the time a key has left
+      summary: Get a key's remaining TTL
       description: |
-        The TTL of the key, or of the lease that it is attached to. `ttl_ms` is null if it stays for ever.
+        Returns the TTL of the key, or of the lease that it is attached to. `ttl_ms` is null if the key never expires.
       x-curl: |
         curl -X PUT 'localhost:2379/v1/kv/presence/ann?ttl=60s' -d online   # → 201 {"key":"presence/ann",…"lease":…"expires_at":…}
         curl localhost:2379/v1/ttl/presence/ann   # → 200 {"key":"presence/ann","ttl_ms":60000,"remaining_ms":…"lease":…}
@@ -768,7 +764,7 @@ paths:
         - $ref: '#/components/parameters/MinRevision'
       responses:
         '200':
-          description: The time it has left.
+          description: The remaining time.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -798,10 +794,10 @@ paths:
     put:
       operationId: ttlPut
       tags: [leases]
-      summary: Set or refresh a TTL
+      summary: Set or renew a TTL
       description: |
-        Gives a key a TTL, or starts the one it has again: a heartbeat that makes no revision and wakes no
-        watcher. A key on a lease that was granted by itself is refused: that lease is to be kept alive.
+        Sets or restarts a key's TTL. This creates no revision and no watch event, so it works as a heartbeat. A key
+        attached to an explicitly granted lease is rejected: renew that lease instead.
       x-curl: |
         curl -X PUT 'localhost:2379/v1/ttl/presence/ann?ttl=90s'   # → 200 {"key":"presence/ann","ttl_ms":90000,"remaining_ms":90000,…}
       parameters:
@@ -809,12 +805,12 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
         - name: ttl
           in: query
-          description: 'The time to live from now on, 1s to 8760h, counted in steps of 100 ms.'
+          description: The time to live from now on, 1s to 8760h, in steps of 100 ms.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 90s
         - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:
-        description: The field, if it is not given as query parameter.
+        description: The field, if it is not given as a query parameter.
         required: false
         content:
           application/json:
@@ -823,7 +819,7 @@ paths:
               heartbeat: { value: { ttl: 30s } }
       responses:
         '200':
-          description: The TTL has begun.
+          description: The TTL has started.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -861,9 +857,9 @@ paths:
     delete:
       operationId: ttlDelete
       tags: [leases]
-      summary: Make a key stay
+      summary: Remove a key's TTL
       description: |
-        Takes the key off its TTL, or off the lease it is attached to: it stays until somebody deletes it.
+        Removes the key's TTL, or detaches the key from its lease. The key then exists until it is deleted.
       x-curl: |
         curl -X DELETE localhost:2379/v1/ttl/presence/ann   # → 200 {"key":"presence/ann","ttl_ms":null}
       parameters:
@@ -872,7 +868,7 @@ paths:
         - $ref: '#/components/parameters/IdempotencyKey'
       responses:
         '200':
-          description: The key stays.
+          description: The key no longer expires.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -913,13 +909,13 @@ paths:
       tags: [leases]
       summary: Grant a lease
       description: |
-        A lease, or session, is a time to live that many keys share: it lives on as long as it is kept alive,
-        and when it ends, its keys go with it. Keys are attached with `?lease=` where they are put.
+        A lease (or session) is a TTL shared by many keys. It lasts as long as you renew it. When it expires or is
+        revoked, its keys are deleted. To attach a key, put it with `?lease=`.
 
-        A lease never ends before its TTL has passed since the last renewal that was answered was sent. After
-        a change of leaders it may last one TTL longer (for TTLs above a minute, about a minute longer).
+        A lease lasts at least its TTL from the time you sent the last acknowledged renewal. After a leader change it
+        can last one TTL longer (about a minute longer for TTLs above a minute).
 
-        The fields may be given as JSON or, but for `metadata`, as query parameters.
+        Pass the fields as JSON or, except for `metadata`, as query parameters.
       x-curl: |
         curl -X POST 'localhost:2379/v1/leases?ttl=60s&name=worker-1&id=a1'   # → 201 {"id":"00000000000000a1","name":"worker-1","ttl_ms":60000,"remaining_ms":60000}
         curl -X PUT 'localhost:2379/v1/kv/services/web/10.0.0.7:8080?lease=a1' -d '{"v":"1.4"}'   # → 201 {…"lease":"00000000000000a1"…}
@@ -931,16 +927,16 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
         - name: ttl
           in: query
-          description: 'The time to live, 1s to 8760h, counted in steps of 100 ms. Required, here or in the body.'
+          description: The time to live, 1s to 8760h, in steps of 100 ms. Required, here or in the body.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 15s
         - name: name
           in: query
-          description: What people call it.
+          description: A human-readable name for the lease.
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: id
           in: query
-          description: Its id; a random one if it is left out.
+          description: The lease's id. The default is a random id.
           schema: { $ref: '#/components/schemas/LeaseIdGiven' }
         - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:
@@ -991,23 +987,23 @@ paths:
       tags: [leases]
       summary: List leases
       description: |
-        By id. Those that puts with a `ttl` made for their keys are not among them. A page may be shorter than
+        Lists leases in id order, except those created implicitly by a put with `ttl`. A page can be shorter than
         `limit` and still have a `next`.
       x-curl: |
         curl 'localhost:2379/v1/leases?prefix=worker-'   # → 200 {"items":[{"id":"00000000000000a1",…"more":false}
       parameters:
         - name: prefix
           in: query
-          description: Only leases whose name begins so.
+          description: Only leases whose name starts with this prefix.
           schema: { type: string, maxLength: 256 }
           example: worker-
         - name: limit
           in: query
-          description: At most so many. More than 10000 counts as 10000.
+          description: Maximum number of leases per page, capped at 10000.
           schema: { type: integer, minimum: 1, default: 1000 }
         - name: cursor
           in: query
-          description: The `next` of the page before.
+          description: The `next` value from the previous page.
           schema: { type: string }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
@@ -1052,7 +1048,7 @@ paths:
       tags: [leases]
       summary: Read a lease
       description: |
-        What it is and what it has left; with `keys` also the keys attached to it, at most 10000.
+        Returns the lease and its remaining time. With `keys`, also returns up to 10000 attached keys.
       x-curl: |
         curl 'localhost:2379/v1/leases/a1?keys'   # → 200 {"id":"00000000000000a1","name":"worker-1","ttl_ms":60000,"remaining_ms":…"keys":[{"key":"services/web/10.0.0.7:8080"}]}
       parameters:
@@ -1095,7 +1091,7 @@ paths:
       tags: [leases]
       summary: Revoke a lease
       description: |
-        Ends it at once and deletes its keys, which watchers are told as `lease_revoked`.
+        Revokes the lease immediately and deletes its keys. Watchers see the reason `lease_revoked`.
       x-curl: |
         curl -X DELETE localhost:2379/v1/leases/a2   # → 200 {"deleted":0,"revision":…}
         curl -X DELETE localhost:2379/v1/leases/a2   # → 404 {…"code":"lease-not-found"…}
@@ -1105,7 +1101,7 @@ paths:
         - $ref: '#/components/parameters/IdempotencyKey'
       responses:
         '200':
-          description: It has ended; `deleted` keys went with it.
+          description: The lease was revoked. `deleted` is the number of keys deleted with it.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1145,13 +1141,14 @@ paths:
       tags: [leases]
       summary: Renew a lease
       description: |
-        Gives the lease its whole TTL again. 404 means that it has ended, and its keys with it: whoever worked
-        under it must stop. Count the time you have from when you sent this, not from the answer.
+        Resets the lease to its full TTL. A 404 means that the lease has expired or was revoked and its keys are
+        deleted, so stop any work that depends on it. Measure the TTL from when you sent the request, not from when the
+        response arrived.
       x-curl: |
         curl -X POST localhost:2379/v1/leases/a1/keepalive   # → 200 {"id":"00000000000000a1","ttl_ms":60000}
       responses:
         '200':
-          description: It has its whole TTL again.
+          description: The lease was reset to its full TTL.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1186,21 +1183,21 @@ paths:
       tags: [leases]
       summary: Hold a lease while connected
       description: |
-        A stream, one JSON object per line, during which the server renews the lease: `renewed` at each
-        renewal, `heartbeat` when nothing else was said for 5 s, and `ended` with a `code` at the end:
-        `lease-not-found` if the lease has ended, `shutting-down` if this member stops, in which case the lease
-        lives on and can be held elsewhere.
+        Renews the lease while the connection is open, and streams one JSON object per line: `renewed` at each renewal,
+        `heartbeat` after 5 s without another line, and finally `ended` with a `code`. The code is `lease-not-found` if
+        the lease has expired or was revoked. It is `shutting-down` if this member is stopping, in which case the lease
+        remains valid and you can hold it on another member.
 
-        When the connection ends first, the lease is revoked, unless `revoke_on_disconnect=false`. A client
-        that vanishes without a word is noticed when its connection has acknowledged nothing for the TTL, or for
-        15 s if that is less.
+        If the connection closes first, the lease is revoked, unless `revoke_on_disconnect=false`. A client that
+        disappears without closing the connection is detected when it has acknowledged nothing for the TTL or 15 s,
+        whichever is shorter.
 
-        On HTTP/2 the member pings the client before each renewal, and renews only if it answers. On HTTP/1.1 a frozen
-        client cannot be told from a quiet one, so it keeps its lease. The same is true behind a proxy, which answers
-        the pings itself. To avoid that, pass `renew=false` and call `leaseKeepalive` yourself: a stopped process then
+        On HTTP/2 the member pings the client before each renewal, and renews only if it responds. On HTTP/1.1 a paused
+        client looks the same as an idle one, so it keeps its lease. The same is true behind a proxy, which responds to
+        the pings itself. To avoid that, pass `renew=false` and call `leaseKeepalive` yourself: a paused process then
         loses its lease after the TTL, and a killed one at once.
 
-        The fields may be given as JSON or as query parameters.
+        Pass the fields as JSON or as query parameters.
       x-curl: |
         curl -N -X POST localhost:2379/v1/leases/7f/hold   # → 404 {…"code":"lease-not-found"…}
         curl -X POST 'localhost:2379/v1/leases?ttl=1s&id=d1'   # → 201
@@ -1208,7 +1205,7 @@ paths:
       parameters:
         - name: revoke_on_disconnect
           in: query
-          description: End the lease when the connection ends.
+          description: Revoke the lease when the connection closes.
           schema: { type: boolean, default: true }
         - name: renew
           in: query
@@ -1218,7 +1215,7 @@ paths:
           schema: { type: boolean, default: true }
         - name: every
           in: query
-          description: Time between renewals, 100ms to half of the TTL; a third of it if this is left out.
+          description: Time between renewals, from 100ms to half the TTL. The default is a third of the TTL.
           schema: { $ref: '#/components/schemas/Duration' }
       requestBody:
         description: The fields, if they are not given as query parameters.
@@ -1269,28 +1266,28 @@ paths:
       tags: [locks]
       summary: List locks
       description: |
-        Locks that somebody claims, by name, with their queues.
+        Lists the locks that have claims, in name order, with their queues.
       x-curl: |
         curl 'localhost:2379/v1/locks?prefix=dep'   # → 200 {"items":[…],"more":false}
       parameters:
         - name: prefix
           in: query
-          description: Only names that begin with this.
+          description: Only names with this prefix.
           schema: { type: string, maxLength: 256 }
         - name: limit
           in: query
-          description: Names of one page, at most 10000.
+          description: Maximum number of names per page, at most 10000.
           schema: { type: integer, format: int64, minimum: 1, default: 1000 }
         - name: cursor
           in: query
-          description: Where an earlier page ended.
+          description: The `next` value from the previous page.
           schema: { type: string }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
       responses:
         '200':
-          description: One page of them.
+          description: One page of results.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1327,9 +1324,9 @@ paths:
     get:
       operationId: lockGet
       tags: [locks]
-      summary: See who holds a lock
+      summary: Get a lock's holder and queue
       description: |
-        The holder and who waits, in their order. A lock that nobody claims is free.
+        Returns the holder and the waiting claims, in queue order. A lock without claims is free.
       x-curl: |
         curl localhost:2379/v1/locks/deploy   # → 200 {"name":"deploy",…
       parameters:
@@ -1368,18 +1365,18 @@ paths:
       tags: [locks]
       summary: Acquire a lock
       description: |
-        Answers with the claim once it holds: at once, or within `wait`. While the call waits, the server keeps
-        the new lease alive; when the connection ends first, the claim leaves the queue. Afterwards the client
-        renews the lease before `ttl_ms` has passed, or loses the lock. Waiters come in their order; `token` grows
-        with every grant: send it as `Tenure-Fence` with the writes that the lock guards.
+        Returns the claim once it holds the lock, either immediately or within `wait`. While the call waits, the member
+        renews the new lease. If the connection closes first, the claim leaves the queue. After you acquire the lock,
+        renew the lease within `ttl_ms` or you lose the lock. Waiting claims are served in order, and `token` increases
+        with every acquisition. Send it in `Tenure-Fence` with the writes that the lock protects.
 
-        With an `Idempotency-Key`, the claim outlives a broken connection until its lease ends. Repeat the request to
-        find and renew the same claim, and release it with DELETE. A repetition after the claim has ended gets 404.
-        `owner` is only a label, and never identifies a claim. A program that holds a lock in a loop is simpler with
-        `lockClaimPut`.
+        With an `Idempotency-Key`, the claim outlives a broken connection until its lease expires or is revoked. Retry
+        the request to find and renew the same claim, and release it with DELETE. A retry after the claim has ended gets
+        404. `owner` is only a label, and never identifies a claim. To acquire and renew a lock in a loop,
+        `lockClaimPut` is simpler.
 
-        The claims are keys below `_tenure/locks/`, in the layout of etcd's concurrency package: its clients and
-        these exclude each other. The fields may be given as JSON or as query parameters of the same names.
+        The claims are keys below `_tenure/locks/`, in the layout of etcd's concurrency package, so a lock is mutually
+        exclusive across etcd and REST clients. Pass the fields as JSON or as query parameters of the same names.
       x-curl: |
         curl -X POST 'localhost:2379/v1/locks/deploy?ttl=30s&owner=ci-42'   # → 200 {"name":"deploy","kind":"lock","state":"held","position":0,"token":…"owner":"ci-42"…}
         curl -X POST 'localhost:2379/v1/locks/deploy?owner=ci-43'   # → 409 {…"code":"lock-held"…"owner":"ci-42"…"waiting":0…}
@@ -1392,24 +1389,28 @@ paths:
       parameters:
         - name: ttl
           in: query
-          description: Of a new lease, 1s to 365 days; 30s for locks and semaphores and 15s for elections if it is left out.
+          description: |
+            The TTL of a new lease, 1s to 365 days. The default is 30s for locks and semaphores, and 15s for elections.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 30s
         - name: wait
           in: query
-          description: How long to wait for it, at most 10m. 0, the default, takes only what can be had at once.
+          description: How long to wait for the claim to be held, at most 10m. The default, 0, does not wait.
           schema: { $ref: '#/components/schemas/Duration' }
         - name: owner
           in: query
-          description: What others see the claim as; the name of its new lease.
+          description: The label that others see for the claim. It becomes the name of the new lease.
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: lease
           in: query
-          description: Claim with this lease instead of a new one. The same lease asking again gets the same claim.
+          description: |
+            Use this lease instead of creating one. Another request with the same lease returns the same claim.
           schema: { type: string, pattern: '^[0-9a-fA-F]{1,16}$' }
         - name: enqueue
           in: query
-          description: Queue and answer at once, 202 if others are before; the caller keeps the lease alive and asks for its claim.
+          description: |
+            Join the queue and return immediately, with 202 if other claims are ahead. You must then renew the lease and
+            poll the claim yourself.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -1423,7 +1424,7 @@ paths:
               try: { value: { ttl: 30s, owner: ci-42 } }
       responses:
         '200':
-          description: The claim holds.
+          description: The claim is held.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1438,7 +1439,7 @@ paths:
               examples:
                 held: { value: { name: deploy, kind: lock, state: held, position: 0, token: 19, lease: 3f9a5b0c1d2e4f60, owner: ci-42, ttl_ms: 30000, remaining_ms: 30000 } }
         '202':
-          description: 'With `enqueue`: the claim waits.'
+          description: With `enqueue`, the claim is waiting.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1472,17 +1473,17 @@ paths:
     delete:
       operationId: lockBreak
       tags: [locks]
-      summary: Take a lock away
+      summary: Force-release a lock
       description: |
-        Deletes the holder's claim, whoever holds it; the next in the queue comes to hold. What the former holder
-        still does is only stopped by fences.
+        Deletes the holder's claim, regardless of who owns it. The next claim in the queue acquires the lock. Only
+        fences stop the previous holder from continuing to write.
       x-curl: |
         curl -X DELETE localhost:2379/v1/locks/deploy   # → 200 {"broken":[{…"owner":"ci-42"…
       parameters:
         - $ref: '#/components/parameters/TenureFence'
       responses:
         '200':
-          description: They do not hold any more.
+          description: The holders' claims were deleted.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1519,40 +1520,46 @@ paths:
       tags: [locks]
       summary: Hold a lock while connected
       description: |
-        A stream of lines, each with the claim's current state: first while it waits, then while it is held. A line comes
-        with every change, and at least every 5 s. Closing the connection releases the claim. A last line with the `type`
-        `problem` says that the claim was lost, that `wait` ran out, or that the member is shutting down.
+        Streams the claim's current state, first while it waits and then while it is held. A line is sent on every
+        change, and at least every 5 s. Closing the connection releases the claim. A last line with the `type` `problem`
+        says that the claim was lost, that `wait` ran out, or that the member is shutting down.
 
-        Unless you pass `lease`, the member renews the claim's lease, and sends a `held` line only right after a renewal.
-        If the stream is silent for the TTL, treat the claim as lost. On HTTP/2 the member pings the client before each
-        renewal, and renews only if it answers. On HTTP/1.1 a frozen client cannot be told from a quiet one, so it keeps
-        its claim. The same is true behind a proxy, which answers the pings itself. `lockClaimPut` has no such limit.
+        Unless you pass `lease`, the member renews the claim's lease, and sends a `held` line only right after a
+        renewal. If the stream is silent for the TTL, treat the claim as lost. On HTTP/2 the member pings the client
+        before each renewal, and renews only if it responds. On HTTP/1.1 a paused client looks the same as an idle one,
+        so it keeps its claim. The same is true behind a proxy, which responds to the pings itself. `lockClaimPut` does
+        not have this limitation.
 
         A member that shuts down ends the stream with the problem `shutting-down`. It withdraws a waiting claim, and
         leaves a held one in place. Continue on another member with `PUT …/claims/<lease>?ttl=…&token=…`.
 
-        With an `Idempotency-Key`, the claim outlives a broken connection until its lease ends. Repeat the request to
-        find and renew the same claim, and release it with DELETE. A repetition after the claim has ended gets 404.
+        With an `Idempotency-Key`, the claim outlives a broken connection until its lease expires or is revoked. Retry
+        the request to find and renew the same claim, and release it with DELETE. A retry after the claim has ended gets
+        404.
       x-curl: |
         curl -X POST 'localhost:2379/v1/locks/other?ttl=60s'   # → 200
         curl -N -X POST 'localhost:2379/v1/locks/other/hold?owner=me&wait=0s'   # → 409
       parameters:
         - name: ttl
           in: query
-          description: Of a new lease, 1s to 365 days; 30s for locks and semaphores and 15s for elections if it is left out.
+          description: |
+            The TTL of a new lease, 1s to 365 days. The default is 30s for locks and semaphores, and 15s for elections.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 30s
         - name: wait
           in: query
-          description: How long to wait for it, at most 10m; without it, as long as the connection lives.
+          description: |
+            How long to wait for the claim to be held, at most 10m. By default, the call waits as long as the connection
+            is open.
           schema: { $ref: '#/components/schemas/Duration' }
         - name: owner
           in: query
-          description: What others see the claim as; the name of its new lease.
+          description: The label that others see for the claim. It becomes the name of the new lease.
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: lease
           in: query
-          description: Claim with this lease instead of a new one. The same lease asking again gets the same claim.
+          description: |
+            Use this lease instead of creating one. Another request with the same lease returns the same claim.
           schema: { type: string, pattern: '^[0-9a-fA-F]{1,16}$' }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -1566,7 +1573,7 @@ paths:
               me: { value: { owner: me } }
       responses:
         '200':
-          description: The claim, line by line.
+          description: A stream of the claim's states, one per line.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1608,9 +1615,10 @@ paths:
     get:
       operationId: lockClaimGet
       tags: [locks]
-      summary: See one claim
+      summary: Get a claim
       description: |
-        With `wait`, a claim that waits is answered when it holds, or after `wait` as it stands then.
+        Returns the claim. With `wait`, the call blocks until the claim is held or the wait times out, and then returns
+        its current state.
       x-curl: |
         curl -X POST 'localhost:2379/v1/leases?ttl=60s&name=worker&id=c1'   # → 201
         curl -X POST 'localhost:2379/v1/locks/nightly?lease=c1'   # → 200
@@ -1618,7 +1626,7 @@ paths:
       parameters:
         - name: wait
           in: query
-          description: Wait this long for the claim to hold, at most 10m.
+          description: How long to wait for the claim to be held, at most 10m.
           schema: { $ref: '#/components/schemas/Duration' }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
@@ -1655,16 +1663,16 @@ paths:
       tags: [locks]
       summary: Acquire or renew a lock
       description: |
-        The one call that a program repeats to get a lock and keep it. You choose the claim's id, so the call is safe to
-        repeat on any member. Every running program needs an id of its own.
+        Repeat this call to acquire a lock and keep it. You choose the claim's id, so the call is safe to repeat on any
+        member. Every running program needs a unique id.
 
         **Without `token`,** the call creates the claim or finds it, renews its lease, and waits up to `wait` for the
-        lock. The member keeps renewing while it waits. The answer is 200 if the claim is held, and 202 if it is still
+        lock. The member keeps renewing while it waits. The response is 200 if the claim is held, and 202 if it is still
         waiting. A waiting claim keeps its place in the queue, even after a disconnect: call again within the TTL, or
-        DELETE it. If the claim is deleted during the wait, the answer is 409 `claim-lost`.
+        DELETE it. If the claim is deleted during the wait, the response is 409 `claim-lost`.
 
         **With `token`,** the call only renews. It never creates a claim, and never waits. If the claim with that token
-        is not held, the answer is 409 `claim-lost`: somebody else may have held the lock, so stop the work. Pass the
+        is not held, the response is 409 `claim-lost`: somebody else may have held the lock, so stop the work. Pass the
         token with every call after the first 200.
 
         A held claim is safe until `waited_ms` + `ttl_ms` after the time that you sent the request. Send its `fence` as
@@ -1685,8 +1693,8 @@ paths:
         - name: ttl
           in: query
           description: |
-            The TTL of a new lease, 1s to 365 days; 30s if it is left out. An existing lease keeps its TTL, and asking for
-            a longer one gets 400.
+            The TTL of a new lease, 1s to 365 days. The default is 30s. An existing lease keeps its TTL, and asking for
+            a longer one returns 400.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 30s
         - $ref: '#/components/parameters/ClaimPutWait'
@@ -1749,8 +1757,8 @@ paths:
       tags: [locks]
       summary: Release a lock
       description: |
-        Deletes the claim, whether it is held or waiting. A lease that was made for the claim ends with it, unless a claim
-        that was created by PUT still uses it. A lease that the caller granted lives on.
+        Deletes the claim, whether it is held or waiting. A lease that was created for the claim is revoked too, unless
+        a claim created by PUT still uses it. A lease that you granted yourself remains valid.
       x-curl: |
         curl -X DELETE localhost:2379/v1/locks/nightly/claims/c1   # → 200 {"released":true,…
         curl -X DELETE localhost:2379/v1/locks/nightly/claims/c1   # → 404 {…"code":"claim-not-found"…}
@@ -1759,7 +1767,7 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
       responses:
         '200':
-          description: The claim is gone.
+          description: The claim was deleted.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1797,28 +1805,28 @@ paths:
       tags: [semaphores]
       summary: List semaphores
       description: |
-        Semaphores whose limit is set, by name, with their queues.
+        Lists the semaphores that have a limit, in name order, with their queues.
       x-curl: |
         curl 'localhost:2379/v1/semaphores?prefix=bui'   # → 200 {"items":[…],"more":false}
       parameters:
         - name: prefix
           in: query
-          description: Only names that begin with this.
+          description: Only names with this prefix.
           schema: { type: string, maxLength: 256 }
         - name: limit
           in: query
-          description: Names of one page, at most 10000.
+          description: Maximum number of names per page, at most 10000.
           schema: { type: integer, format: int64, minimum: 1, default: 1000 }
         - name: cursor
           in: query
-          description: Where an earlier page ended.
+          description: The `next` value from the previous page.
           schema: { type: string }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
       responses:
         '200':
-          description: One page of them.
+          description: One page of results.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1855,9 +1863,9 @@ paths:
     get:
       operationId: semaphoreGet
       tags: [semaphores]
-      summary: See who holds a semaphore
+      summary: Get a semaphore's holders and queue
       description: |
-        The limit, who holds how many permits, and who waits, in their order.
+        Returns the limit, the holders with their permits, and the waiting claims in queue order.
       x-curl: |
         curl localhost:2379/v1/semaphores/builders   # → 200 {"name":"builders",…
       parameters:
@@ -1894,11 +1902,11 @@ paths:
     post:
       operationId: semaphoreAcquire
       tags: [semaphores]
-      summary: Acquire permits of a semaphore
+      summary: Acquire semaphore permits
       description: |
-        As with a lock, but up to `limit` permits are held at a time. The first caller sets the limit, which is
-        kept until `semaphoreBreak` finds nobody left. Nobody is passed by: a claim for many permits holds up
-        those behind it until there are enough. `Idempotency-Key` works as for `lockAcquire`.
+        Works like a lock, but up to `limit` permits can be held at a time. The first caller sets the limit, which lasts
+        until `semaphoreBreak` leaves the semaphore without claims. Claims are served strictly in order, so a claim for
+        many permits blocks those behind it until enough are free. `Idempotency-Key` works as for `lockAcquire`.
       x-curl: |
         curl -X POST 'localhost:2379/v1/semaphores/builders?limit=3&ttl=60s'   # → 200 {…"state":"held"…"permits":1…}
         curl -X POST 'localhost:2379/v1/semaphores/builders?permits=3'   # → 409 {…"code":"lock-held"…}
@@ -1906,32 +1914,37 @@ paths:
       parameters:
         - name: ttl
           in: query
-          description: Of a new lease, 1s to 365 days; 30s for locks and semaphores and 15s for elections if it is left out.
+          description: |
+            The TTL of a new lease, 1s to 365 days. The default is 30s for locks and semaphores, and 15s for elections.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 30s
         - name: wait
           in: query
-          description: How long to wait for it, at most 10m. 0, the default, takes only what can be had at once.
+          description: How long to wait for the claim to be held, at most 10m. The default, 0, does not wait.
           schema: { $ref: '#/components/schemas/Duration' }
         - name: owner
           in: query
-          description: What others see the claim as; the name of its new lease.
+          description: The label that others see for the claim. It becomes the name of the new lease.
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: lease
           in: query
-          description: Claim with this lease instead of a new one. The same lease asking again gets the same claim.
+          description: |
+            Use this lease instead of creating one. Another request with the same lease returns the same claim.
           schema: { type: string, pattern: '^[0-9a-fA-F]{1,16}$' }
         - name: enqueue
           in: query
-          description: Queue and answer at once, 202 if others are before; the caller keeps the lease alive and asks for its claim.
+          description: |
+            Join the queue and return immediately, with 202 if other claims are ahead. You must then renew the lease and
+            poll the claim yourself.
           schema: { type: boolean, default: false }
         - name: limit
           in: query
-          description: How many permits there are. The first caller sets it; later ones leave it out or give the same.
+          description: |
+            The total number of permits. The first caller sets it. Later callers must omit it or pass the same value.
           schema: { type: integer, format: int64, minimum: 1 }
         - name: permits
           in: query
-          description: How many permits to take.
+          description: The number of permits to acquire.
           schema: { type: integer, format: int64, minimum: 1, default: 1 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -1945,7 +1958,7 @@ paths:
               one: { value: { limit: 3, ttl: 60s } }
       responses:
         '200':
-          description: The claim holds.
+          description: The claim is held.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1960,7 +1973,7 @@ paths:
               examples:
                 held: { value: { name: builders, kind: semaphore, state: held, position: 0, token: 19, lease: 3f9a5b0c1d2e4f60, permits: 1, ttl_ms: 30000, remaining_ms: 30000 } }
         '202':
-          description: 'With `enqueue`: the claim waits.'
+          description: With `enqueue`, the claim is waiting.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -1994,16 +2007,16 @@ paths:
     delete:
       operationId: semaphoreBreak
       tags: [semaphores]
-      summary: Take all permits away
+      summary: Force-release all permits
       description: |
-        Deletes the claims of all who hold. A semaphore that nobody claims then forgets its limit.
+        Deletes the claims of all holders. If no claims remain, the semaphore's limit is cleared too.
       x-curl: |
         curl -X DELETE localhost:2379/v1/semaphores/builders   # → 200 {"broken":[…
       parameters:
         - $ref: '#/components/parameters/TenureFence'
       responses:
         '200':
-          description: They do not hold any more.
+          description: The holders' claims were deleted.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2040,48 +2053,55 @@ paths:
       tags: [semaphores]
       summary: Hold permits while connected
       description: |
-        A stream of lines, each with the claim's current state: first while it waits, then while it is held. A line comes
-        with every change, and at least every 5 s. Closing the connection releases the claim. A last line with the `type`
-        `problem` says that the claim was lost, that `wait` ran out, or that the member is shutting down.
+        Streams the claim's current state, first while it waits and then while it is held. A line is sent on every
+        change, and at least every 5 s. Closing the connection releases the claim. A last line with the `type` `problem`
+        says that the claim was lost, that `wait` ran out, or that the member is shutting down.
 
-        Unless you pass `lease`, the member renews the claim's lease, and sends a `held` line only right after a renewal.
-        If the stream is silent for the TTL, treat the claim as lost. On HTTP/2 the member pings the client before each
-        renewal, and renews only if it answers. On HTTP/1.1 a frozen client cannot be told from a quiet one, so it keeps
-        its claim. The same is true behind a proxy, which answers the pings itself. `semaphoreClaimPut` has no such limit.
+        Unless you pass `lease`, the member renews the claim's lease, and sends a `held` line only right after a
+        renewal. If the stream is silent for the TTL, treat the claim as lost. On HTTP/2 the member pings the client
+        before each renewal, and renews only if it responds. On HTTP/1.1 a paused client looks the same as an idle one,
+        so it keeps its claim. The same is true behind a proxy, which responds to the pings itself. `semaphoreClaimPut`
+        does not have this limitation.
 
         A member that shuts down ends the stream with the problem `shutting-down`. It withdraws a waiting claim, and
         leaves a held one in place. Continue on another member with `PUT …/claims/<lease>?ttl=…&token=…`.
 
-        With an `Idempotency-Key`, the claim outlives a broken connection until its lease ends. Repeat the request to
-        find and renew the same claim, and release it with DELETE. A repetition after the claim has ended gets 404.
+        With an `Idempotency-Key`, the claim outlives a broken connection until its lease expires or is revoked. Retry
+        the request to find and renew the same claim, and release it with DELETE. A retry after the claim has ended gets
+        404.
       x-curl: |
         curl -X POST 'localhost:2379/v1/semaphores/one?limit=1&ttl=60s'   # → 200
         curl -N -X POST 'localhost:2379/v1/semaphores/one/hold?wait=0s'   # → 409
       parameters:
         - name: ttl
           in: query
-          description: Of a new lease, 1s to 365 days; 30s for locks and semaphores and 15s for elections if it is left out.
+          description: |
+            The TTL of a new lease, 1s to 365 days. The default is 30s for locks and semaphores, and 15s for elections.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 30s
         - name: wait
           in: query
-          description: How long to wait for it, at most 10m; without it, as long as the connection lives.
+          description: |
+            How long to wait for the claim to be held, at most 10m. By default, the call waits as long as the connection
+            is open.
           schema: { $ref: '#/components/schemas/Duration' }
         - name: owner
           in: query
-          description: What others see the claim as; the name of its new lease.
+          description: The label that others see for the claim. It becomes the name of the new lease.
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: lease
           in: query
-          description: Claim with this lease instead of a new one. The same lease asking again gets the same claim.
+          description: |
+            Use this lease instead of creating one. Another request with the same lease returns the same claim.
           schema: { type: string, pattern: '^[0-9a-fA-F]{1,16}$' }
         - name: limit
           in: query
-          description: How many permits there are. The first caller sets it; later ones leave it out or give the same.
+          description: |
+            The total number of permits. The first caller sets it. Later callers must omit it or pass the same value.
           schema: { type: integer, format: int64, minimum: 1 }
         - name: permits
           in: query
-          description: How many permits to take.
+          description: The number of permits to acquire.
           schema: { type: integer, format: int64, minimum: 1, default: 1 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -2095,7 +2115,7 @@ paths:
               one: { value: { limit: 3 } }
       responses:
         '200':
-          description: The claim, line by line.
+          description: A stream of the claim's states, one per line.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2137,16 +2157,17 @@ paths:
     get:
       operationId: semaphoreClaimGet
       tags: [semaphores]
-      summary: See one claim
+      summary: Get a claim
       description: |
-        With `wait`, a claim that waits is answered when it holds, or after `wait` as it stands then.
+        Returns the claim. With `wait`, the call blocks until the claim is held or the wait times out, and then returns
+        its current state.
       x-curl: |
         curl -X POST 'localhost:2379/v1/semaphores/nightly?limit=2&lease=c1'   # → 200
         curl 'localhost:2379/v1/semaphores/nightly/claims/c1?wait=1s'   # → 200 {…"state":"held"…}
       parameters:
         - name: wait
           in: query
-          description: Wait this long for the claim to hold, at most 10m.
+          description: How long to wait for the claim to be held, at most 10m.
           schema: { $ref: '#/components/schemas/Duration' }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
@@ -2181,10 +2202,10 @@ paths:
     put:
       operationId: semaphoreClaimPut
       tags: [semaphores]
-      summary: Acquire or renew permits of a semaphore
+      summary: Acquire or renew semaphore permits
       description: |
-        The one call that a program repeats to get permits and keep them. It works like `lockClaimPut`, with `limit` and
-        `permits` as in `semaphoreAcquire`. An existing claim keeps its number of permits: to get more, release it first.
+        Repeat this call to acquire permits and keep them. It works like `lockClaimPut`, with `limit` and `permits` as
+        in `semaphoreAcquire`. An existing claim keeps its number of permits: to get more, release it first.
       x-curl: |
         curl -X PUT 'localhost:2379/v1/semaphores/uploads/claims/worker-7?limit=3&permits=2&ttl=60s'   # → 200 {…"state":"held",…"permits":2,…"fence":"sem:uploads=…}
         curl --json '{"permits":2,"wait":"100ms"}' -X PUT localhost:2379/v1/semaphores/uploads/claims/worker-8   # → 202 {…"state":"waiting"…}
@@ -2194,8 +2215,8 @@ paths:
         - name: ttl
           in: query
           description: |
-            The TTL of a new lease, 1s to 365 days; 30s if it is left out. An existing lease keeps its TTL, and asking for
-            a longer one gets 400.
+            The TTL of a new lease, 1s to 365 days. The default is 30s. An existing lease keeps its TTL, and asking for
+            a longer one returns 400.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 30s
         - $ref: '#/components/parameters/ClaimPutWait'
@@ -2203,11 +2224,12 @@ paths:
         - $ref: '#/components/parameters/ClaimPutOwner'
         - name: limit
           in: query
-          description: How many permits there are. The first caller sets it; later ones leave it out or give the same.
+          description: |
+            The total number of permits. The first caller sets it. Later callers must omit it or pass the same value.
           schema: { type: integer, format: int64, minimum: 1 }
         - name: permits
           in: query
-          description: How many permits to take. Asking for more than an existing claim has gets 400.
+          description: The number of permits to acquire. Asking for more than an existing claim has gets 400.
           schema: { type: integer, format: int64, minimum: 1, default: 1 }
       requestBody:
         description: The fields, if they are not given as query parameters. `metadata` can only be given here.
@@ -2264,10 +2286,10 @@ paths:
     delete:
       operationId: semaphoreRelease
       tags: [semaphores]
-      summary: Give permits back
+      summary: Release permits
       description: |
-        Deletes the claim, whether it is held or waiting. A lease that was made for the claim ends with it, unless a claim
-        that was created by PUT still uses it. A lease that the caller granted lives on.
+        Deletes the claim, whether it is held or waiting. A lease that was created for the claim is revoked too, unless
+        a claim created by PUT still uses it. A lease that you granted yourself remains valid.
       x-curl: |
         curl -X DELETE localhost:2379/v1/semaphores/nightly/claims/c1   # → 200 {"released":true,…
         curl -X DELETE localhost:2379/v1/semaphores/nightly/claims/c1   # → 404 {…"code":"claim-not-found"…}
@@ -2276,7 +2298,7 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
       responses:
         '200':
-          description: The claim is gone.
+          description: The claim was deleted.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2314,28 +2336,28 @@ paths:
       tags: [elections]
       summary: List elections
       description: |
-        Elections with candidates, by name.
+        Lists the elections that have candidates, in name order.
       x-curl: |
         curl 'localhost:2379/v1/elections?prefix=sch'   # → 200 {"items":[…],"more":false}
       parameters:
         - name: prefix
           in: query
-          description: Only names that begin with this.
+          description: Only names with this prefix.
           schema: { type: string, maxLength: 256 }
         - name: limit
           in: query
-          description: Names of one page, at most 10000.
+          description: Maximum number of names per page, at most 10000.
           schema: { type: integer, format: int64, minimum: 1, default: 1000 }
         - name: cursor
           in: query
-          description: Where an earlier page ended.
+          description: The `next` value from the previous page.
           schema: { type: string }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
       responses:
         '200':
-          description: One page of them.
+          description: One page of results.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2372,16 +2394,17 @@ paths:
     get:
       operationId: electionGet
       tags: [elections]
-      summary: See who leads
+      summary: Get an election's leader
       description: |
-        The leader and the other candidates, in their order. The ETag is the leader's token; with `wait`
-        and `If-None-Match` the answer comes when another leads or nobody does, or, after `wait`, 304.
+        Returns the leader and the other candidates, in queue order. The ETag is the leader's token. With `wait` and
+        `If-None-Match`, the call blocks until the leader changes or the election becomes vacant. If the wait times out,
+        the response is 304.
       x-curl: |
         curl localhost:2379/v1/elections/scheduler   # → 200 {"name":"scheduler",…
       parameters:
         - name: wait
           in: query
-          description: Wait this long for another leader, at most 10m.
+          description: How long to wait for a leader change, at most 10m.
           schema: { $ref: '#/components/schemas/Duration' }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
@@ -2419,38 +2442,43 @@ paths:
     post:
       operationId: electionCampaign
       tags: [elections]
-      summary: Stand for an election
+      summary: Campaign in an election
       description: |
-        As with a lock: the candidate that was first leads, until it resigns or its lease ends. `value` is what
-        others find under the leader's name, such as its address. `Idempotency-Key` works as for `lockAcquire`.
+        Works like a lock: the first candidate is the leader until it resigns or its lease expires or is revoked.
+        `value` is what the leader publishes to others, such as its address. `Idempotency-Key` works as for
+        `lockAcquire`.
       x-curl: |
         curl -X POST 'localhost:2379/v1/elections/scheduler?value=node-1:9000&ttl=15s'   # → 200 {…"state":"held"…"value":"node-1:9000"…}
         curl -X POST 'localhost:2379/v1/elections/scheduler?value=node-2:9000'   # → 409 {…"code":"leader-exists"…}
       parameters:
         - name: ttl
           in: query
-          description: Of a new lease, 1s to 365 days; 30s for locks and semaphores and 15s for elections if it is left out.
+          description: |
+            The TTL of a new lease, 1s to 365 days. The default is 30s for locks and semaphores, and 15s for elections.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 30s
         - name: wait
           in: query
-          description: How long to wait for it, at most 10m. 0, the default, takes only what can be had at once.
+          description: How long to wait for the claim to be held, at most 10m. The default, 0, does not wait.
           schema: { $ref: '#/components/schemas/Duration' }
         - name: owner
           in: query
-          description: What others see the claim as; the name of its new lease.
+          description: The label that others see for the claim. It becomes the name of the new lease.
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: lease
           in: query
-          description: Claim with this lease instead of a new one. The same lease asking again gets the same claim.
+          description: |
+            Use this lease instead of creating one. Another request with the same lease returns the same claim.
           schema: { type: string, pattern: '^[0-9a-fA-F]{1,16}$' }
         - name: enqueue
           in: query
-          description: Queue and answer at once, 202 if others are before; the caller keeps the lease alive and asks for its claim.
+          description: |
+            Join the queue and return immediately, with 202 if other claims are ahead. You must then renew the lease and
+            poll the claim yourself.
           schema: { type: boolean, default: false }
         - name: value
           in: query
-          description: What the candidate is known for as a leader, at most 4096 bytes.
+          description: The value that the candidate publishes as leader, at most 4096 bytes.
           schema: { type: string, maxLength: 4096 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -2464,7 +2492,7 @@ paths:
               node: { value: { value: "node-1:9000", ttl: 15s } }
       responses:
         '200':
-          description: The claim holds.
+          description: The claim is held.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2479,7 +2507,7 @@ paths:
               examples:
                 held: { value: { name: scheduler, kind: election, state: held, position: 0, token: 19, lease: 3f9a5b0c1d2e4f60, value: n1, ttl_ms: 30000, remaining_ms: 30000 } }
         '202':
-          description: 'With `enqueue`: the claim waits.'
+          description: With `enqueue`, the claim is waiting.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2523,44 +2551,49 @@ paths:
       tags: [elections]
       summary: Lead while connected
       description: |
-        A stream of lines, each with the claim's current state: first while it waits, then while it is held. A line comes
-        with every change, and at least every 5 s. Closing the connection releases the claim. A last line with the `type`
-        `problem` says that the claim was lost, that `wait` ran out, or that the member is shutting down.
+        Streams the claim's current state, first while it waits and then while it is held. A line is sent on every
+        change, and at least every 5 s. Closing the connection releases the claim. A last line with the `type` `problem`
+        says that the claim was lost, that `wait` ran out, or that the member is shutting down.
 
-        Unless you pass `lease`, the member renews the claim's lease, and sends a `held` line only right after a renewal.
-        If the stream is silent for the TTL, treat the claim as lost. On HTTP/2 the member pings the client before each
-        renewal, and renews only if it answers. On HTTP/1.1 a frozen client cannot be told from a quiet one, so it keeps
-        its claim. The same is true behind a proxy, which answers the pings itself.
-        `electionProclaim` with `ttl` has no such limit.
+        Unless you pass `lease`, the member renews the claim's lease, and sends a `held` line only right after a
+        renewal. If the stream is silent for the TTL, treat the claim as lost. On HTTP/2 the member pings the client
+        before each renewal, and renews only if it responds. On HTTP/1.1 a paused client looks the same as an idle one,
+        so it keeps its claim. The same is true behind a proxy, which responds to the pings itself. `electionProclaim`
+        with `ttl` does not have this limitation.
 
         A member that shuts down ends the stream with the problem `shutting-down`. It withdraws a waiting claim, and
         leaves a held one in place. Continue on another member with `PUT …/claims/<lease>?ttl=…&token=…`.
 
-        With an `Idempotency-Key`, the claim outlives a broken connection until its lease ends. Repeat the request to
-        find and renew the same claim, and release it with DELETE. A repetition after the claim has ended gets 404.
+        With an `Idempotency-Key`, the claim outlives a broken connection until its lease expires or is revoked. Retry
+        the request to find and renew the same claim, and release it with DELETE. A retry after the claim has ended gets
+        404.
       x-curl: |
         curl -N -X POST 'localhost:2379/v1/elections/scheduler/hold?value=node-3:9000&wait=0s'   # → 409
       parameters:
         - name: ttl
           in: query
-          description: Of a new lease, 1s to 365 days; 30s for locks and semaphores and 15s for elections if it is left out.
+          description: |
+            The TTL of a new lease, 1s to 365 days. The default is 30s for locks and semaphores, and 15s for elections.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 30s
         - name: wait
           in: query
-          description: How long to wait for it, at most 10m; without it, as long as the connection lives.
+          description: |
+            How long to wait for the claim to be held, at most 10m. By default, the call waits as long as the connection
+            is open.
           schema: { $ref: '#/components/schemas/Duration' }
         - name: owner
           in: query
-          description: What others see the claim as; the name of its new lease.
+          description: The label that others see for the claim. It becomes the name of the new lease.
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: lease
           in: query
-          description: Claim with this lease instead of a new one. The same lease asking again gets the same claim.
+          description: |
+            Use this lease instead of creating one. Another request with the same lease returns the same claim.
           schema: { type: string, pattern: '^[0-9a-fA-F]{1,16}$' }
         - name: value
           in: query
-          description: What the candidate is known for as a leader, at most 4096 bytes.
+          description: The value that the candidate publishes as leader, at most 4096 bytes.
           schema: { type: string, maxLength: 4096 }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -2574,7 +2607,7 @@ paths:
               node: { value: { value: "node-1:9000" } }
       responses:
         '200':
-          description: The claim, line by line.
+          description: A stream of the claim's states, one per line.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2615,35 +2648,34 @@ paths:
     get:
       operationId: electionObserve
       tags: [elections]
-      summary: Follow who leads
+      summary: Watch an election's leader
       description: |
-        A stream: the leader as it is now, then every other one, and every new value of the leader; `vacant` while
-        nobody leads. Leaders that came and went between two looks may be left out, the last one never is. Lines of
-        JSON, or server-sent events for `Accept: text/event-stream`. A stream that is resumed begins with the
-        current leader again.
+        Streams the current leader, then each new leader and each new value that a leader publishes. `vacant` means that
+        there is no leader. Short-lived leaders may be skipped, but the latest one never is. The format is JSON lines,
+        or server-sent events with `Accept: text/event-stream`. A resumed stream starts with the current leader again.
       x-curl: |
         curl -N 'localhost:2379/v1/elections/scheduler/observe?bookmarks=1ms'   # → 400 {…"parameter":"bookmarks"…
       parameters:
         - name: bookmarks
           in: query
-          description: How often to say the revision when nothing happens, 1s to 5m, or `off`.
+          description: "How often to send the current revision while nothing changes: 1s to 5m, or `off`."
           schema: { type: string, default: 5s }
         - name: format
           in: query
-          description: In place of `Accept`.
+          description: The format of the stream. Overrides `Accept`.
           schema: { type: string, enum: [ndjson, sse] }
         - name: Last-Event-ID
           in: header
           description: |
-            The `id` of what was seen last. The current leader is told again in any case; with `consistency=stale` it is
-            never one before that.
+            The `id` of the last event that you received. The current leader is always sent again. With
+            `consistency=stale`, that leader is never older than this event.
           schema: { type: string }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
         - $ref: '#/components/parameters/MinRevision'
       responses:
         '200':
-          description: Who leads, from now on.
+          description: A stream of the current leader and later changes.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2681,16 +2713,17 @@ paths:
     get:
       operationId: electionClaimGet
       tags: [elections]
-      summary: See one claim
+      summary: Get a claim
       description: |
-        With `wait`, a claim that waits is answered when it holds, or after `wait` as it stands then.
+        Returns the claim. With `wait`, the call blocks until the claim is held or the wait times out, and then returns
+        its current state.
       x-curl: |
         curl -X POST 'localhost:2379/v1/elections/nightly?value=a&lease=c1'   # → 200
         curl 'localhost:2379/v1/elections/nightly/claims/c1?wait=1s'   # → 200 {…"state":"held"…}
       parameters:
         - name: wait
           in: query
-          description: Wait this long for the claim to hold, at most 10m.
+          description: How long to wait for the claim to be held, at most 10m.
           schema: { $ref: '#/components/schemas/Duration' }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
@@ -2731,13 +2764,13 @@ paths:
         `application/json` an object with `value` or `value_base64`.
 
         **Without `ttl`,** the leader publishes a new value, and its token stays the same. A claim that does not lead
-        gets 409 `not-leader`, and one that does not exist gets 404. `wait`, `token`, `owner`, `metadata`, and `value` in
-        the query are not accepted.
+        gets 409 `not-leader`, and one that does not exist gets 404. `wait`, `token`, `owner`, `metadata`, and `value`
+        in the query are not accepted.
 
-        **With `ttl`,** this is the one call that a program repeats to become the leader and remain it. It works like
-        `lockClaimPut`: 200 if the claim leads, 202 if it is still waiting, and 409 `claim-lost` if it has ended. A value
-        replaces the candidate's value, also in a renewal with `token`. Without a value, an existing candidate keeps the
-        one it has. The call then takes no `Tenure-Fence` (400), and an `Idempotency-Key` has no effect.
+        **With `ttl`,** repeat this call to become and remain the leader. It works like `lockClaimPut`: 200 if the claim
+        leads, 202 if it is still waiting, and 409 `claim-lost` if it has ended. A value replaces the candidate's value,
+        even in a renewal with `token`. Without a value, an existing candidate keeps the one it has. The call then takes
+        no `Tenure-Fence` (400), and an `Idempotency-Key` has no effect.
       x-curl: |
         curl -X PUT localhost:2379/v1/elections/nightly/claims/c1 -d b   # → 200 {…"value":"b"…}
         curl -X PUT 'localhost:2379/v1/elections/indexer/claims/node-1?ttl=60s&wait=60s' -d node-1:9000   # → 200 {"id":"node-1",…"state":"held",…"value":"node-1:9000",…"fence":"election:indexer=…}
@@ -2776,7 +2809,8 @@ paths:
               node: { value: { value: 'node-1:9000' } }
       responses:
         '200':
-          description: The claim leads. With `ttl`, the answer is also a `ClaimStatus`, so it has `id`, `fence` and `waited_ms`.
+          description: |
+            The claim leads. With `ttl`, the response is also a `ClaimStatus`, so it has `id`, `fence` and `waited_ms`.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2827,8 +2861,8 @@ paths:
       tags: [elections]
       summary: Resign
       description: |
-        Deletes the claim, whether it is held or waiting. A lease that was made for the claim ends with it, unless a claim
-        that was created by PUT still uses it. A lease that the caller granted lives on.
+        Deletes the claim, whether it is held or waiting. A lease that was created for the claim is revoked too, unless
+        a claim created by PUT still uses it. A lease that you granted yourself remains valid.
       x-curl: |
         curl -X DELETE localhost:2379/v1/elections/nightly/claims/c1   # → 200 {"released":true,…
         curl -X DELETE localhost:2379/v1/elections/nightly/claims/c1   # → 404 {…"code":"claim-not-found"…}
@@ -2837,7 +2871,7 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
       responses:
         '200':
-          description: The claim is gone.
+          description: The claim was deleted.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -2868,13 +2902,12 @@ paths:
     post:
       operationId: kvImport
       tags: [keys]
-      summary: Store many entries
+      summary: Import entries
       description: |
-        One entry a line, as `kvList` answers them with `Accept: application/x-ndjson`; revisions in
-        them are not taken over. The entries are written in batches in the order of the lines: each
-        batch is atomic, the import as a whole is not. At an error, what was imported before it stays.
-        A line may be six times as long as the longest request, as escapes can make it; long ones count in
-        `admission-bytes`, and may be refused as `throttled`.
+        Accepts one entry per line, in the format that `kvList` returns with `Accept: application/x-ndjson`. Revisions
+        in the input are ignored. Entries are written in batches, in input order. Each batch is atomic, but the import
+        as a whole is not: after an error, the entries already imported remain. To allow for escaping, a line can be six
+        times the maximum request size. Long lines count toward `admission-bytes` and may be rejected with `throttled`.
       x-curl: |
         printf '%s\n' '{"key":"imported/a","value":"1"}' '{"key":"imported/b","value":"2"}' | curl -X POST -H 'Content-Type: application/x-ndjson' --data-binary @- localhost:2379/v1/import   # → 200 {"imported":2,"skipped":0,"revision":…}
         printf '%s\n' '{"key":"imported/a","value":"3"}' | curl -X POST -H 'Content-Type: application/x-ndjson' --data-binary @- 'localhost:2379/v1/import?on_conflict=fail'   # → 409 {…"code":"key-exists"…"line":1…}
@@ -2888,7 +2921,7 @@ paths:
           example: skip
         - name: prefix
           in: query
-          description: Put before every key.
+          description: A prefix to add to every key.
           schema: { type: string, maxLength: 4096 }
           example: restored/
         - $ref: '#/components/parameters/NamespaceParameter'
@@ -2896,7 +2929,7 @@ paths:
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
       requestBody:
-        description: One entry a line. As `application/octet-stream`, the body is the same lines.
+        description: One entry per line. The format is the same with `application/octet-stream`.
         required: true
         content:
           application/x-ndjson:
@@ -2946,10 +2979,10 @@ paths:
     get:
       operationId: historyGet
       tags: [history]
-      summary: Former versions of a key
+      summary: List the versions of a key
       description: |
-        The versions of a key, newest first, deletes included, as far back as the last compaction. The
-        next page starts with `before` set to `next_before`.
+        Returns a key's versions, including deletes, from the newest back to the last compaction. To get the next page,
+        set `before` to `next_before`.
       x-curl: |
         curl 'localhost:2379/v1/history/app/db/host?limit=5'   # → 200 {…"items":[{"type":"put",…"value":"db2.internal"…},{"type":"put",…"value":"db1.internal"…}],"more":false…}
         curl 'localhost:2379/v1/history/jobs/1?keys_only'   # → 200 {…"items":[{"type":"delete",…"reason":"deleted"…},…
@@ -2959,7 +2992,7 @@ paths:
         - $ref: '#/components/parameters/KeyEncoding'
         - name: limit
           in: query
-          description: Versions in a page; more than 1000 counts as 1000.
+          description: Maximum number of versions per page, capped at 1000.
           schema: { type: integer, minimum: 1, default: 100 }
           example: 5
         - name: before
@@ -2968,7 +3001,7 @@ paths:
           schema: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
         - name: keys_only
           in: query
-          description: Leave values out; `size` says how long they are.
+          description: Omit values, and report their length in `size`.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
@@ -3018,10 +3051,10 @@ paths:
     get:
       operationId: logGet
       tags: [history]
-      summary: What has changed, newest first
+      summary: List changes, newest first
       description: |
-        Every change of the keys that are asked for, with its time and whose it was, as far back as the last
-        compaction. What nobody asks for costs nothing, however much of it has changed.
+        Returns every change to the selected keys, with its time and user, back to the last compaction. Changes to other
+        keys do not add to the cost of the request.
       x-curl: |
         curl 'localhost:2379/v1/log?prefix=app/db/&limit=2'   # → 200 {…"items":[{"key":"app/db/opts",…"at":…},…
         curl 'localhost:2379/v1/log?key=app/db/host&since=2h'   # → 200 {…"items":[{"key":"app/db/host",…
@@ -3033,16 +3066,16 @@ paths:
           schema: { type: string, minLength: 1, maxLength: 4096 }
         - name: prefix
           in: query
-          description: Only keys that begin with this; without any of these four, all keys.
+          description: Only keys with this prefix. Without `key`, `prefix`, `start` or `end`, all keys are selected.
           schema: { type: string }
           example: app/
         - name: start
           in: query
-          description: The first key of a range; needs `end`.
+          description: The first key of a range. Requires `end`.
           schema: { type: string }
         - name: end
           in: query
-          description: The key that ends the range, itself not in it; needs `start`.
+          description: The first key after the range. Requires `start`.
           schema: { type: string, minLength: 1 }
         - name: since
           in: query
@@ -3050,7 +3083,7 @@ paths:
           schema: { $ref: '#/components/schemas/Point' }
         - name: until
           in: query
-          description: Only changes up to and including this revision or time. Not together with `before`.
+          description: Only changes up to and including this revision or time. Cannot be combined with `before`.
           schema: { $ref: '#/components/schemas/Point' }
         - name: before
           in: query
@@ -3058,15 +3091,15 @@ paths:
           schema: { $ref: '#/components/schemas/Point' }
         - name: limit
           in: query
-          description: Changes in a page; more than 1000 counts as 1000.
+          description: Maximum number of changes per page, capped at 1000.
           schema: { type: integer, minimum: 1, default: 100 }
         - name: cursor
           in: query
-          description: The `next` of the page before; the other parameters stay as they were.
+          description: The `next` value from the previous page. Keep the other parameters the same.
           schema: { type: string }
         - name: keys_only
           in: query
-          description: Leave values out; `size` says how long they are.
+          description: Omit values, and report their length in `size`.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
@@ -3114,10 +3147,10 @@ paths:
     get:
       operationId: diffGet
       tags: [history]
-      summary: What differs between two revisions or times
+      summary: Compare two revisions or times
       description: |
-        Keys whose value or content type is not the same at both, with both states, and the newest change between
-        the two. What was changed and changed back does not differ.
+        Returns the keys whose value or content type differs between the two points, with both states and the latest
+        change in between. A key that was changed and then changed back is not listed.
       x-curl: |
         curl 'localhost:2379/v1/diff?prefix=app/db/&from=1'   # → 200 {"from":{"revision":1},"to":{…},"items":[{"key":"app/db/host","change":"added","after":{"value":…
         curl 'localhost:2379/v1/diff?prefix=app/&from=2026-12-17T09:00Z&to=1h&keys_only'   # → 200 {"from":…
@@ -3128,38 +3161,41 @@ paths:
           schema: { type: string, minLength: 1, maxLength: 4096 }
         - name: prefix
           in: query
-          description: Only keys that begin with this; without any of these four, all keys.
+          description: Only keys with this prefix. Without `key`, `prefix`, `start` or `end`, all keys are selected.
           schema: { type: string }
           example: app/
         - name: start
           in: query
-          description: The first key of a range; needs `end`.
+          description: The first key of a range. Requires `end`.
           schema: { type: string }
         - name: end
           in: query
-          description: The key that ends the range, itself not in it; needs `start`.
+          description: The first key after the range. Requires `start`.
           schema: { type: string, minLength: 1 }
         - name: from
           in: query
           required: true
-          description: A revision or a time. One before what is kept is the oldest revision there is.
+          description: |
+            The revision or time to compare from. A point before the retained history selects the oldest available
+            revision.
           schema: { $ref: '#/components/schemas/Point' }
           example: 1h
         - name: to
           in: query
-          description: A revision or a time, also before `from`; without it, the newest revision.
+          description: |
+            The revision or time to compare to. It can be earlier than `from`. The default is the latest revision.
           schema: { $ref: '#/components/schemas/Point' }
         - name: limit
           in: query
-          description: Differences in a page; more than 10000 counts as 10000.
+          description: Maximum number of differences per page, capped at 10000.
           schema: { type: integer, minimum: 1, default: 1000 }
         - name: cursor
           in: query
-          description: The `next` of the page before; the other parameters stay as they were.
+          description: The `next` value from the previous page. Keep the other parameters the same.
           schema: { type: string }
         - name: keys_only
           in: query
-          description: Leave values out; `size` says how long they are.
+          description: Omit values, and report their length in `size`.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Consistency'
         - $ref: '#/components/parameters/MaxStaleness'
@@ -3170,7 +3206,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: A page of differences, by key.
+          description: A page of differences, in key order.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -3208,15 +3244,15 @@ paths:
     post:
       operationId: revert
       tags: [history]
-      summary: Make keys what they were
+      summary: Revert keys to an earlier state
       description: |
-        All of them at one revision, at most 10000 keys and 8 MiB. Refused whole (412) if somebody has changed one of
-        the keys asked for since they were looked at: by this request, or at `unchanged_since`. Keys that hang on
-        leases, as those of locks and of services do, are left alone without `leased`.
+        Reverts up to 10000 keys and 8 MiB, all at one revision. The whole request fails with 412 if a selected key has
+        changed since this request read it, or since `unchanged_since`. Keys attached to leases, such as those of locks
+        and services, are skipped unless you pass `leased`.
 
-        Look first with `dry_run`, which tells every difference, and then give its `unchanged_since`: what happens is
-        what was shown. The parameters may also be members of a JSON body. Needs exactly one of `key`, a non-empty
-        `prefix`, `start` with `end`, or `all`.
+        Run it with `dry_run` first to see every difference. Then pass the `unchanged_since` from that response, so that
+        exactly those changes are applied. You can also pass the parameters in a JSON body. Requires exactly one of
+        `key`, a non-empty `prefix`, `start` with `end`, or `all`.
       x-curl: |
         curl -X PUT localhost:2379/v1/kv/conf/a -d good   # → 201
         curl -X PUT localhost:2379/v1/kv/conf/a -d bad   # → 200
@@ -3227,40 +3263,42 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
         - name: key
           in: query
-          description: This key.
+          description: Revert this key.
           schema: { type: string, minLength: 1, maxLength: 4096 }
         - name: prefix
           in: query
-          description: Every key that begins with this.
+          description: Revert every key with this prefix.
           schema: { type: string, minLength: 1 }
         - name: start
           in: query
-          description: The first key of a range; needs `end`.
+          description: The first key of a range. Requires `end`.
           schema: { type: string }
         - name: end
           in: query
-          description: The key that ends the range, itself not in it; needs `start`.
+          description: The first key after the range. Requires `start`.
           schema: { type: string, minLength: 1 }
         - name: all
           in: query
-          description: Every key.
+          description: Revert all keys.
           schema: { type: boolean, default: false }
         - name: to
           in: query
-          description: A revision or a time. One before what is kept is the oldest revision there is.
+          description: |
+            The revision or time to compare from. A point before the retained history selects the oldest available
+            revision.
           schema: { $ref: '#/components/schemas/Point' }
           example: 1h
         - name: unchanged_since
           in: query
-          description: The revision at which the keys were looked at.
+          description: Fail if a selected key has changed since this revision.
           schema: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
         - name: leased
           in: query
-          description: Also keys that hang on leases. What is brought back hangs on none.
+          description: Also revert keys that are attached to leases. Restored keys have no lease.
           schema: { type: boolean, default: false }
         - name: dry_run
           in: query
-          description: Tell what would change, and change nothing.
+          description: Show what would change without changing anything.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/NamespaceParameter'
@@ -3277,7 +3315,7 @@ paths:
               yesterday: { value: { prefix: app/, to: 24h } }
       responses:
         '200':
-          description: The keys are what they were (with `dry_run`, nothing has changed).
+          description: The keys were reverted. With `dry_run`, nothing has changed.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -3315,36 +3353,35 @@ paths:
     get:
       operationId: watch
       tags: [watch]
-      summary: Follow changes as they happen
+      summary: Watch for changes
       description: |
-        Every change of the keys named by `key`, `prefix` and `start` with `end`, up to 64 of them
-        together on one stream; without any, of every key. Keys below `_tenure/` are only seen by a
-        target that begins with `_tenure/`.
+        Streams every change to the keys selected by `key`, `prefix`, and `start` with `end`. One stream can have up to
+        64 targets. Without a target, it watches all keys. Keys below `_tenure/` are visible only to a target that
+        starts with `_tenure/`.
 
-        Events come in the order of revisions, each exactly once, and nothing is ever left out: a slow
-        reader is served from history at its own pace, and what cannot be told any more because it was
-        compacted is said (`problem`, or `reset` and a fresh listing). Any member serves it from its
-        applied state; a member that has not reached `after` yet waits until it has.
+        Events arrive in revision order, exactly once and without gaps. A slow reader is served from history at its own
+        pace. If the events it needs have been compacted, the stream reports that with `problem`, or with `reset` and a
+        fresh listing. Any member can serve a watch from its applied state. A member that has not reached `after` yet
+        waits until it has.
 
-        **Formats.** With `Accept: text/event-stream` server-sent events: `event` is the `type` of the
-        object in `data`. Otherwise NDJSON, one object a line. With `wait` a long-poll: one JSON answer
-        with the first changes there are, or without any when the wait is over; in either case the next
-        call continues with `after` set to its `revision`.
+        **Formats.** With `Accept: text/event-stream`, the response is server-sent events, where `event` is the `type`
+        of the object in `data`. Otherwise it is NDJSON, one object per line. With `wait`, the call is a long poll: it
+        returns one JSON response with the first available changes, or with none if the wait times out. In both cases,
+        set `after` to the response's `revision` in the next call.
 
-        **Resuming.** A line with `partial: true` is followed by more of the same revision; any other
-        event, `bookmark` or `synced` is a point to resume at, by `after` or `Last-Event-ID` with its
-        `revision`. Server-sent events carry an `id` at exactly these points, so that a browser's
-        `EventSource` resumes by itself.
+        **Resuming.** A line with `partial: true` is followed by more events of the same revision. You can resume after
+        any other event, `bookmark` or `synced`: pass its `revision` as `after` or `Last-Event-ID`. Server-sent events
+        have an `id` at exactly these points, so a browser's `EventSource` resumes automatically.
 
-        **State first.** With `initial` the stream begins with the present entries as `put` events with
-        `initial: true`, in key order, all of one revision; then `synced`; then the changes after it. If a
-        point to resume at is given too, it continues from there instead, and begins anew only if that
-        point is compacted: `reset` says that everything known before is void, and a fresh listing follows.
+        **Initial state.** With `initial`, the stream starts with the current entries as `put` events with
+        `initial: true`, in key order and all read at one revision. Then it sends `synced`, followed by later changes.
+        If you also give a resume point, the stream continues from there instead, and starts over only if that point has
+        been compacted. It then sends `reset` and a fresh listing: discard everything that you received before.
 
-        **Being alive.** A `bookmark` comes every five seconds and says how far the stream is; silence for
-        ten means that the connection is gone. (A stream that waits for an `after` ahead of this member
-        has nothing to say and stays silent.) A reader that takes nothing for a minute is cut off. When a
-        member shuts down it ends its streams: continue on another.
+        **Liveness.** Every five seconds, a `bookmark` reports the stream's revision. After ten seconds of silence,
+        treat the connection as lost. (A stream stays silent while it waits for this member to reach `after`.) A client
+        that reads nothing for a minute is disconnected. A member closes its streams when it shuts down, so resume on
+        another member.
       x-curl: |
         curl -N 'localhost:2379/v1/watch?prefix=app/&initial&timeout=200ms'   # → 200 {"type":"put",…"initial":true}…{"type":"synced",…
         curl -N -H 'Accept: text/event-stream' 'localhost:2379/v1/watch?key=app/db/host&after=1&timeout=200ms'   # → 200 retry: 1000…event: put…id: 2…data: {"type":"put","revision":2,"key":"app/db/host","value":"db1.internal",…
@@ -3354,78 +3391,78 @@ paths:
       parameters:
         - name: key
           in: query
-          description: A key to follow; may be given again.
+          description: A key to watch. Can be repeated.
           schema: { type: array, items: { type: string, minLength: 1, maxLength: 4096 }, maxItems: 64 }
         - name: prefix
           in: query
-          description: Follow every key that begins with this; may be given again. The empty prefix is every key.
+          description: Watch every key with this prefix. Can be repeated. An empty prefix matches all keys.
           schema: { type: array, items: { type: string }, maxItems: 64 }
         - name: start
           in: query
-          description: The first key of a range to follow; needs `end`.
+          description: The first key of a range to watch. Requires `end`.
           schema: { type: string }
         - name: end
           in: query
-          description: The key that ends the range, itself not in it; needs `start`.
+          description: The first key after the range. Requires `start`.
           schema: { type: string, minLength: 1 }
         - name: after
           in: query
           description: |
-            Events of later revisions than this, or after this time; without it, from now on. Below the compacted revision
-            the answer is 410.
+            Send the events after this revision or time. By default, the watch starts now. A revision below the
+            compacted revision returns 410.
           schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
           example: 42
         - name: Last-Event-ID
           in: header
-          description: As `after`, and stronger than it; browsers send it by themselves.
+          description: Works like `after`, and overrides it. Browsers send it automatically.
           schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
         - name: initial
           in: query
-          description: First the present state, then its changes.
+          description: Send the current state first, then the changes.
           schema: { type: boolean, default: false }
         - name: types
           in: query
-          description: Only events of these types, separated by a comma.
+          description: A comma-separated list of the event types to send.
           schema: { type: string, enum: [put, delete, 'put,delete', 'delete,put'] }
         - name: values
           in: query
-          description: With `false`, leave values out; `size` says how long they are.
+          description: If `false`, omit values and report their length in `size`.
           schema: { type: boolean, default: true }
         - name: prev
           in: query
           description: |
-            Include the entry before each event as `previous`. It is absent for a `put` that created its
-            key. For a `delete`, or a `put` with `created: false`, its absence says that it is compacted.
+            Include the entry before each event as `previous`. It is absent for a `put` that created its key. For a
+            `delete`, or a `put` with `created: false`, it is absent only if that version has been compacted.
           schema: { type: boolean, default: false }
         - name: bookmarks
           in: query
-          description: How often the stream says how far it is, between 1s and 5m, or `off`.
+          description: "How often the stream reports its revision: 1s to 5m, or `off`."
           schema: { type: string, default: 5s }
           example: 10s
         - name: wait
           in: query
           description: |
-            Long-poll: answer with the first changes, or after this long. More than ten minutes counts as
-            ten minutes; the wait that was used is in `Tenure-Wait-Ms`. With `initial` the
-            answer is the present state at once, if one answer holds it. Not together with `on_compacted`, `format`,
-            or a `bookmarks` other than its default.
+            Long poll: return at the first changes, or after this long. The wait is capped at ten minutes, and
+            `Tenure-Wait-Ms` reports the value used. With `initial` set, the current state is returned immediately if it
+            fits in one response. Cannot be combined with `on_compacted`, `format`, or a `bookmarks` other than its
+            default.
           schema: { $ref: '#/components/schemas/Duration' }
         - name: limit
           in: query
           description: |
-            With `wait`: events in an answer; more than 10000 counts as 10000. Revisions are never split,
-            so the last one may pass it. Without `wait`, only the default is accepted.
+            With `wait`, the maximum number of events per response, capped at 10000. A revision is never split, so the
+            last one can exceed the limit. Without `wait`, only the default is accepted.
           schema: { type: integer, minimum: 1, default: 1000 }
         - name: on_compacted
           in: query
           description: |
-            What to do when the next events are compacted: `fail` answers 410, or ends a stream that has
-            begun with `problem`; `resync` says `reset` and lists the state again. Default: `resync` with
-            `initial`, otherwise `fail`.
+            What to do if the next events have been compacted. `fail` returns 410, or ends a running stream with
+            `problem`. `resync` sends `reset` and lists the state again. The default is `resync` with `initial`, and
+            `fail` otherwise.
           schema: { type: string, enum: [fail, resync] }
         - name: format
           in: query
-          description: The format of the stream, whatever `Accept` says.
+          description: The format of the stream. Overrides `Accept`.
           schema: { type: string, enum: [sse, ndjson] }
         - $ref: '#/components/parameters/MinRevision'
         - name: timeout
@@ -3439,8 +3476,8 @@ paths:
       responses:
         '200':
           description: |
-            The stream, or the answer of a long-poll. `Tenure-Revision` is the starting point of a stream:
-            its events are of later revisions.
+            The stream, or the response to a long poll. For a stream, `Tenure-Revision` is the starting point, and its
+            events have later revisions.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -3554,9 +3591,8 @@ paths:
       tags: [counters]
       summary: Add to a counter
       description: |
-        Adds atomically, by default 1. The fields may be given as JSON or as query parameters of the
-        same names. A counter is an ordinary key that holds a decimal 64-bit integer: `kvGet` reads it
-        and `kvPut` sets it.
+        Adds atomically, by default 1. Pass the fields as JSON or as query parameters of the same names. A counter is an
+        ordinary key that holds a decimal 64-bit integer: `kvGet` reads it and `kvPut` sets it.
       x-curl: |
         curl -X POST localhost:2379/v1/counters/hits   # → 200 {"key":"hits","value":1,"previous":0,…}
         curl -X POST 'localhost:2379/v1/counters/hits?add=41'   # → 200 {"key":"hits","value":42,"previous":1,…}
@@ -3570,7 +3606,7 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
         - name: add
           in: query
-          description: What to add; negative to subtract.
+          description: The amount to add. Use a negative number to subtract.
           schema: { type: integer, format: int64, default: 1 }
           example: 1
         - name: initial
@@ -3579,19 +3615,22 @@ paths:
           schema: { type: integer, format: int64, default: 0 }
         - name: min
           in: query
-          description: The least value that the sum may have.
+          description: The minimum allowed result.
           schema: { type: integer, format: int64 }
         - name: max
           in: query
-          description: The greatest value that the sum may have.
+          description: The maximum allowed result.
           schema: { type: integer, format: int64 }
         - name: on_limit
           in: query
-          description: '`fail` refuses a sum out of bounds, `clamp` takes the bound instead.'
+          description: |
+            What to do if the result is out of bounds. `fail` rejects the request, and `clamp` stores the bound instead.
           schema: { type: string, enum: [fail, clamp], default: fail }
         - name: ttl
           in: query
-          description: 'Delete the counter when this time has passed since its last addition, 1s to 8760h. Without it a TTL stays as it is.'
+          description: |
+            Delete the counter this long after its last addition, 1s to 8760h. If omitted, any existing TTL is
+            unchanged.
           schema: { $ref: '#/components/schemas/Duration' }
         - $ref: '#/components/parameters/IdempotencyKey'
       requestBody:
@@ -3654,30 +3693,30 @@ paths:
     get:
       operationId: rateGet
       tags: [ratelimits]
-      summary: Look at a rate limit
+      summary: Check a rate limit
       description: |
-        Says what a take of one permit would be answered, and takes none. The time that counts is the store's
-        own, so a look goes the way of a write.
+        Returns what a request for one permit would return, without taking the permit. Rate limits use the store's
+        clock, so this call is processed like a write.
       x-curl: |
         curl 'localhost:2379/v1/ratelimits/user:7?limit=100&per=1m'   # → 200 {"allowed":true,"limit":100,"remaining":100,"retry_after_ms":0,"reset_ms":0}
       parameters:
         - name: limit
           in: query
-          description: How many permits come back in the time of `per`.
+          description: The number of permits refilled in each `per` period.
           schema: { type: integer, format: int64, minimum: 1 }
           example: 100
         - name: per
           in: query
-          description: The time in which `limit` permits come back; at most 365 days.
+          description: The period in which `limit` permits are refilled, at most 365 days.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 1m
         - name: burst
           in: query
-          description: How many can be had at once; `limit` if it is not given.
+          description: The maximum number of permits available at once. The default is `limit`.
           schema: { type: integer, format: int64, minimum: 1 }
       responses:
         '200':
-          description: The limit as it is.
+          description: The current state of the rate limit.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -3705,14 +3744,14 @@ paths:
     post:
       operationId: rateTake
       tags: [ratelimits]
-      summary: Take permits of a rate limit
+      summary: Take permits from a rate limit
       description: |
-        Takes `cost` permits if they are there. Permits come back one by one, every `per` divided by `limit`;
-        at most `burst` gather. The policy travels with the request, and the fields may be given as JSON or
-        as query parameters of the same names.
+        Takes `cost` permits if they are available. Permits refill one at a time, at intervals of `per` divided by
+        `limit`, up to a maximum of `burst`. Send the policy with every request, as JSON or as query parameters of the
+        same names.
 
-        Being refused is an answer, `allowed: false`, with when to come back; with `strict` it is 429
-        `rate-limited` with the same members.
+        A denial is not an error: the response has `allowed: false` and says when to retry. With `strict`, a denial
+        returns 429 `rate-limited` with the same fields.
       x-curl: |
         curl -X POST 'localhost:2379/v1/ratelimits/user:7?limit=100&per=1m'   # → 200 {"allowed":true,"limit":100,"remaining":99,…}
         curl --json '{"limit":2,"per":"1h","cost":2}' localhost:2379/v1/ratelimits/mail   # → 200 {"allowed":true,"limit":2,"remaining":0,…}
@@ -3723,25 +3762,25 @@ paths:
         - $ref: '#/components/parameters/DryRunParameter'
         - name: limit
           in: query
-          description: How many permits come back in the time of `per`.
+          description: The number of permits refilled in each `per` period.
           schema: { type: integer, format: int64, minimum: 1 }
           example: 100
         - name: per
           in: query
-          description: The time in which `limit` permits come back; at most 365 days.
+          description: The period in which `limit` permits are refilled, at most 365 days.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 1m
         - name: burst
           in: query
-          description: How many can be had at once; `limit` if it is not given.
+          description: The maximum number of permits available at once. The default is `limit`.
           schema: { type: integer, format: int64, minimum: 1 }
         - name: cost
           in: query
-          description: How many to take.
+          description: The number of permits to take.
           schema: { type: integer, format: int64, minimum: 1, default: 1 }
         - name: strict
           in: query
-          description: Answer 429 when there are not enough.
+          description: Return 429 if there are not enough permits.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/TenureFence'
@@ -3755,7 +3794,7 @@ paths:
               mail: { value: { limit: 2, per: 1h, cost: 2 } }
       responses:
         '200':
-          description: Whether the permits were taken, and what is left.
+          description: Whether the permits were taken, and how many remain.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -3791,9 +3830,9 @@ paths:
     delete:
       operationId: rateReset
       tags: [ratelimits]
-      summary: Make a rate limit full again
+      summary: Reset a rate limit
       description: |
-        Forgets what was taken; `deleted` is 0 if nothing was.
+        Refills all permits. `deleted` is 0 if none had been taken.
       x-curl: |
         curl -X DELETE localhost:2379/v1/ratelimits/mail   # → 200 {"deleted":1,…
       parameters:
@@ -3802,7 +3841,7 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
       responses:
         '200':
-          description: It is full.
+          description: All permits are available.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -3838,14 +3877,13 @@ paths:
       tags: [transactions]
       summary: Compare and write several keys atomically
       description: |
-        If every compare of `if` holds, the operations of `then` run, otherwise those of `else`; all of
-        it at one revision, with nothing in between. No `if` always holds. At most 128 compares and 128
-        operations in a branch; a key may be written once in a branch.
+        If every comparison in `if` holds, the operations in `then` run. Otherwise, those in `else` run. Everything
+        happens atomically at one revision. Without `if`, `then` always runs. A transaction can have at most 128
+        comparisons, and 128 operations per branch. A branch can write each key only once.
 
-        Taking the `else` branch is an answer, not an error: `succeeded` says which branch ran, and
-        `failed_if` which compares did not hold. With `strict` it is 412 `txn-not-succeeded` with the
-        same members. An `add` beyond its bounds aborts the whole transaction with 409 `out-of-range`;
-        nothing of it has happened then.
+        Taking the `else` branch is not an error. `succeeded` says which branch ran, and `failed_if` lists the
+        comparisons that failed. With `strict`, the response is 412 `txn-not-succeeded` with the same fields. An `add`
+        that exceeds its bounds aborts the whole transaction with 409 `out-of-range`, and nothing is applied.
       x-curl: |
         curl --json '{"if":[{"key":"a","exists":false}],"then":[{"put":{"key":"a","value":"1"}},{"put":{"key":"b","value":"2"}}]}' localhost:2379/v1/txn   # → 200 {"succeeded":true,"revision":…,"results":[{"put":…},{"put":…}]}
         curl --json '{"if":[{"key":"a","exists":false}],"then":[],"else":[{"get":{"key":"a"}}]}' localhost:2379/v1/txn   # → 200 {"succeeded":false,"failed_if":[0],…"results":[{"get":…}]}
@@ -3856,7 +3894,7 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
         - name: strict
           in: query
-          description: Answer 412 when the compares do not hold.
+          description: Return 412 if a comparison fails.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/IdempotencyKey'
         - $ref: '#/components/parameters/NamespaceParameter'
@@ -3864,7 +3902,7 @@ paths:
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
       requestBody:
-        description: The compares and both branches.
+        description: The comparisons and both branches.
         required: true
         content:
           application/json:
@@ -3881,7 +3919,7 @@ paths:
                     - get: { key: a }
       responses:
         '200':
-          description: The transaction ran, one branch or the other.
+          description: One of the two branches ran.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -3927,12 +3965,12 @@ paths:
     post:
       operationId: compact
       tags: [maintenance]
-      summary: Forget old history
+      summary: Compact history
       description: |
-        Needs exactly one of the three fields, as JSON or as query parameters. Forgets every version
-        that was superseded at or before the chosen revision; current values stay. Reads below it are
-        answered 410 from then on. Nodes also compact by themselves. With authentication on, you need
-        the right to write every key, or a rule to write exactly the key `_tenure/compact`.
+        Discards every version that was superseded at or before the chosen revision. Current values are kept. Reads
+        below that revision then return 410. Members also compact automatically. Pass exactly one of the three fields,
+        as JSON or as a query parameter. With authentication on, you need permission to write every key, or a rule to
+        write exactly the key `_tenure/compact`.
       x-curl: |
         curl -X POST 'localhost:2379/v1/compact?keep_revisions=10000'   # → 200 {"compacted_revision":…
         curl --json '{"keep":"24h"}' localhost:2379/v1/compact   # → 200 {"compacted_revision":…
@@ -3940,7 +3978,7 @@ paths:
         - $ref: '#/components/parameters/TenureFence'
         - name: revision
           in: query
-          description: Forget what was superseded at or before this revision or time.
+          description: Discard the versions that were superseded at or before this revision or time.
           schema: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
         - name: keep_revisions
           in: query
@@ -3949,7 +3987,7 @@ paths:
           example: 10000
         - name: keep
           in: query
-          description: Keep what is younger than this.
+          description: Keep the history that is newer than this duration.
           schema: { $ref: '#/components/schemas/Duration' }
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
@@ -3998,10 +4036,10 @@ paths:
     get:
       operationId: clusterGet
       tags: [cluster]
-      summary: The cluster and its members
+      summary: Get the cluster and its members
       description: |
-        What this member knows: it asks the others how they do, and needs none of them. `tolerates` is how many
-        more voters may fail before nothing can be written.
+        Returns this member's view of the cluster. It asks the other members for their state, but responds even if they
+        are unreachable. `tolerates` is the number of additional voters that can fail without losing quorum.
       x-curl: |
         curl localhost:2379/v1/cluster   # → 200 {"id":…"quorum":1,"tolerates":0,"healthy":true…
       parameters:
@@ -4037,11 +4075,11 @@ paths:
     get:
       operationId: clusterStatusGet
       tags: [cluster]
-      summary: The state of every member
+      summary: Get the status of every member
       description: |
-        What `GET /v1/status` answers on each member. The member that you ask collects this over the peer ports, and needs no
-        leader. A member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. With authentication on,
-        this is for any user of the cluster, but not for a namespace's own users.
+        Returns each member's `GET /v1/status`. The member that you ask collects this over the peer ports, and needs no
+        leader. A member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. With authentication
+        on, any user of the cluster can call this, but a namespace's own users cannot.
       x-curl: |
         curl localhost:2379/v1/cluster/status   # → 200 {"members":[{"name":…"status":{…
       parameters:
@@ -4076,11 +4114,11 @@ paths:
     get:
       operationId: clusterMetricsGet
       tags: [cluster]
-      summary: The last hour of every member's figures
+      summary: Get the last hour of every member's metrics
       description: |
-        Each member samples itself at wall-clock multiples of 5 s, and keeps the last hour in memory until it restarts. A
-        member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. Like `/metrics`, this needs no user
-        and no leader. The members' answers are reused for a second.
+        Each member samples itself at wall-clock multiples of 5 s, and keeps the last hour in memory until it restarts.
+        A member that is down, takes longer than 2 s or runs 0.2.0 has a `problem` instead. Like `/metrics`, this needs
+        no login and no leader. The members' responses are cached for a second.
       x-curl: |
         curl localhost:2379/v1/cluster/metrics   # → 200 {"interval_ms":5000,"members":[…
         curl 'localhost:2379/v1/cluster/metrics?after_ms=-1'   # → 400
@@ -4117,9 +4155,9 @@ paths:
     get:
       operationId: memberList
       tags: [cluster]
-      summary: All members
+      summary: List members
       description: |
-        Voters and learners.
+        Lists voters and learners.
       x-curl: |
         curl localhost:2379/v1/cluster/members   # → 200 {"members":[…
       parameters:
@@ -4154,10 +4192,10 @@ paths:
     post:
       operationId: memberAdd
       tags: [cluster]
-      summary: Announce a new member
+      summary: Add a member
       description: |
-        It joins as a learner, which neither votes nor counts. `join` is the command for its host; a member that was
-        not announced may also come by itself, with `--join`.
+        Adds the member as a learner, which does not vote or count toward quorum. Run the command in `join` on the new
+        member's host. A member can also join with `--join` without being added first.
       x-curl: |
         curl -X POST 'localhost:2379/v1/cluster/members?name=n4&peer_url=http://10.0.0.4:2380'   # → 201 {"id":…"role":"learner"…
       parameters:
@@ -4168,12 +4206,12 @@ paths:
           example: n4
         - name: peer_url
           in: query
-          description: URL of the member for other members.
+          description: The URL that other members use to reach this member.
           schema: { $ref: '#/components/schemas/MemberUrl' }
           example: 'http://10.0.0.4:2380'
         - name: client_url
           in: query
-          description: URL of the member for clients.
+          description: The URL that clients use to reach this member.
           schema: { $ref: '#/components/schemas/MemberUrl' }
           example: 'http://10.0.0.4:2379'
         - $ref: '#/components/parameters/Timeout'
@@ -4189,7 +4227,7 @@ paths:
               fields: { value: { name: n4, peer_url: 'http://10.0.0.4:2380' } }
       responses:
         '201':
-          description: It is a member.
+          description: The member was added.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4223,9 +4261,9 @@ paths:
     get:
       operationId: memberGet
       tags: [cluster]
-      summary: One member
+      summary: Get a member
       description: |
-        By name or id.
+        Looks up a member by name or id.
       x-curl: |
         curl localhost:2379/v1/cluster/members/n1   # → 200 {"id":…
       parameters:
@@ -4261,9 +4299,9 @@ paths:
     patch:
       operationId: memberPatch
       tags: [cluster]
-      summary: Change how a member is called or reached
+      summary: Change a member's name or URLs
       description: |
-        Changes what the others know of it; the member itself is not asked. At least one field.
+        Updates the cluster's record of the member, without contacting the member itself. Requires at least one field.
       x-curl: |
         curl -X PATCH 'localhost:2379/v1/cluster/members/n4?peer_url=http://10.0.0.5:2380'   # → 200 {"id":…
       parameters:
@@ -4274,12 +4312,12 @@ paths:
           example: n4
         - name: peer_url
           in: query
-          description: URL of the member for other members.
+          description: The URL that other members use to reach this member.
           schema: { $ref: '#/components/schemas/MemberUrl' }
           example: 'http://10.0.0.4:2380'
         - name: client_url
           in: query
-          description: URL of the member for clients.
+          description: The URL that clients use to reach this member.
           schema: { $ref: '#/components/schemas/MemberUrl' }
           example: 'http://10.0.0.4:2379'
         - $ref: '#/components/parameters/Timeout'
@@ -4295,7 +4333,7 @@ paths:
               fields: { value: { peer_url: 'http://10.0.0.5:2380' } }
       responses:
         '200':
-          description: It is changed.
+          description: The member was updated.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4327,14 +4365,15 @@ paths:
       tags: [cluster]
       summary: Remove a member
       description: |
-        Also the leader, which hands over first. It is refused if the voters that are left would have no majority in
-        reach. Its number is never used again; its host may come back only with an empty data directory.
+        Removes a member. If it is the leader, it transfers leadership first. The request is rejected if a majority of
+        the remaining voters is not reachable. The member's id is never reused, and its host can rejoin only with an
+        empty data directory.
       x-curl: |
         curl -X DELETE localhost:2379/v1/cluster/members/n4   # → 200 {"id":…
       parameters:
         - name: force
           in: query
-          description: Also when too few of the others are in reach.
+          description: Remove the member even if too few of the others are reachable.
           schema: { type: boolean, default: false }
           example: false
         - $ref: '#/components/parameters/Timeout'
@@ -4342,7 +4381,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: It is no member any more; this is how it was.
+          description: The member was removed. The body is its last state.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4373,10 +4412,10 @@ paths:
     post:
       operationId: memberPromote
       tags: [cluster]
-      summary: Make a learner a voter
+      summary: Promote a learner to voter
       description: |
-        Waits until it is at most `max_lag` entries behind. One that cannot be reached is not waited for: 409
-        `learner-behind`, and `detail` says so. Of a voter it changes nothing.
+        Waits until the learner is at most `max_lag` entries behind, then promotes it. An unreachable learner fails
+        immediately with 409 `learner-behind`, and `detail` gives the reason. Promoting a voter has no effect.
       x-curl: |
         curl -X POST 'localhost:2379/v1/cluster/members/n1/promote?wait=60s'   # → 200 {"id":…"role":"voter"…
       parameters:
@@ -4387,7 +4426,7 @@ paths:
           example: 60s
         - name: max_lag
           in: query
-          description: How many entries behind the leader it may be.
+          description: The maximum number of log entries that the learner may be behind the leader.
           schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991, default: 1000 }
           example: 1000
         - $ref: '#/components/parameters/Timeout'
@@ -4403,7 +4442,7 @@ paths:
               fields: { value: { wait: 60s } }
       responses:
         '200':
-          description: It votes.
+          description: The member is a voter.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4437,20 +4476,20 @@ paths:
     post:
       operationId: memberReplace
       tags: [cluster]
-      summary: Put a new member in a voter's place
+      summary: Replace a voter
       description: |
-        The new member is announced as a learner if it was not yet, waited for, and swapped with the old one in a
-        single change, so that the number of voters never falls. First ask with `prepare`, start the new member with the
-        command in `join`, and then ask without it.
+        Adds the new member as a learner if necessary, waits for it to catch up, and swaps it with the old one in a
+        single change, so the number of voters never drops. Call this with `prepare` first, start the new member with
+        the command in `join`, and then call it again without `prepare`.
 
-        Without a body, `name` and `peer_url`, the new member takes the old one's name and addresses, as after a lost disk.
-        The old one must not be running, and is called `NAME-replaced` until the swap.
+        Without a body, `name` or `peer_url`, the new member takes over the old one's name and addresses, which is
+        useful after losing a disk. The old member must not be running, and is named `NAME-replaced` until the swap.
       x-curl: |
         curl --json '{"name":"n5","peer_url":"http://10.0.0.5:2380","wait":"1s"}' localhost:2379/v1/cluster/members/n4/replace   # → 404 {…"code":"member-not-found"…
       parameters:
         - name: prepare
           in: query
-          description: Only add the learner. The answer has `replaces`, and `join` unless it has joined already.
+          description: Only add the learner. The response has `replaces`, and `join` unless it has joined already.
           schema: { type: boolean, default: false }
         - name: name
           in: query
@@ -4459,12 +4498,12 @@ paths:
           example: n4
         - name: peer_url
           in: query
-          description: URL of the member for other members.
+          description: The URL that other members use to reach this member.
           schema: { $ref: '#/components/schemas/MemberUrl' }
           example: 'http://10.0.0.4:2380'
         - name: client_url
           in: query
-          description: URL of the member for clients.
+          description: The URL that clients use to reach this member.
           schema: { $ref: '#/components/schemas/MemberUrl' }
           example: 'http://10.0.0.4:2379'
         - name: wait
@@ -4474,7 +4513,7 @@ paths:
           example: 60s
         - name: max_lag
           in: query
-          description: How many entries behind the leader it may be.
+          description: The maximum number of log entries that the learner may be behind the leader.
           schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991, default: 1000 }
           example: 1000
         - $ref: '#/components/parameters/Timeout'
@@ -4490,7 +4529,7 @@ paths:
               fields: { value: { name: n5, peer_url: 'http://10.0.0.5:2380', wait: 60s } }
       responses:
         '200':
-          description: The new member, which votes.
+          description: The new member, which is now a voter.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4521,16 +4560,17 @@ paths:
     post:
       operationId: leaderMove
       tags: [cluster]
-      summary: Move leadership
+      summary: Transfer leadership
       description: |
-        To a voter of your choice, or to the one that is furthest. Requests that come meanwhile wait a moment. If
-        the voter does not take it within an election timeout, leadership stays where it is (504 `timeout`).
+        Transfers leadership to the voter that you name, or to the most up-to-date one. Requests that arrive during the
+        transfer wait briefly. If the voter does not take over within an election timeout, the leader stays the same and
+        the response is 504 `timeout`.
       x-curl: |
         curl -X POST 'localhost:2379/v1/cluster/leader?to=n1'   # → 200 {"leader":"n1"}
       parameters:
         - name: to
           in: query
-          description: Name or id of the voter that is to lead; without it the one that is furthest.
+          description: The name or id of the new leader. The default is the most up-to-date voter.
           schema: { type: string, minLength: 1 }
           example: n1
         - $ref: '#/components/parameters/Timeout'
@@ -4546,7 +4586,7 @@ paths:
               fields: { value: { to: n1 } }
       responses:
         '200':
-          description: It leads.
+          description: Leadership was transferred.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4578,9 +4618,9 @@ paths:
     get:
       operationId: authGet
       tags: [users]
-      summary: Whether authentication is on
+      summary: Check whether authentication is on
       description: |
-        While it is off, every request may do everything.
+        While authentication is off, every request has full access.
       x-curl: |
         curl localhost:2379/v1/auth   # → 200 {"enabled":false}
       parameters:
@@ -4590,7 +4630,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: On or off.
+          description: Whether authentication is on.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4619,7 +4659,8 @@ paths:
       tags: [users]
       summary: Turn authentication on or off
       description: |
-        It takes a user `root` with the role `root`, who has a password, or whose certificate comes with this request.
+        Turning authentication on requires a user `root` with the role `root`. That user must have a password, or this
+        request must present its certificate.
       x-curl: |
         curl -X PUT --json '{"enabled":true}' localhost:2379/v1/auth   # → 409 {…"code":"root-needed"…
       parameters:
@@ -4637,7 +4678,7 @@ paths:
               one: { value: { enabled: true } }
       responses:
         '200':
-          description: As asked.
+          description: Authentication is now on or off, as requested.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4670,10 +4711,10 @@ paths:
     get:
       operationId: authWays
       tags: [users]
-      summary: How one can log in
+      summary: List login methods
       description: |
-        By a password, if authentication is on, and by a token of the identity provider, if the cluster has one: of this issuer,
-        for this client.
+        You can log in with a password if authentication is on. If the cluster has an identity provider, you can also
+        use a token from it, and the response names the issuer and client.
       x-curl: |
         curl localhost:2379/v1/auth/login   # → 200 {"password":false,"oidc":null}
       parameters:
@@ -4683,7 +4724,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: The ways that there are.
+          description: The available login methods.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4707,10 +4748,10 @@ paths:
     post:
       operationId: authLogin
       tags: [users]
-      summary: A token against a password
+      summary: Log in with a password
       description: |
-        The token counts until `expires_at`, and longer if it is in use then. With `cookie` a browser keeps it, where no
-        page can read it.
+        Returns a token that is valid until `expires_at`, or longer if it is still in use then. With `cookie`, a browser
+        stores the token where scripts cannot read it.
       x-curl: |
         curl --json '{"user":"ann","password":"s3cret"}' localhost:2379/v1/auth/login   # → 409 {…"code":"auth-off"…
       parameters:
@@ -4727,7 +4768,7 @@ paths:
               one: { value: { user: ann, password: s3cret, ttl: 12h } }
       responses:
         '200':
-          description: The token, for the header `Authorization`, behind `Bearer `.
+          description: "The token. Send it as `Authorization: Bearer <token>`."
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4761,11 +4802,12 @@ paths:
     post:
       operationId: authOidc
       tags: [users]
-      summary: Sign in with the identity provider
+      summary: Log in with the identity provider
       description: |
-        The member runs the provider's device flow for you. Send `{}`, and show `verification_uri` and `user_code` to the user.
-        Then send `device_code` every `interval_ms`, to any member, until the answer is no longer 202. After `slow-down`, wait
-        five seconds longer each time. If the provider cannot be reached, the answer is 503 `not-ready`.
+        The member runs the provider's device flow for you. Send `{}`, and show `verification_uri` and `user_code` to
+        the user. Then send `device_code` every `interval_ms`, to any member, until the response is no longer 202. After
+        `slow-down`, wait five seconds longer each time. If the provider cannot be reached, the response is 503
+        `not-ready`.
       x-curl: |
         curl --json '{}' localhost:2379/v1/auth/oidc   # → 409 {…"code":"auth-off"…
       parameters:
@@ -4782,7 +4824,7 @@ paths:
               one: { value: { device_code: GmRhmhcxhwAz, cookie: true } }
       responses:
         '200':
-          description: The provider's token, for the header `Authorization`, behind `Bearer `.
+          description: "The provider's token. Send it as `Authorization: Bearer <token>`."
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4830,9 +4872,10 @@ paths:
     post:
       operationId: authLogout
       tags: [users]
-      summary: End the token that this request shows
+      summary: Log out
       description: |
-        Who shows a password or a certificate has nothing to end.
+        Revokes the token that was sent with this request. It has no effect if you authenticate with a password or a
+        certificate.
       x-curl: |
         curl -X POST localhost:2379/v1/auth/logout   # → 200 {"ended":false}
       parameters:
@@ -4842,7 +4885,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: Whether there was a token.
+          description: Whether there was a token to revoke.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4851,7 +4894,7 @@ paths:
             X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
             Cache-Control: { $ref: '#/components/headers/Cache-Control' }
             Set-Cookie:
-              description: Makes a browser forget its token.
+              description: Clears the browser's token.
               schema: { type: string }
           content:
             application/json:
@@ -4872,15 +4915,15 @@ paths:
     get:
       operationId: authWhoami
       tags: [users]
-      summary: Who asks
+      summary: Get the current user
       description: |
-        Nobody while authentication is off.
+        Returns the user that you are logged in as. There is no user while authentication is off.
       x-curl: |
         curl localhost:2379/v1/auth/whoami   # → 200 {"user":null,"roles":[],"via":null,"namespace":"default"}
       parameters:
         - name: cookie
           in: query
-          description: Also set a cookie with the token that this request shows, for a browser to keep where no page can read it.
+          description: Also store this request's token in a browser cookie that scripts cannot read.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
@@ -4888,7 +4931,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: The user, its roles, and by what it is known.
+          description: The user, their roles and how they authenticated.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4916,9 +4959,10 @@ paths:
     post:
       operationId: authCheck
       tags: [users]
-      summary: Whether somebody may do something
+      summary: Check a permission
       description: |
-        Of who asks or, for an administrator, of any user. What is asked about is named as in a rule of a role.
+        Checks whether you may perform an action. An administrator can check any user. Specify the action and its target
+        as in a role's rule.
       x-curl: |
         curl --json '{"action":"read","prefix":"app/"}' localhost:2379/v1/auth/check   # → 200 {"allowed":true,"because":"authentication is off"}
       parameters:
@@ -4935,7 +4979,7 @@ paths:
               one: { value: { action: read, prefix: app/, user: ann } }
       responses:
         '200':
-          description: Yes or no, and why.
+          description: Whether the action is allowed, and why.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -4965,10 +5009,11 @@ paths:
     post:
       operationId: authWho
       tags: [users]
-      summary: Who may do something
+      summary: List who has a permission
       description: |
-        Lists the roles that give all or part of a right, with their users and the identity provider's claims. This is for root;
-        `on-call` and `operator` may ask about `operate`. Name the action and its target as for `authCheck`, without `user`.
+        Lists the roles that grant all or part of a permission, with their users and the identity provider's claims.
+        Requires root, except that `on-call` and `operator` may ask about `operate`. Name the action and its target as
+        for `authCheck`, without `user`.
       x-curl: |
         curl --json '{"action":"read","prefix":"payroll/"}' localhost:2379/v1/auth/who   # → 200 {"grants":[…
       parameters:
@@ -5015,9 +5060,9 @@ paths:
     get:
       operationId: userList
       tags: [users]
-      summary: All users
+      summary: List users
       description: |
-        With their roles.
+        Lists all users with their roles.
       x-curl: |
         curl localhost:2379/v1/users   # → 200 {"users":[]}
       parameters:
@@ -5054,11 +5099,12 @@ paths:
     post:
       operationId: userAdd
       tags: [users]
-      summary: Make a user
+      summary: Create a user
       description: |
-        Without a password it comes in by a certificate of its name, or by a named token. Besides those of `/v1/roles`
-        there are the roles `root`, `reader`, `backup`, `on-call` and `operator`, which amounts to root. An empty password counts
-        as none, and is refused for root. A name that looks like an existing one is refused.
+        A user without a password authenticates with a certificate issued to their name, or with a named token. You can
+        assign the roles that you created with `/v1/roles` and the built-in roles `root`, `reader`, `backup`, `on-call`
+        and `operator` (which is effectively root). An empty password means no password, and is rejected for root. A
+        name that looks like an existing one is rejected.
       x-curl: |
         curl --json '{"name":"ann","password":"s3cret","roles":["reader"]}' localhost:2379/v1/users   # → 201 {"name":"ann",…
       parameters:
@@ -5077,7 +5123,7 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/DryRunOnly' }
         '201':
-          description: The user is there.
+          description: The user was created.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5118,9 +5164,9 @@ paths:
     get:
       operationId: userGet
       tags: [users]
-      summary: One user
+      summary: Get a user
       description: |
-        For an administrator, and for the user.
+        Administrators can read any user. Other users can read only themselves.
       x-curl: |
         curl localhost:2379/v1/users/ann   # → 200 {"name":"ann","roles":["reader"],"has_password":true}
       parameters:
@@ -5163,8 +5209,9 @@ paths:
       tags: [users]
       summary: Change a user's password or roles
       description: |
-        Both at once or not at all; `roles` are those it has from then on. A new password ends all tokens of the user.
-        Any user may change their own password: with `current_password`, or in a request that is authenticated by it.
+        Applies both changes atomically. `roles` replaces the user's roles. A new password revokes all of the user's
+        tokens. Any user can change their own password, either by passing `current_password` or by authenticating the
+        request with it.
       x-curl: |
         curl -X PATCH --json '{"roles":["reader","backup"]}' localhost:2379/v1/users/ann   # → 200
       parameters:
@@ -5182,7 +5229,7 @@ paths:
               one: { value: { roles: [app] } }
       responses:
         '200':
-          description: The user as it is now.
+          description: The updated user.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5215,15 +5262,16 @@ paths:
     delete:
       operationId: userDelete
       tags: [users]
-      summary: Remove a user
+      summary: Delete a user
       description: |
-        Ends the user's tokens too. Leases and claims last until they expire. `holdings` lists all of these.
+        Also revokes the user's tokens. Leases and claims last until they expire. `holdings` lists all of these.
       x-curl: |
         curl -X DELETE localhost:2379/v1/users/ann   # → 200 {"deleted":1,…
       parameters:
         - name: all
           in: query
-          description: Also end the user's leases, with their keys and claims. This also works after the user was removed.
+          description: |
+            Also revoke the user's leases, with their keys and claims. This also works after the user was deleted.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/DryRunParameter'
@@ -5232,7 +5280,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: It is gone.
+          description: The deletion succeeded.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5262,9 +5310,9 @@ paths:
     get:
       operationId: roleList
       tags: [users]
-      summary: All roles
+      summary: List roles
       description: |
-        Those that are always there, too.
+        Lists all roles, including the built-in ones.
       x-curl: |
         curl localhost:2379/v1/roles   # → 200 {"roles":[…
       parameters:
@@ -5301,10 +5349,10 @@ paths:
     post:
       operationId: roleAdd
       tags: [users]
-      summary: Make a role
+      summary: Create a role
       description: |
-        A rule is what may be done, and to which keys, or to which locks, semaphores or elections by their names. There
-        `*` at the end is any ending.
+        Each rule grants an action on keys, or on locks, semaphores or elections by name. In those names, a trailing `*`
+        matches any suffix.
       x-curl: |
         curl --json '{"name":"app","rules":[{"actions":["read","write"],"prefix":"app/"},{"actions":["lock"],"locks":"deploy*"}]}' localhost:2379/v1/roles   # → 201 {"name":"app",…
       parameters:
@@ -5323,7 +5371,7 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/DryRunOnly' }
         '201':
-          description: The role is there.
+          description: The role was created.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5364,9 +5412,9 @@ paths:
     get:
       operationId: roleGet
       tags: [users]
-      summary: One role
+      summary: Get a role
       description: |
-        For an administrator, and for who has the role.
+        Administrators can read any role. Other users can read the roles that they have.
       x-curl: |
         curl localhost:2379/v1/roles/app   # → 200 {"name":"app","rules":[{"actions":["lock"],"locks":"deploy*"},{"actions":["read","write"],"prefix":"app/"}],"builtin":false}
       parameters:
@@ -5403,9 +5451,10 @@ paths:
     put:
       operationId: rolePut
       tags: [users]
-      summary: Make a role, or replace its rules
+      summary: Create a role or replace its rules
       description: |
-        Users of the role have the new rights at once, and running streams lose what they have no right to any more.
+        The new permissions apply to the role's users immediately. Open streams lose access to anything that is no
+        longer permitted.
       x-curl: |
         curl -X PUT --json '{"rules":[{"actions":["read"],"prefix":"app/"}]}' localhost:2379/v1/roles/app   # → 200
       parameters:
@@ -5423,7 +5472,7 @@ paths:
               one: { value: { rules: [{ actions: [read, write], prefix: app/ }, { actions: [lock], locks: 'deploy*' }] } }
       responses:
         '200':
-          description: The role as it is now.
+          description: The updated role.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5439,7 +5488,7 @@ paths:
             application/vnd.tenure.dry-run+json:
               schema: { $ref: '#/components/schemas/DryRun' }
         '201':
-          description: The role is new.
+          description: The role was created.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5470,10 +5519,10 @@ paths:
     patch:
       operationId: rolePatch
       tags: [users]
-      summary: Grant or revoke rights, or rename a role
+      summary: Grant or revoke permissions, or rename a role
       description: |
-        All at once or not at all. Name a right to revoke exactly as it was granted, or the answer is 400. A renamed role keeps its
-        users, but rules in `oidc-roles` are not changed.
+        Applies all changes atomically. To revoke a permission, specify it exactly as it was granted, or the response is
+        400. A renamed role keeps its users, but rules in `oidc-roles` are not changed.
       x-curl: |
         curl -X PATCH --json '{"grant":[{"actions":["take"],"locks":"deploy"}]}' localhost:2379/v1/roles/app   # → 200
       parameters:
@@ -5491,7 +5540,7 @@ paths:
               one: { value: { grant: [{ actions: [take], locks: deploy }] } }
       responses:
         '200':
-          description: The role as it is now.
+          description: The updated role.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5524,9 +5573,9 @@ paths:
     delete:
       operationId: roleDelete
       tags: [users]
-      summary: Remove a role
+      summary: Delete a role
       description: |
-        Also from its users.
+        Also removes the role from its users.
       x-curl: |
         curl -X DELETE localhost:2379/v1/roles/app   # → 200 {"deleted":1,…
       parameters:
@@ -5537,7 +5586,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: It is gone.
+          description: The deletion succeeded.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5567,9 +5616,9 @@ paths:
     get:
       operationId: tokenList
       tags: [users]
-      summary: All named tokens
+      summary: List named tokens
       description: |
-        `last_used_at` is as of some time within the last hour of use.
+        `last_used_at` is accurate to within an hour.
       x-curl: |
         curl localhost:2379/v1/tokens   # → 200 {"tokens":[]}
       parameters:
@@ -5606,10 +5655,11 @@ paths:
     post:
       operationId: tokenAdd
       tags: [users]
-      summary: Make a token for a program
+      summary: Create a token for a program
       description: |
-        It stands for `user`, or for a new user of its own name with `roles`. It ends with the `ttl`, when it is deleted, and
-        with a new password of the user. This answer alone shows it.
+        The token authenticates as `user`. With `roles` instead, it authenticates as a new user named after the token.
+        It is valid until its `ttl` expires, it is revoked, or the user's password changes. The secret appears only in
+        this response.
       x-curl: |
         curl --json '{"name":"ci","roles":["reader"],"ttl":"90d"}' localhost:2379/v1/tokens   # → 201 {…"token":"tnr_…
       parameters:
@@ -5628,7 +5678,7 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/DryRunOnly' }
         '201':
-          description: The token, for the header `Authorization`, behind `Bearer `.
+          description: "The token. Send it as `Authorization: Bearer <token>`."
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5662,15 +5712,15 @@ paths:
       - name: id
         in: path
         required: true
-        description: The token's id, as the list shows it.
+        description: The token's id, as shown in the token list.
         schema: { type: string, minLength: 1 }
         example: 3f9a5b0c1d2e4f60
     delete:
       operationId: tokenDelete
       tags: [users]
-      summary: End a named token
+      summary: Revoke a named token
       description: |
-        At once, on every member.
+        Takes effect immediately on every member.
       x-curl: |
         curl -X DELETE localhost:2379/v1/tokens/3f9a5b0c1d2e4f60   # → 404 {…"code":"token-not-found"…
       parameters:
@@ -5681,7 +5731,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: It has ended.
+          description: The token was revoked.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5711,9 +5761,9 @@ paths:
     get:
       operationId: namespaceList
       tags: [namespaces]
-      summary: All namespaces
+      summary: List namespaces
       description: |
-        With what each has, and what it may have.
+        Lists all namespaces with their usage and limits.
       x-curl: |
         curl localhost:2379/v1/namespaces   # → 200 {"namespaces":[{"name":"default"…
       parameters:
@@ -5725,7 +5775,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: The default one is always there.
+          description: The namespaces, always including `default`.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5751,9 +5801,10 @@ paths:
     post:
       operationId: namespaceAdd
       tags: [namespaces]
-      summary: Make a namespace
+      summary: Create a namespace
       description: |
-        It begins empty, at revision 1. Refused until every member is of a release that knows namespaces.
+        A new namespace is empty and at revision 1. The request is rejected until every member runs a release that
+        supports namespaces.
       x-curl: |
         curl --json '{"name":"team-a","max_keys":1000}' localhost:2379/v1/namespaces   # → 201 {"name":"team-a"…
         curl -X PUT -d v 'localhost:2379/v1/kv/app/x?ns=team-a'   # → 201
@@ -5772,7 +5823,7 @@ paths:
       responses:
         '200': { $ref: '#/components/responses/DryRunOnly' }
         '201':
-          description: It is there.
+          description: The namespace was created.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5811,9 +5862,9 @@ paths:
     get:
       operationId: namespaceGet
       tags: [namespaces]
-      summary: One namespace
+      summary: Get a namespace
       description: |
-        What it has, and what it may have.
+        Returns the namespace's usage and limits.
       x-curl: |
         curl localhost:2379/v1/namespaces/default   # → 200 {"name":"default"…
       parameters:
@@ -5854,7 +5905,7 @@ paths:
       tags: [namespaces]
       summary: Change a namespace's limits
       description: |
-        Nothing is deleted for a limit below what there is: writes that need more are refused.
+        Setting a limit below current usage deletes nothing, but writes that would increase usage are rejected.
       x-curl: |
         curl -X PATCH --json '{"max_keys":null}' localhost:2379/v1/namespaces/team-a   # → 200 {"name":"team-a"…
       parameters:
@@ -5871,7 +5922,7 @@ paths:
               one: { value: { max_keys: null, max_leases: 100 } }
       responses:
         '200':
-          description: As it is now.
+          description: The updated namespace.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5904,13 +5955,14 @@ paths:
       tags: [namespaces]
       summary: Delete a namespace
       description: |
-        With all that is in it, for good, and its tokens. Nobody can read it from then on; the disk is freed step by step.
+        Permanently deletes the namespace with all its data and tokens. It becomes unreadable immediately, and its disk
+        space is freed gradually.
       x-curl: |
         curl -X DELETE 'localhost:2379/v1/namespaces/team-a?confirm=team-a'   # → 200 {"deleted":1,…
       parameters:
         - name: confirm
           in: query
-          description: The namespace's name again; without it, the answer says what would be lost.
+          description: Repeat the namespace's name to confirm. Without it, the response only says what would be lost.
           schema: { type: string }
           example: team-a
         - $ref: '#/components/parameters/DryRunParameter'
@@ -5919,7 +5971,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: It is gone.
+          description: The deletion succeeded.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5950,8 +6002,10 @@ paths:
     get:
       operationId: statusGet
       tags: [maintenance]
-      summary: This member's state
-      description: The facts of the member that answers. Needs no leader. In a namespace, revisions and counts are that namespace's.
+      summary: Get this member's status
+      description: |
+        Returns the status of the member that receives the request. Needs no leader. In a namespace, revisions and
+        counts refer to that namespace.
       x-curl: |
         curl 'localhost:2379/v1/status?pretty'   # → 200
       parameters:
@@ -5962,7 +6016,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: The state.
+          description: The status.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -5989,12 +6043,12 @@ paths:
     get:
       operationId: topGet
       tags: [maintenance]
-      summary: What this member is asked for now
+      summary: Sample this member's current requests
       description: |
-        Counts for a while, and answers with that: operations and how long they took, the keys, prefixes and clients with the most
-        requests, and watches whose readers do not keep up. Only this member is looked at. Nothing is counted while nobody
-        asks. Counts are kept in a fixed amount of memory, and each says how exact it is. It shows keys, so with authentication
-        on it takes the role root. Needs no leader.
+        Counts requests for a period. Returns the operations and their latencies, the busiest keys, prefixes and
+        clients, and the watches whose readers are falling behind. It covers only this member, and counting runs only
+        during a call. The counts use a fixed amount of memory, and each reports its accuracy. The response contains
+        keys, so it requires the role `root` when authentication is on. Needs no leader.
       x-curl: |
         curl 'localhost:2379/v1/top?for=100ms'   # → 200 {"member":…
         curl 'localhost:2379/v1/top?for=100ms&sizes'   # → 200
@@ -6002,12 +6056,14 @@ paths:
       parameters:
         - name: for
           in: query
-          description: How long to count, between 10ms and 60s; 2s if not given.
+          description: How long to count, from 10ms to 60s. The default is 2s.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 2s
         - name: sizes
           in: query
-          description: Also sum up the keys and bytes below each prefix, in the background; the answer has the last sums.
+          description: |
+            Also total the keys and bytes below each prefix. This runs in the background, and the response has the
+            latest totals.
           schema: { type: boolean }
           example: true
         - $ref: '#/components/parameters/Timeout'
@@ -6015,7 +6071,7 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: What was seen.
+          description: The counts for the period.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6055,11 +6111,11 @@ paths:
     get:
       operationId: doctorGet
       tags: [maintenance]
-      summary: What is wrong with the cluster, and what to do
+      summary: Diagnose cluster problems
       description: |
-        Runs the checks of `tenure doctor`, and answers with the document of `tenure doctor -o json`. The member that you ask
-        looks at all members twice, a second apart, over the peer ports. It needs no leader and changes nothing. Findings
-        quote settings, so with authentication on this takes the role `on-call`, `operator` or `root`.
+        Runs the checks of `tenure doctor`, and returns the same document as `tenure doctor -o json`. The member that
+        you ask checks all members twice, a second apart, over the peer ports. It needs no leader and changes nothing.
+        Findings quote settings, so with authentication on this requires the role `on-call`, `operator` or `root`.
       x-curl: |
         curl localhost:2379/v1/doctor   # → 200 …"check":"single"…
       parameters:
@@ -6108,7 +6164,7 @@ paths:
     get:
       operationId: auditList
       tags: [maintenance]
-      summary: The newest lines of all members' audit logs
+      summary: Get recent audit log lines from all members
       description: |
         Each member that runs with `audit-log` keeps its last 1,000 lines, at most 1 MiB, in memory until it restarts.
         Successful monitoring requests, such as this one, are only in the log itself. With authentication on, the cluster's
@@ -6119,7 +6175,7 @@ paths:
       parameters:
         - name: limit
           in: query
-          description: The most lines to answer with.
+          description: The maximum number of lines to return.
           schema: { type: integer, minimum: 1, maximum: 1000, default: 200 }
           example: 20
         - $ref: '#/components/parameters/UserNamespace'
@@ -6162,7 +6218,7 @@ paths:
     get:
       operationId: hashGet
       tags: [maintenance]
-      summary: A hash of this member's data
+      summary: Get a hash of this member's data
       description: |
         A hash over the current state of this member. Members that have applied the same log have the
         same hash.
@@ -6172,9 +6228,9 @@ paths:
         - name: revision
           in: query
           description: |
-            The revision that this member must be at. A member that is behind is waited for. Only the newest state has
-            a hash, so an older revision is answered 400, or 410 if it is compacted. To compare members, leave this out
-            and compare the answers that have the same `applied_index`.
+            The revision that this member must be at. If the member is behind, the call waits. Only the newest state has
+            a hash, so an older revision returns 400, or 410 if it is compacted. To compare members, leave this out and
+            compare the responses that have the same `applied_index`.
           schema: { type: integer, format: int64, minimum: 1, maximum: 9007199254740991 }
         - $ref: '#/components/parameters/NamespaceParameter'
         - $ref: '#/components/parameters/Timeout'
@@ -6213,8 +6269,8 @@ paths:
     get:
       operationId: configGet
       tags: [maintenance]
-      summary: The settings in effect
-      description: Every setting of this member with its value and where the value comes from. Secrets are masked.
+      summary: Get the current settings
+      description: Lists every setting of this member with its value and source. Secrets are masked.
       x-curl: |
         curl 'localhost:2379/v1/config?pretty'   # → 200
       parameters:
@@ -6249,21 +6305,21 @@ paths:
     put:
       operationId: logLevelPut
       tags: [maintenance]
-      summary: Change the log level for a while
+      summary: Change the log level
       description: |
-        Changes how much this member logs; with `for`, at most 24h, it goes back by itself. The fields
-        may be given as JSON or as query parameters.
+        Changes this member's log level. With `for` (at most 24h), the level reverts automatically. Pass the fields as
+        JSON or as query parameters.
       x-curl: |
         curl -X PUT 'localhost:2379/v1/log-level?level=debug&for=1s'   # → 200
       parameters:
         - name: level
           in: query
-          description: The level.
+          description: The new log level.
           schema: { type: string, enum: [error, warn, info, debug, trace] }
           example: info
         - name: for
           in: query
-          description: How long the level stays.
+          description: How long to keep the new level.
           schema: { $ref: '#/components/schemas/Duration' }
           example: 1s
         - $ref: '#/components/parameters/Timeout'
@@ -6310,9 +6366,9 @@ paths:
       tags: [maintenance]
       summary: Download a backup
       description: |
-        All namespaces, or with `ns` one as a store of its own, at one revision, with the history, as one file. Its last 32 bytes are the
-        SHA-256 of all bytes before them: a download that was cut off is recognised by that. Writes go
-        on meanwhile.
+        Returns one file with all namespaces and their history at one revision. With `ns`, the file contains only that
+        namespace, as a standalone store. The last 32 bytes are the SHA-256 of everything before them, so a truncated
+        download can be detected. Writes continue during the download.
       x-curl: |
         curl -o "${TMPDIR:-/tmp}/backup.snap" localhost:2379/v1/snapshot   # → 200
       parameters:
@@ -6349,17 +6405,18 @@ paths:
     post:
       operationId: restore
       tags: [maintenance]
-      summary: Put a backup in the place of everything
+      summary: Replace all data with a backup
       description: |
-        With `ns`, in the place of that namespace alone: by the only store in the backup, or by the one of that name.
-        The backup is loaded for trial on a majority of the voters before anything is changed; then all members go
-        over to it at the same point of the log. The revision rises above that of the store and of the
-        backup, and everything older counts as compacted: whoever watches or compares with a former
-        revision gets 410 (or a `reset`), and nothing waits in a history that is gone. All claims of locks,
-        semaphores and elections, and idempotency keys, are dropped. So are leases and their keys, unless you
-        ask for `keep_leases`. Members and settings stay. It may take minutes for a large backup.
+        Replaces all data with the backup. With `ns`, replaces only that namespace, using the backup's only store or the
+        one with the same name. A majority of the voters test-load the backup before anything changes. Then all members
+        switch to it at the same log position. A large backup can take minutes.
 
-        504 `outcome-unknown`: look at `/v1/status`; if the revision has not risen, send it again.
+        The new revision is higher than both the store's and the backup's, and all older revisions are treated as
+        compacted. Watches and comparisons that use an older revision get 410 (or a `reset`), so no client waits on
+        history that no longer exists. All claims and idempotency keys are dropped. So are leases and their keys, unless
+        you pass `keep_leases`. Members and settings are kept.
+
+        After 504 `outcome-unknown`, check `/v1/status`. If the revision has not increased, retry the request.
       x-curl: |
         curl -X POST -H 'Content-Type: application/octet-stream' --data-binary @/dev/null 'localhost:2379/v1/restore'   # → 412
         curl -X POST -H 'Content-Type: application/octet-stream' --data-binary 'no backup' 'localhost:2379/v1/restore?confirm=tenure'   # → 400
@@ -6367,18 +6424,19 @@ paths:
         - $ref: '#/components/parameters/NamespaceParameter'
         - name: confirm
           in: query
-          description: The cluster's name or id, as `/v1/cluster` tells it, or the namespace's name. Without it nothing is done.
+          description: |
+            The cluster's name or id from `/v1/cluster`, or the namespace's name. Nothing is restored without it.
           schema: { type: string }
           example: tenure
         - name: without_auth
           in: query
           description: |
-            Restore a backup without authentication onto a cluster that has it on, so that whoever reaches the cluster may do
-            everything. Without this, it is refused (400).
+            Allow restoring a backup that has authentication off onto a cluster that has it on. Anyone who can reach the
+            cluster then has full access. Without this parameter, such a restore is rejected with 400.
           schema: { type: boolean, default: false }
         - name: keep_leases
           in: query
-          description: Bring back the backup's leases and their keys, each with its full TTL.
+          description: Also restore the backup's leases and their keys, each with its full TTL.
           schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
@@ -6390,7 +6448,7 @@ paths:
             schema: { type: string, format: binary }
       responses:
         '200':
-          description: The backup is in place on all members that answer.
+          description: The backup was restored on all reachable members.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6406,14 +6464,14 @@ paths:
                 additionalProperties: false
                 properties:
                   revision:
-                    description: The store's revision from now on; older ones are compacted.
+                    description: The store's new revision. Older revisions are compacted.
                     $ref: '#/components/schemas/Revision'
                   backup_time:
                     description: The time of the last write in the backup.
                     type: string
                     format: date-time
                   left_out:
-                    description: What the backup has and the store does not.
+                    description: The items in the backup that were not restored.
                     type: object
                     required: [leases, keys, claims]
                     additionalProperties: false
@@ -6422,7 +6480,7 @@ paths:
                       keys: { type: integer, minimum: 0, description: Keys with a lease or a TTL. }
                       claims: { type: integer, minimum: 0, description: 'Claims on locks, semaphores and elections.' }
                   missing_members:
-                    description: Voters that did not get the backup. They fetch it when they are back.
+                    description: Voters that did not receive the backup. They fetch it when they reconnect.
                     type: array
                     items: { type: string }
               examples:
@@ -6453,8 +6511,8 @@ paths:
       tags: [maintenance]
       summary: Show the continuous backups
       description: |
-        What can be restored from this member's `--backup-to`, with the leader's backup alarm. The listing may be five
-        seconds old. It needs the right to download a backup.
+        Returns what can be restored from this member's `--backup-to`, with the leader's backup alarm. The listing may
+        be five seconds old. It needs permission to download a backup.
       x-curl: |
         curl localhost:2379/v1/backups   # → 200
       parameters:
@@ -6501,25 +6559,26 @@ paths:
       tags: [maintenance]
       summary: Show what a restore of keys would change
       description: |
-        Rebuilds a moment from the continuous backups and compares its keys with the current ones. It changes nothing,
-        and needs the right to download a backup. It may take two minutes; `timeout` covers only the read of the
-        current state.
+        Rebuilds the state at a point in time from the continuous backups and compares its keys with the current ones.
+        It changes nothing, and needs permission to download a backup. It may take two minutes; `timeout` covers only
+        the read of the current state.
 
-        400: the backups do not cover that moment, or the namespace did not exist then. 412: this member has no
-        backups, or cannot rebuild them because they are too large, damaged or encrypted with another key; `hint` says
-        what to run instead. 429: another dry run is running on this member. 503: the backup location does not answer.
+        400: the backups do not cover that time, or the namespace did not exist then. 412: this member has no backups,
+        or cannot rebuild them because they are too large, damaged or encrypted with another key; `hint` says what to
+        run instead. 429: another dry run is running on this member. 503: the backup location is unreachable.
       x-curl: |
         curl -X POST 'localhost:2379/v1/backups/dry-run?at=2h&prefix=app/'   # → 412
       parameters:
         - $ref: '#/components/parameters/NamespaceParameter'
         - name: at
           in: query
-          description: A time in RFC 3339, or how long ago as a duration like `2h`. Without it, the newest state.
+          description: |
+            An RFC 3339 time, or a duration such as `2h` for two hours ago. The default is the latest state.
           schema: { type: string, minLength: 2 }
           example: '2026-12-18T09:14:59Z'
         - name: prefix
           in: query
-          description: Compare only the keys that begin with this text.
+          description: Compare only the keys with this prefix.
           schema: { type: string }
           example: app/
         - $ref: '#/components/parameters/Timeout'
@@ -6568,8 +6627,8 @@ paths:
     get:
       operationId: livez
       tags: [operations]
-      summary: Is the process alive
-      description: 200 as long as the process can answer. A failure here is a reason to restart it.
+      summary: Check liveness
+      description: Returns 200 as long as the process can respond. If this check fails, restart the process.
       x-curl: |
         curl localhost:2379/livez   # → 200 ok
         curl 'localhost:2379/livez?verbose'   # → 200
@@ -6606,8 +6665,8 @@ paths:
     get:
       operationId: livezCheck
       tags: [operations]
-      summary: One check of `/livez`
-      description: As `verbose` names them, or as etcd does.
+      summary: Run one `/livez` check
+      description: Use a check name from the `verbose` output, or etcd's name for the check.
       x-curl: |
         curl localhost:2379/livez/ping   # → 200 ok
       parameters:
@@ -6619,7 +6678,9 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: The check holds, or it is one that a member can serve without and says what is wrong.
+          description: |
+            The check passed, or it failed but the member can still serve requests. In that case, the body says what is
+            wrong.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6645,11 +6706,11 @@ paths:
     get:
       operationId: readyz
       tags: [operations]
-      summary: Can this member serve
+      summary: Check readiness
       description: |
-        200 if there is a leader, this member has caught up with it, a linearizable read works, its disk
-        answers and nothing was found damaged. `verbose` lists the checks, as Kubernetes and etcd do; a line with `[!]` warns of
-        what a member can serve without, such as its last snapshot.
+        Returns 200 if there is a leader, this member has caught up with it, a linearizable read succeeds, the disk
+        responds and no corruption was found. `verbose` lists the checks, as in Kubernetes and etcd. A line with `[!]`
+        warns about a problem that does not stop the member from serving requests, such as a failed snapshot.
       x-curl: |
         curl localhost:2379/readyz   # → 200 ok
         curl 'localhost:2379/readyz?verbose'   # → 200 [+]…
@@ -6686,8 +6747,8 @@ paths:
     get:
       operationId: readyzCheck
       tags: [operations]
-      summary: One check of `/readyz`
-      description: As `verbose` names them, or as etcd does.
+      summary: Run one `/readyz` check
+      description: Use a check name from the `verbose` output, or etcd's name for the check.
       x-curl: |
         curl localhost:2379/readyz/leader   # → 200 ok
         curl localhost:2379/readyz/linearizable_read   # → 200 ok
@@ -6700,7 +6761,9 @@ paths:
         - $ref: '#/components/parameters/RequestId'
       responses:
         '200':
-          description: The check holds, or it is one that a member can serve without and says what is wrong.
+          description: |
+            The check passed, or it failed but the member can still serve requests. In that case, the body says what is
+            wrong.
           headers:
             Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
             Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -6726,8 +6789,8 @@ paths:
     get:
       operationId: health
       tags: [operations]
-      summary: Health as etcd answers it
-      description: For what already watches etcd. `serializable` checks this member alone, without a leader.
+      summary: Check health in etcd's format
+      description: For existing etcd monitoring. `serializable` checks only this member and needs no leader.
       x-curl: |
         curl localhost:2379/health   # → 200 {"health":"true","reason":""}
       parameters:
@@ -6738,7 +6801,7 @@ paths:
           schema: { type: boolean, default: false }
         - name: exclude
           in: query
-          description: Alarms to leave out, as etcd names them, separated by commas or given each by itself.
+          description: Alarms to ignore, by their etcd names. Separate them with commas or repeat the parameter.
           schema: { type: string, maxLength: 256 }
           example: NOSPACE
         - $ref: '#/components/parameters/Timeout'
@@ -6782,8 +6845,8 @@ paths:
     get:
       operationId: version
       tags: [operations]
-      summary: Versions
-      description: The members that etcd's `/version` has, and Tenure's own version.
+      summary: Get version numbers
+      description: Returns the fields of etcd's `/version`, and Tenure's own version.
       x-curl: |
         curl localhost:2379/version   # → 200 {…"tenure":"…"…}
       parameters:
@@ -6815,10 +6878,11 @@ paths:
     get:
       operationId: metrics
       tags: [operations]
-      summary: Metrics for Prometheus
+      summary: Get Prometheus metrics
       description: |
-        In the text that every reader of such metrics understands, or as OpenMetrics to who prefers that by `Accept`. The
-        names begin with `tenure_`, those that etcd has, too, with `etcd_`, `grpc_server_` or `process_`. A namespace's are few, and its own.
+        Returns the Prometheus text format, or OpenMetrics if `Accept` prefers it. Names start with `tenure_`. Metrics
+        that etcd also has start with `etcd_`, `grpc_server_` or `process_`. A request for a namespace returns a small
+        set of metrics about that namespace only.
       x-curl: |
         curl localhost:2379/metrics   # → 200 # HELP tenure_…
         curl -H 'Accept: application/openmetrics-text' localhost:2379/metrics   # → 200 # HELP tenure_…# EOF
@@ -6852,7 +6916,7 @@ paths:
     get:
       operationId: openapiYaml
       tags: [operations]
-      summary: This document
+      summary: Get this document as YAML
       description: The document that this release was built with, as YAML.
       x-curl: |
         curl localhost:2379/openapi.yaml   # → 200 openapi: 3.1.0…
@@ -6886,7 +6950,7 @@ paths:
     get:
       operationId: openapiJson
       tags: [operations]
-      summary: This document as JSON
+      summary: Get this document as JSON
       description: The same document as JSON.
       x-curl: |
         curl localhost:2379/openapi.json   # → 200 {…"openapi":…"3.1.0"…
@@ -6920,8 +6984,8 @@ paths:
     get:
       operationId: root
       tags: [operations]
-      summary: A cheat sheet
-      description: A page of text with this node's address, its leader and revision, and lines to try.
+      summary: Get a cheat sheet
+      description: Returns a text page with this member's address, leader and revision, and example commands.
       x-curl: |
         curl localhost:2379/   # → 200 …/v1/kv/…
       parameters:
@@ -6952,11 +7016,12 @@ components:
   securitySchemes:
     token:
       description: |
-        Needed only while authentication is on. A token comes from `POST /v1/auth/login` or `/v1/tokens` of any member, and counts on every one.
+        Required only while authentication is on. Get a token from `POST /v1/auth/login` or `/v1/tokens` on any member.
+        It is valid on every member.
       type: http
       scheme: bearer
     password:
-      description: A user and password with every request.
+      description: A user name and password, sent with every request.
       type: http
       scheme: basic
   parameters:
@@ -6965,15 +7030,15 @@ components:
       in: path
       required: true
       description: |
-        The key, 1 to 4096 bytes after decoding. Percent-encode freely; `/` may be left as it is, so
-        this parameter takes the whole rest of the path.
+        The key, 1 to 4096 bytes after decoding. You can percent-encode any byte. `/` needs no encoding, because this
+        parameter takes the whole rest of the path.
       x-tenure-wildcard: true
       schema: { type: string, minLength: 1, maxLength: 4096 }
       example: app/db/host
     KeyEncoding:
       name: key_encoding
       in: query
-      description: How the key is written in the path.
+      description: How the key is encoded in the path.
       schema: { type: string, enum: [percent, base64url], default: percent }
       example: percent
     UserNamespace:
@@ -6985,67 +7050,71 @@ components:
     NameEncoding:
       name: name_encoding
       in: query
-      description: How the name is written in the path. Use `base64url` for a name with a slash, which a proxy may decode.
+      description: |
+        How the name is encoded in the path. Use `base64url` for a name with a slash, which a proxy may decode.
       schema: { type: string, enum: [percent, base64url], default: percent }
       example: percent
     NamespaceParameter:
       name: ns
       in: query
-      description: The namespace that it is for. Without it, that of the header, the port, the host name or the token, or else `default`.
+      description: |
+        The namespace to use. By default, it comes from the header, the port, the host name or the token, or else is
+        `default`.
       schema: { $ref: '#/components/schemas/NamespaceName' }
       example: default
     Timeout:
       name: timeout
       in: query
-      description: How long the server may take, 1ms to 60s. A `wait` comes on top of it.
+      description: The request timeout, 1ms to 60s. Any `wait` is added to it.
       schema: { $ref: '#/components/schemas/Duration' }
       example: 5s
     Pretty:
       name: pretty
       in: query
-      description: Indent JSON answers.
+      description: Indent JSON responses.
       schema: { type: boolean, default: false }
     RevisionParameter:
       name: revision
       in: query
       description: |
-        Read as of this revision, or time, instead of the newest; 0 is the newest. For a time before what is kept, that is
-        the oldest revision there is. `Tenure-Read-Revision`, or the `revision` of a list, says which it was.
+        Read at this revision or time. 0, like omitting it, means the latest revision. A time before the retained
+        history selects the oldest available revision. `Tenure-Read-Revision`, or a list's `revision`, reports the
+        revision used.
       schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
     At:
       name: at
       in: query
-      description: Another name of `revision`.
+      description: An alias for `revision`.
       schema: { $ref: '#/components/schemas/Point' }
       example: 2h
     DryRunParameter:
       name: dry_run
       in: query
-      description: Change nothing, and answer 200 with what would change, or as this request would be refused.
+      description: Change nothing. Returns 200 with what would change, or the error that the request would get.
       schema: { type: boolean, default: false }
     Consistency:
       name: consistency
       in: query
       description: |
-        `linearizable` reflects every write that was answered before this request was sent. `stale`
-        (or `serializable`, etcd's word for it) answers at once from what this member has applied. With
-        authentication on, a member that has heard no majority for the longest election timeout answers
-        503 `too-stale` instead: it cannot know whose rights are current.
+        `linearizable` reflects every write that was acknowledged before this request was sent. `stale` (or
+        `serializable`, as etcd calls it) responds immediately from this member's applied state. With authentication on,
+        a member that has not heard from a majority for the longest election timeout returns 503 `too-stale` instead,
+        because its permissions may be out of date.
       schema: { type: string, enum: [linearizable, stale, serializable], default: linearizable }
       example: linearizable
     MaxStaleness:
       name: max_staleness
       in: query
       description: |
-        Only with `stale`: if this member has not heard from a leader for longer than this, the leader
-        answers instead, and without a leader the answer is 503 `too-stale`.
+        Applies only to `stale` reads. If this member has not heard from a leader for longer than this, the leader
+        serves the read instead. Without a leader, the response is 503 `too-stale`.
       schema: { $ref: '#/components/schemas/Duration' }
     MinRevision:
       name: min_revision
       in: query
       description: |
-        Wait, within `timeout`, until this member has applied this revision. With the highest
-        `Tenure-Revision` that a client has seen, its reads never go back and see its own writes.
+        Wait, within `timeout`, until this member has applied this revision. Pass the highest `Tenure-Revision` that you
+        have seen, so that your reads never go back in time and always include your own writes.
       schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
     MemberId:
       name: id
@@ -7065,30 +7134,30 @@ components:
       name: ttl
       in: query
       description: |
-        Delete the key when this time has passed, 1s to 8760h, counted in steps of 100 ms. Never early.
-        Without `ttl`, `lease` and `keep_ttl` a write takes the key off whatever TTL or lease it had.
+        Delete the key after this time, 1s to 8760h, in steps of 100 ms. A key never expires early. A write without
+        `ttl`, `lease` or `keep_ttl` removes the key's existing TTL or lease.
       schema: { $ref: '#/components/schemas/Duration' }
     LeaseParameter:
       name: lease
       in: query
-      description: Attach the key to this lease. Not together with `ttl` or `keep_ttl`.
+      description: Attach the key to this lease. Cannot be combined with `ttl` or `keep_ttl`.
       schema: { $ref: '#/components/schemas/LeaseIdGiven' }
     KeepTtl:
       name: keep_ttl
       in: query
-      description: Leave the key's TTL or lease as it is.
+      description: Keep the key's existing TTL or lease.
       schema: { type: boolean, default: false }
     Cas:
       name: cas
       in: query
       description: |
-        Compare and set: write only if the key's revision is this one; 0 means only if the key does
-        not exist. The same as `If-Match` and `If-None-Match`; if more than one is given, all must hold.
+        Compare and set: write only if the key is at this revision. 0 means only if the key does not exist. Equivalent
+        to `If-Match` and `If-None-Match`. If you give more than one condition, all must hold.
       schema: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
     Prev:
       name: prev
       in: query
-      description: Answer what was there before.
+      description: Also return the previous data.
       schema: { type: boolean, default: false }
     IfMatch:
       name: If-Match
@@ -7099,7 +7168,8 @@ components:
       name: If-Match
       in: header
       description: |
-        Answer only if the key is at one of these revisions, as `"<revision>"`; else the answer is 412.
+        Return the value only if the key is at one of these revisions, each written as `"<revision>"`. Otherwise the
+        response is 412.
       schema: { type: string, maxLength: 1024 }
       example: '*'
     IfNoneMatchWrite:
@@ -7110,13 +7180,15 @@ components:
     IdempotencyKey:
       name: Idempotency-Key
       in: header
-      description: A name for this request, chosen by the client, that makes it safe to repeat.
+      description: A unique name that you choose for this request, which makes it safe to retry.
       schema: { type: string, minLength: 1, maxLength: 255, pattern: '^[!-~]+$' }
     ClaimName:
       name: name
       in: path
       required: true
-      description: The name, 1 to 256 bytes of UTF-8 without control characters. It is one segment of the path; a `/` in it is written `%2F`.
+      description: |
+        The name, 1 to 256 bytes of UTF-8 without control characters. It is one segment of the path, so encode a `/` in
+        it as `%2F`.
       schema: { type: string, minLength: 1, maxLength: 256 }
       example: deploy
     ClaimLease:
@@ -7147,22 +7219,22 @@ components:
     LeaderTag:
       name: If-None-Match
       in: header
-      description: The ETag of the leader that is known.
+      description: The ETag of the last leader that you saw.
       schema: { type: string, maxLength: 64 }
     TenureFence:
       name: Tenure-Fence
       in: header
       description: |
-        `name=token`: write only if the claim with this fencing token holds the lock `name` at the moment
-        of the write, and its lease lives. `sem:name=token` and `election:name=token` name the other
-        kinds. May be given more than once, or separated by commas; all must hold. Percent-encode `,`,
-        `%` and what is not ASCII in a name. The `fence` of a held claim already has this form.
+        `name=token`: write only if the claim with this fencing token holds the lock `name` at the moment of the write,
+        and its lease is still valid. `sem:name=token` and `election:name=token` name the other kinds. For several
+        fences, repeat the header or separate them with commas. All must hold. Percent-encode `,`, `%` and non-ASCII
+        characters in a name. The `fence` of a held claim already has this form.
       schema: { type: string, minLength: 3, pattern: '^[!-~ ]+=[1-9][0-9]{0,15}$' }
       example: deploy=1234
     RequestId:
       name: X-Request-Id
       in: header
-      description: A name for this request in logs; echoed in the answer. The server makes one otherwise.
+      description: An id for this request in logs, echoed in the response. If omitted, the server generates one.
       schema: { type: string, minLength: 1, maxLength: 128, pattern: '^[!-~]+$' }
     Verbose:
       name: verbose
@@ -7173,8 +7245,8 @@ components:
       name: exclude
       in: query
       description: |
-        Checks to leave out, by the names that `verbose` gives them or etcd's, separated by commas or given each by itself.
-        The answer warns of a name that is none.
+        Checks to skip, by their names in the `verbose` output or in etcd. Separate them with commas or repeat the
+        parameter. An unknown name produces a warning in the response.
       schema: { type: string, maxLength: 256 }
     CheckName:
       name: id
@@ -7186,11 +7258,11 @@ components:
 
   headers:
     Tenure-Revision:
-      description: The store's revision that the answer reflects.
+      description: The store revision that the response reflects.
       required: true
       schema: { $ref: '#/components/schemas/Revision' }
     Tenure-Served-By:
-      description: The name of the member that answered.
+      description: The name of the member that served the request.
       required: true
       schema: { type: string, minLength: 1 }
     Tenure-Leader:
@@ -7201,70 +7273,71 @@ components:
       required: true
       schema: { type: integer, format: int64, minimum: 0 }
     X-Request-Id:
-      description: The request's name in logs.
+      description: The request's id in logs.
       required: true
       schema: { type: string, minLength: 1 }
     ETag:
       description: |
-        The entry's revision in quotes; with `W/` in front where the answer also says how much time the entry has left.
+        The entry's revision in quotes. It has the prefix `W/` if the response also includes the entry's remaining time.
       required: true
       schema: { type: string, pattern: '^(W/)?"[1-9][0-9]{0,15}"$' }
     LeaderETag:
-      description: The leader's token in quotes; absent if nobody leads.
+      description: The leader's token in quotes. Absent if there is no leader.
       schema: { type: string, pattern: '^"[1-9][0-9]{0,15}"$' }
     Tenure-Read-Revision:
-      description: The older revision that was read, if one was asked for.
+      description: The older revision that was read, if you requested one.
       schema: { $ref: '#/components/schemas/Revision' }
     Tenure-Create-Revision:
       description: The revision at which the key was created.
       required: true
       schema: { $ref: '#/components/schemas/Revision' }
     Tenure-Version:
-      description: 1 at creation, one more with every write.
+      description: The key's version. It is 1 at creation and increases by one with every write.
       required: true
       schema: { type: integer, format: int64, minimum: 1 }
     Tenure-Lease:
       description: The lease that the key is attached to, if any.
       schema: { $ref: '#/components/schemas/LeaseId' }
     Tenure-Ttl-Ms:
-      description: The TTL of that lease.
+      description: The TTL of the key's lease, in milliseconds.
       schema: { type: integer, format: int64, minimum: 1 }
     Tenure-Count:
       description: |
-        How many entries an NDJSON listing has, unless it uses `modified_after` or `cursor`. Compare it with the lines that
-        arrive: behind a proxy, a stream that broke off can look complete.
+        How many entries an NDJSON listing has, unless it uses `modified_after` or `cursor`. Compare it with the lines
+        that arrive: behind a proxy, a truncated stream can look complete.
       schema: { type: integer }
     Tenure-Staleness-Ms:
-      description: On stale reads, how long ago this member last knew itself up to date.
+      description: On stale reads, the time since this member last confirmed that it was up to date.
       schema: { type: integer, format: int64, minimum: 0 }
     Tenure-Wait-Ms:
-      description: On waiting reads, the wait that was used.
+      description: On blocking reads, the wait limit that was used.
       schema: { type: integer, format: int64, minimum: 0, maximum: 600000 }
     Cache-Control:
-      description: A cache must ask again, with `If-None-Match` where there is an `ETag`. Streams also forbid transformation.
+      description: |
+        Caches must revalidate, with `If-None-Match` if there is an `ETag`. Streams also forbid transformation.
       required: true
       schema: { type: string, enum: [no-cache, 'no-cache, no-transform'] }
     X-Content-Type-Options:
-      description: On raw values. A browser must take the content type as it is.
+      description: Sent with raw values. Stops browsers from guessing the content type.
       schema: { type: string, const: nosniff }
     Content-Security-Policy:
-      description: On raw values. A stored page may run and load nothing.
+      description: Sent with raw values. Stops a stored page from running scripts or loading resources.
       schema: { type: string, const: "sandbox; default-src 'none'" }
     X-Accel-Buffering:
-      description: On streams. A proxy must not hold back what it has.
+      description: Sent with streams. Tells proxies not to buffer the response.
       schema: { type: string, const: 'no' }
     Link:
       description: The next page, as `<...>; rel="next"`.
       schema: { type: string, pattern: '^<.+>; rel="next"$' }
     Idempotency-Replayed:
-      description: This is the answer of an earlier request with the same `Idempotency-Key`.
+      description: The response was replayed from an earlier request with the same `Idempotency-Key`.
       schema: { type: string, const: 'true' }
     Retry-After:
-      description: Seconds after which to try again.
+      description: The number of seconds to wait before you retry.
       required: true
       schema: { type: integer, minimum: 0 }
     Location:
-      description: The path of what was created.
+      description: The path of the created resource.
       required: true
       schema: { type: string, pattern: '^/v1/kv/.+' }
     MemberLocation:
@@ -7272,7 +7345,7 @@ components:
       required: true
       schema: { type: string, pattern: '^/v1/cluster/members/[0-9a-f]{16}$' }
     AccountLocation:
-      description: The path of what was made.
+      description: The path of the created resource.
       required: true
       schema: { type: string, pattern: '^/v1/(users|roles|tokens|namespaces)/' }
     LeaseLocation:
@@ -7284,22 +7357,22 @@ components:
       required: true
       schema: { type: string, pattern: '^attachment; filename=".+"$' }
     Accept:
-      description: The content types that this operation takes.
+      description: The content types that this operation accepts.
       schema: { type: string, minLength: 1 }
     Accept-Patch:
-      description: The content type that a patch has here.
+      description: The content type that a patch must have.
       schema: { type: string, minLength: 1 }
     Accept-Encoding:
-      description: The encoding that a body may have, which is none.
+      description: The encodings accepted for a request body. Only unencoded bodies are accepted.
       schema: { type: string, minLength: 1 }
     Allow:
-      description: The methods that this path has.
+      description: The methods that this path supports.
       required: true
       schema: { type: string, minLength: 1 }
 
   responses:
     DryRunOnly:
-      description: Only for a dry run.
+      description: The result of a dry run.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7314,7 +7387,7 @@ components:
             lease: { value: { dry_run: true, succeeded: true, revision: 8, written: 0, deleted: 0, keys: [], watched: [] } }
     BadRequest:
       description: |
-        The request cannot be understood, or asks for something that cannot be.
+        The request is malformed or invalid.
         `code` is `invalid-parameter`, `invalid-body`, `empty-key`, `range-required`, `bad-cursor`,
         `revision-in-future`, `duplicate-key`, `bad-ttl`, `tls-required`, `cost-over-burst` or `bad-snapshot`.
         `invalid-parameter` always has `parameter`.
@@ -7350,7 +7423,7 @@ components:
                 suggestion: prefix
     Unauthenticated:
       description: |
-        Authentication is on, and the request shows nobody, or a token or password that does not count.
+        Authentication is on, and the request has no credentials, or an invalid token or password.
         `code` is `unauthenticated`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7383,7 +7456,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     Forbidden:
       description: |
-        The user has no right to this, or a browser sent the request from another site.
+        The user lacks permission, or a browser sent the request from another site.
         `code` is `forbidden` or `cross-site`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7426,7 +7499,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     KeyNotFound:
       description: |
-        The key does not exist; `revision` is the revision at which it did not.
+        The key does not exist. `revision` is the revision at which it was looked up.
         `code` is `key-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7497,7 +7570,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     MemberConflict:
       description: |
-        The cluster is not in a state for it; nothing was changed.
+        The cluster's current state does not allow this change. Nothing was changed.
         `code` is `member-exists`, `change-in-progress`, `learner-behind`, `would-lose-quorum` or `not-a-voter`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7507,7 +7580,8 @@ components:
         X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
         X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
         Retry-After:
-          description: When to try again; with `learner-behind` and `change-in-progress`.
+          description: |
+            The number of seconds to wait before you retry. Sent with `learner-behind` and `change-in-progress`.
           schema: { type: integer, minimum: 0 }
       content:
         application/problem+json:
@@ -7651,7 +7725,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     NamespaceNotFound:
       description: |
-        There is no namespace of this name.
+        There is no such namespace.
         `code` is `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7682,7 +7756,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     NamespaceExists:
       description: |
-        There is a namespace of this name.
+        A namespace with this name already exists.
         `code` is `namespace-exists`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7713,7 +7787,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     AccountExists:
       description: |
-        The name is taken, by a user or by a role; some roles are always there as they are.
+        A user or role with this name already exists, or the role is built in and cannot be changed.
         `code` is `user-exists` or `role-exists`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7743,7 +7817,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     RootNeeded:
       description: |
-        Authentication takes a user `root` with the role `root`.
+        Authentication requires a user `root` with the role `root`.
         `code` is `root-needed`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7773,7 +7847,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     AuthOff:
       description: |
-        There are no logins while authentication is off.
+        You cannot log in while authentication is off.
         `code` is `auth-off`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7803,7 +7877,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     LeaseNotFound:
       description: |
-        There is no such lease; it may have ended.
+        There is no such lease. It may have expired or been revoked.
         `code` is `lease-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7834,7 +7908,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     KeyOrLeaseNotFound:
       description: |
-        The key does not exist, or the lease that it is to be attached to.
+        The key, or the lease to attach it to, does not exist.
         `code` is `key-not-found`, `lease-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7864,7 +7938,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     LeaseExists:
       description: |
-        A lease of this id exists already.
+        A lease with this id already exists.
         `code` is `lease-exists`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7894,7 +7968,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     SharedLease:
       description: |
-        The key is on a lease that was granted by itself.
+        The key is attached to an explicitly granted lease.
         `code` is `shared-lease`. The problem always has `lease`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7957,7 +8031,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     MethodNotAllowed:
       description: |
-        The path exists, but not with this method.
+        The path does not support this method.
         `code` is `method-not-allowed`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -7989,7 +8063,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     NotAcceptable:
       description: |
-        None of the accepted content types can be given.
+        The response is not available in any content type listed in `Accept`.
         `code` is `not-acceptable`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8111,7 +8185,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     CounterConflict:
       description: |
-        The sum is out of its bounds or of 64 bits, or the stored value is not a decimal 64-bit integer.
+        The result is out of bounds or overflows 64 bits, or the stored value is not a decimal 64-bit integer.
         `code` is `out-of-range`, `not-a-counter` or `overflow`. `out-of-range` always has `current`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8145,7 +8219,7 @@ components:
                 min: 0
     KeyExists:
       description: |
-        With `on_conflict=fail`, the key of a line exists; the lines before its batch have been imported.
+        With `on_conflict=fail`, a line's key already exists. The batches before that line's batch have been imported.
         `code` is `key-exists`. The problem always has `line`, `imported` and `skipped`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8179,7 +8253,7 @@ components:
                 skipped: 0
     LockHeld:
       description: |
-        Another holds it; `holder` is who, `waiting` how many others wait.
+        Another claim holds the lock. `holder` identifies it, and `waiting` is the number of other waiting claims.
         `code` is `lock-held`. The problem always has `holder`, `waiting` and `waited_ms`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8214,7 +8288,7 @@ components:
                 waited_ms: 0
     SemaphoreHeld:
       description: |
-        There are not enough permits, or the semaphore has another limit.
+        There are not enough free permits, or the semaphore has a different limit.
         `code` is `lock-held` or `limit-mismatch`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8247,7 +8321,8 @@ components:
                 limit: 3
     LeaderExists:
       description: |
-        Another leads; `holder` is who, `waiting` how many others wait.
+        Another candidate is the leader. `holder` identifies it, and `waiting` is the number of other waiting
+        candidates.
         `code` is `leader-exists`. The problem always has `holder`, `waiting` and `waited_ms`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8282,8 +8357,8 @@ components:
                 waited_ms: 0
     NotLeader:
       description: |
-        Without `ttl`, `code` is `not-leader`: the claim waits, or stopped leading meanwhile.
-        With `ttl`, `code` is `claim-lost`: the claim with this `token` does not lead, or the claim ended while it waited.
+        Without `ttl`, `code` is `not-leader`: the claim is still waiting, or is no longer the leader. With `ttl`,
+        `code` is `claim-lost`: the claim with this `token` is not the leader, or the claim ended while it waited.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -8344,7 +8419,7 @@ components:
                 lock: deploy
     ClaimLost:
       description: |
-        The lease of the request does not exist, or the claim or its lease went while it waited.
+        The requested lease does not exist, or the claim or its lease ended during the wait.
         `code` is `lease-not-found`, `claim-not-found` or `namespace-not-found`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8407,7 +8482,8 @@ components:
                 lock: deploy
     SemaphoreClaimConflict:
       description: |
-        The claim with this `token` is not held, the claim ended while it waited, or the semaphore has another limit.
+        The claim with this `token` is not held, the claim ended while it waited, or the semaphore has a different
+        limit.
         `code` is `claim-lost` or `limit-mismatch`. The problem always has `semaphore`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8440,7 +8516,7 @@ components:
                 semaphore: builders
     Compacted:
       description: |
-        The revision asked for has been compacted.
+        The requested revision has been compacted.
         `code` is `compacted`. The problem always has `compacted_revision`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8472,7 +8548,7 @@ components:
                 compacted_revision: 10
     PreconditionFailed:
       description: |
-        The condition does not hold; `current` is the entry as it is, absent if there is none. Or a fence does not hold.
+        A condition or a fence failed. For a condition, `current` is the current entry, and is absent if there is none.
         `code` is `precondition-failed` or `fenced`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8504,8 +8580,7 @@ components:
                 current: { key: jobs/1, value: mine, create_revision: 10, mod_revision: 10, version: 1 }
     TxnNotSucceeded:
       description: |
-        With `strict`, the compares of the transaction do not hold; the `else` branch ran. Or a fence does not hold;
-        nothing ran.
+        With `strict`, a comparison failed and the `else` branch ran. Or a fence failed and nothing ran.
         `code` is `txn-not-succeeded` or `fenced`. `txn-not-succeeded` always has `succeeded`, `failed_if` and
         `results`.
       headers:
@@ -8541,7 +8616,7 @@ components:
                 results: []
     Fenced:
       description: |
-        A fence of `Tenure-Fence` does not hold; `holder` is who holds instead, or null.
+        A fence in `Tenure-Fence` is not valid. `holder` is the current holder, or null.
         `code` is `fenced`. The problem always has `token` and `holder`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8639,7 +8714,7 @@ components:
                 limit_bytes: 4096
     TooLarge:
       description: |
-        The request's body, or a value that it would make, is longer than allowed.
+        The request body, or a value that the request would produce, is too large.
         `code` is `too-large`. The problem always has `limit_bytes`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8671,7 +8746,7 @@ components:
                 limit_bytes: 1572864
     UnsupportedMediaType:
       description: |
-        The request body is of a content type that this operation does not take, or has a Content-Encoding.
+        The request body has an unsupported content type, or has a Content-Encoding.
         `code` is `unsupported-media-type`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8704,7 +8779,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     IdempotencyKeyReused:
       description: |
-        The `Idempotency-Key` belongs to another request.
+        The `Idempotency-Key` was already used for a different request.
         `code` is `idempotency-key-reused`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8734,7 +8809,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     Throttled:
       description: |
-        This member has too much to do.
+        This member is overloaded.
         `code` is `throttled`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8765,7 +8840,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     RateLimited:
       description: |
-        With `strict`, there are not enough permits; or this member protects itself (`throttled`).
+        With `strict`, there are not enough permits. Or this member is overloaded (`throttled`).
         `code` is `rate-limited` or `throttled`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8801,7 +8876,7 @@ components:
                 reset_ms: 60000
     Internal:
       description: |
-        A fault of the server.
+        An internal server error occurred.
         `code` is `internal`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8862,7 +8937,7 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     ReadTimeout:
       description: |
-        The answer was not there in time.
+        The request timed out.
         `code` is `timeout` or `revision-not-reached`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8893,8 +8968,8 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     OutcomeUnknown:
       description: |
-        The answer was not there in time. With `outcome-unknown` the write may have happened or may still happen; with
-        `timeout` it has not and will not.
+        The request timed out. With `outcome-unknown`, the write may have happened or may still happen. With `timeout`,
+        it did not and will not happen.
         `code` is `outcome-unknown` or `timeout`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8925,8 +9000,8 @@ components:
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     StorageFull:
       description: |
-        The store is at its quota, the namespace at a limit of its own, or the disk at its reserve. Reads, deletes and
-        compaction go on.
+        The store has reached its quota, the namespace has reached a limit, or free disk space is down to the reserve.
+        Reads, deletes and compaction still work.
         `code` is `storage-full` or `limit-reached`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
@@ -8970,9 +9045,11 @@ components:
                 limit: 1000
                 namespace: team-a
     HeadTooLarge:
-      description: The request line and headers are longer than 16 KiB, or there are more than 100 headers. Answered without a body, and the connection is closed.
+      description: |
+        The request line and headers are longer than 16 KiB, or there are more than 100 headers. The response has no
+        body, and the connection is closed.
     SameLeader:
-      description: The leader is the one that is known.
+      description: The leader has not changed.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -8999,7 +9076,7 @@ components:
         Tenure-Staleness-Ms: { $ref: '#/components/headers/Tenure-Staleness-Ms' }
         Tenure-Wait-Ms: { $ref: '#/components/headers/Tenure-Wait-Ms' }
     NotLive:
-      description: A check failed; the text says which.
+      description: A check failed. The body says which one.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -9015,7 +9092,7 @@ components:
   schemas:
     Point:
       description: |
-        A revision, a time in RFC 3339, of which the seconds may be missing, or how long ago as a duration like `2h`.
+        A revision, an RFC 3339 time (seconds are optional), or a duration such as `2h` for two hours ago.
       oneOf:
         - { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
         - { type: string, minLength: 2 }
@@ -9025,7 +9102,7 @@ components:
       properties:
         revision: { $ref: '#/components/schemas/Revision' }
         at:
-          description: When it was made, if that is known.
+          description: When the revision was created, if known.
           type: string
           format: date-time
       additionalProperties: false
@@ -9036,10 +9113,10 @@ components:
       properties:
         dry_run: { type: boolean, enum: [true] }
         succeeded:
-          description: False if a transaction's conditions do not hold; what is told is its other branch.
+          description: False if a transaction's conditions do not hold. The result then describes its `else` branch.
           type: boolean
         revision:
-          description: The store's, which stays.
+          description: The store's current revision, which a dry run does not change.
           $ref: '#/components/schemas/Revision'
         written: { type: integer, minimum: 0 }
         deleted: { type: integer, minimum: 0 }
@@ -9047,7 +9124,7 @@ components:
         watched: { $ref: '#/components/schemas/Watched' }
       additionalProperties: false
     TriedKeys:
-      description: Which keys, up to 1000 of them.
+      description: Up to 1000 of the affected keys.
       type: array
       maxItems: 1000
       items:
@@ -9063,10 +9140,10 @@ components:
               - required: [key]
               - required: [key_base64]
     Watched:
-      description: Who would hear of these keys, on every member that answers.
+      description: The watches on all reachable members that would see changes to these keys.
       type: array
       items:
-        description: By a key, a prefix or a range.
+        description: The watchers of one key, prefix or range.
         type: object
         required: [watchers]
         properties:
@@ -9103,21 +9180,21 @@ components:
       required: [to, written, deleted, left_alone]
       properties:
         revision:
-          description: At which it was done; the store's, if there was nothing to do.
+          description: The revision of the revert, or the store's current revision if nothing changed.
           $ref: '#/components/schemas/Revision'
         dry_run: { type: boolean, enum: [true] }
         unchanged_since:
-          description: The revision at which the keys were looked at.
+          description: Fail if a selected key has changed since this revision.
           $ref: '#/components/schemas/Revision'
         to: { $ref: '#/components/schemas/NamedRevision' }
         written: { type: integer, minimum: 0 }
         deleted: { type: integer, minimum: 0 }
         left_alone:
-          description: Keys that differ, too, and hang on leases.
+          description: Keys that differ but were skipped because they are attached to leases.
           type: integer
           minimum: 0
         items:
-          description: Every change, `before` being the present state.
+          description: All changes. `before` is the state before the revert.
           type: array
           items: { $ref: '#/components/schemas/Difference' }
         keys: { $ref: '#/components/schemas/TriedKeys' }
@@ -9154,7 +9231,7 @@ components:
         before: { $ref: '#/components/schemas/State' }
         after: { $ref: '#/components/schemas/State' }
         revision:
-          description: The newest change of the key between the two.
+          description: The revision of the key's latest change between the two points.
           $ref: '#/components/schemas/Revision'
         at: { type: string, format: date-time }
         by: { type: string }
@@ -9206,12 +9283,12 @@ components:
       type: string
       pattern: '^([0-9]{1,9}|([0-9]{1,9}(ms|s|m|h|d))+)$'
     DurationOrSeconds:
-      description: As `Duration`; in JSON the seconds may be a number.
+      description: The same as `Duration`, except that seconds can also be a JSON number.
       oneOf:
         - $ref: '#/components/schemas/Duration'
         - { type: integer, minimum: 0, maximum: 999999999 }
     LeaseId:
-      description: A lease's id, as answers show it.
+      description: A lease's id, as it appears in responses.
       type: string
       pattern: '^[0-7][0-9a-f]{15}$'
     LeaseIdGiven:
@@ -9225,8 +9302,8 @@ components:
 
     Entry:
       description: |
-        A key with its value and metadata. Exactly one of `key` and `key_base64`; one of `value` and
-        `value_base64`, or with `keys_only` neither but `size`.
+        A key with its value and metadata. It has exactly one of `key` and `key_base64`, and one of `value` and
+        `value_base64`. With `keys_only`, it has `size` instead of a value.
       type: object
       required: [create_revision, mod_revision, version]
       properties:
@@ -9235,16 +9312,16 @@ components:
         value: { type: string }
         value_base64: { $ref: '#/components/schemas/Base64' }
         size:
-          description: The value's length in bytes, where the value is left out.
+          description: The value's length in bytes, if the value is omitted.
           type: integer
           minimum: 0
         content_type:
-          description: As it was declared with the value; absent if it was not.
+          description: The content type that was stored with the value, if any.
           type: string
         create_revision: { $ref: '#/components/schemas/Revision' }
         mod_revision: { $ref: '#/components/schemas/Revision' }
         version:
-          description: 1 at creation, one more with every write.
+          description: The key's version. It is 1 at creation and increases by one with every write.
           type: integer
           format: int64
           minimum: 1
@@ -9252,7 +9329,8 @@ components:
           description: The lease that the key is attached to.
           $ref: '#/components/schemas/LeaseId'
         ttl_ms:
-          description: The TTL of that lease, in answers to `kvGet` and `kvList` and in results of `txn`.
+          description: |
+            The TTL of the key's lease. Present in responses to `kvGet` and `kvList`, and in the results of `txn`.
           type: integer
           format: int64
           minimum: 1
@@ -9273,7 +9351,7 @@ components:
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         revision:
-          description: The revision of the write, and so the key's `mod_revision`.
+          description: The revision of the write, which is also the key's `mod_revision`.
           $ref: '#/components/schemas/Revision'
         version: { type: integer, format: int64, minimum: 1 }
         created:
@@ -9283,11 +9361,11 @@ components:
           description: The lease that the key is attached to.
           $ref: '#/components/schemas/LeaseId'
         expires_at:
-          description: When it will go unless it is renewed, by this member's clock. Not in transactions.
+          description: When the key expires unless it is renewed, by this member's clock. Absent in transactions.
           type: string
           format: date-time
         previous:
-          description: With `prev`, what was there before; absent if there was nothing.
+          description: With `prev`, the previous entry. Absent if the key did not exist.
           $ref: '#/components/schemas/Entry'
       additionalProperties: false
       allOf:
@@ -9296,8 +9374,8 @@ components:
             - required: [key_base64]
     OutcomeOnly:
       description: |
-        The answer to a repeated `Idempotency-Key` whose first answer was too long to be kept: the
-        request was performed, at this revision.
+        The response to a retry with an `Idempotency-Key` whose original response was too large to keep. The request was
+        performed at this revision.
       type: object
       required: [revision, outcome_only]
       properties:
@@ -9312,7 +9390,7 @@ components:
       required: [deleted, revision]
       properties:
         deleted:
-          description: How many keys were deleted (with `dry_run`, would be).
+          description: The number of keys that were deleted, or with `dry_run` would be deleted.
           type: integer
           minimum: 0
         revision: { $ref: '#/components/schemas/Revision' }
@@ -9321,7 +9399,7 @@ components:
           type: array
           items: { $ref: '#/components/schemas/Entry' }
         dry_run:
-          description: Nothing was deleted, as asked for.
+          description: This was a dry run, so nothing was deleted.
           type: boolean
           enum: [true]
         keys: { $ref: '#/components/schemas/TriedKeys' }
@@ -9335,7 +9413,7 @@ components:
       required: [revision]
       properties:
         revision:
-          description: The revision that this page, and every further one, was read at.
+          description: The revision at which this page and all later pages are read.
           $ref: '#/components/schemas/Revision'
         items:
           type: array
@@ -9345,7 +9423,7 @@ components:
           type: array
           items: { type: string, minLength: 1 }
         count:
-          description: With `count` or `count_only`, how many keys the whole range has.
+          description: With `count` or `count_only`, the number of keys in the whole range.
           type: integer
           minimum: 0
         more:
@@ -9373,10 +9451,10 @@ components:
 
     ImportEntry:
       description: |
-        Exactly one of `key` and `key_base64`, and exactly one of the three forms of the value. An entry
-        is attached to its `lease` if a client has granted that lease here; otherwise it gets its `ttl_ms`
-        as a TTL of its own. One whose lease is not here and that has no `ttl_ms` is refused with 404
-        `lease-not-found`. The revisions and the version of an exported entry change nothing.
+        Requires exactly one of `key` and `key_base64`, and exactly one of the three forms of the value. An entry is
+        attached to its `lease` if a client has granted that lease in this store. Otherwise, `ttl_ms` becomes the key's
+        own TTL. An entry with an unknown lease and no `ttl_ms` is rejected with 404 `lease-not-found`. The revisions
+        and version of an exported entry are ignored.
       type: object
       properties:
         key: { type: string, minLength: 1, maxLength: 4096 }
@@ -9408,7 +9486,7 @@ components:
         skipped: { type: integer, minimum: 0 }
         revision: { $ref: '#/components/schemas/Revision' }
         dry_run:
-          description: Nothing was stored, as asked for.
+          description: This was a dry run, so nothing was stored.
           type: boolean
           enum: [true]
       additionalProperties: false
@@ -9440,14 +9518,15 @@ components:
       if: { properties: { more: { type: boolean, enum: [true] } } }
       then: { required: [next_before] }
     WatchEvent:
-      description: One thing that a watch says. What a client does not know it must ignore.
+      description: One message in a watch stream. Clients must ignore anything that they do not recognize.
       type: object
       required: [type, revision]
       properties:
         type: { type: string, enum: [put, delete, bookmark, synced, reset, problem] }
         revision:
           description: |
-            Of the change; of an initial entry, its `mod_revision`; of a mark, how far the stream is.
+            For a change, its revision. For an initial entry, its `mod_revision`. For a progress marker, the revision
+            that the stream has reached.
           allOf: [ { $ref: '#/components/schemas/Revision' } ]
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
@@ -9462,22 +9541,24 @@ components:
           type: boolean
         lease: { type: string, pattern: '^[0-9a-f]{16}$' }
         previous:
-          description: The entry before, if it was asked for and is not compacted.
+          description: The previous entry, if you requested it and it has not been compacted.
           allOf: [ { $ref: '#/components/schemas/Entry' } ]
         reason:
-          description: Why it was deleted.
+          description: Why the key was deleted.
           type: string
           enum: [deleted, expired, lease_revoked]
         at:
-          description: When, by the store's clock, which never goes back; none of what releases before 0.2 stored.
+          description: |
+            The time of the change, by the store's clock, which never goes backward. Absent for changes stored by
+            releases before 0.2.
           type: string
           format: date-time
         by:
-          description: The user whose request it was, if it had one.
+          description: The user who made the change, if any.
           type: string
         by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
         initial:
-          description: Part of the state that the stream begins with.
+          description: The event is part of the stream's initial state.
           type: boolean
           enum: [true]
         partial:
@@ -9545,13 +9626,13 @@ components:
       required: [revision, events, more]
       properties:
         revision:
-          description: Everything up to it has been told; the next poll's `after`.
+          description: All changes up to this revision have been returned. Pass it as `after` in the next poll.
           allOf: [ { $ref: '#/components/schemas/Revision' } ]
         events:
           type: array
           items: { $ref: '#/components/schemas/WatchEvent' }
         more:
-          description: There are further changes already.
+          description: More changes are already available.
           type: boolean
       additionalProperties: false
 
@@ -9571,15 +9652,17 @@ components:
         size: { type: integer, minimum: 0 }
         content_type: { type: string }
         reason:
-          description: Why it was deleted.
+          description: Why the key was deleted.
           type: string
           enum: [deleted, expired, lease_revoked]
         at:
-          description: When, by the store's clock, which never goes back; none of what releases before 0.2 stored.
+          description: |
+            The time of the change, by the store's clock, which never goes backward. Absent for changes stored by
+            releases before 0.2.
           type: string
           format: date-time
         by:
-          description: The user whose request it was, if it had one.
+          description: The user who made the change, if any.
           type: string
         by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
       additionalProperties: false
@@ -9617,15 +9700,17 @@ components:
         size: { type: integer, minimum: 0 }
         content_type: { type: string }
         reason:
-          description: Why it was deleted.
+          description: Why the key was deleted.
           type: string
           enum: [deleted, expired, lease_revoked]
         at:
-          description: When, by the store's clock, which never goes back; none of what releases before 0.2 stored.
+          description: |
+            The time of the change, by the store's clock, which never goes backward. Absent for changes stored by
+            releases before 0.2.
           type: string
           format: date-time
         by:
-          description: The user whose request it was, if it had one.
+          description: The user who made the change, if any.
           type: string
         by_namespace: { $ref: '#/components/schemas/AuthorNamespace' }
       additionalProperties: false
@@ -9652,12 +9737,12 @@ components:
         key: { type: string, minLength: 1 }
         key_base64: { $ref: '#/components/schemas/Base64' }
         ttl_ms:
-          description: Null if the key stays for ever; then the members below are left out.
+          description: Null if the key never expires. The fields below are then omitted.
           type: [integer, 'null']
           minimum: 1
         remaining_ms: { type: integer, format: int64, minimum: 0 }
         expires_at:
-          description: When that has passed, by this member's clock.
+          description: When the key expires, by this member's clock.
           type: string
           format: date-time
         lease: { $ref: '#/components/schemas/LeaseId' }
@@ -9677,7 +9762,7 @@ components:
         ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
         name: { type: string, minLength: 1, maxLength: 256 }
         metadata:
-          description: Whatever is to be noted with it, at most 4096 bytes of JSON.
+          description: Any JSON to store with the lease, at most 4096 bytes.
           type: object
         id: { $ref: '#/components/schemas/LeaseIdGiven' }
       additionalProperties: false
@@ -9698,7 +9783,7 @@ components:
         ttl_ms: { type: integer, format: int64, minimum: 1 }
         remaining_ms: { type: integer, format: int64, minimum: 0 }
         keys:
-          description: With `keys`, what is attached to it.
+          description: With `keys`, the attached keys.
           type: array
           items: { $ref: '#/components/schemas/KeyName' }
       additionalProperties: false
@@ -9739,7 +9824,7 @@ components:
         id: { $ref: '#/components/schemas/LeaseId' }
         ttl_ms: { type: integer, format: int64, minimum: 1 }
         code:
-          description: Why it ended.
+          description: Why the stream ended.
           type: string
           enum: [lease-not-found, forbidden, shutting-down]
       additionalProperties: false
@@ -9761,17 +9846,17 @@ components:
         key_base64: { $ref: '#/components/schemas/Base64' }
         value: { type: integer, format: int64 }
         revision:
-          description: The key's revision; of a read without such a key, the store's.
+          description: The key's revision. If you read a counter that does not exist, the store's revision.
           $ref: '#/components/schemas/Revision'
         exists:
-          description: Of a read; false if there is no such key.
+          description: For a read, whether the key exists.
           type: boolean
         previous:
-          description: Of an addition; the value before it.
+          description: For an addition, the previous value.
           type: integer
           format: int64
         clamped:
-          description: Of an addition; the value was held at a bound.
+          description: For an addition, whether the value was clamped to a bound.
           type: boolean
       additionalProperties: false
       allOf:
@@ -9801,9 +9886,9 @@ components:
       additionalProperties: false
     Compare:
       description: |
-        Compares one key, or every key of a range, with one target. A key that does not exist has
-        revisions and version 0 and no value. A range compare holds if it holds for each of its keys;
-        `exists: false` on a range means that it is empty.
+        Compares one key, or every key of a range, with one target. A key that does not exist has no value, and its
+        revisions and version are 0. A range comparison holds if it holds for each of its keys; `exists: false` on a
+        range means that it is empty.
       type: object
       properties:
         key: { type: string, minLength: 1, maxLength: 4096 }
@@ -9821,12 +9906,12 @@ components:
         create_revision: { $ref: '#/components/schemas/NumberTest' }
         version: { $ref: '#/components/schemas/NumberTest' }
         lease:
-          description: A lease's id in hexadecimal; `"0"` is none.
+          description: A lease's id in hexadecimal. `"0"` means no lease.
           $ref: '#/components/schemas/TextTest'
         lock:
           description: |
-            With `token`: the claim with this fencing token holds the lock, and its lease lives. Stands in
-            place of a key and a target, as `semaphore` and `election` do.
+            With `token`, checks that the claim with this fencing token holds the lock and that its lease is still
+            valid. Use it instead of a key and a target. `semaphore` and `election` work the same way.
           type: string
           minLength: 1
           maxLength: 256
@@ -9854,7 +9939,7 @@ components:
             - required: [version]
             - required: [lease]
     Span:
-      description: Both ends of a range, each in one of its forms.
+      description: The start and end of a range, each as text or in base64.
       type: object
       allOf:
         - oneOf:
@@ -9864,7 +9949,7 @@ components:
             - required: [end]
             - required: [end_base64]
     NumberTest:
-      description: A number means equality; an object names another relation.
+      description: A number tests for equality. An object specifies another comparison.
       oneOf:
         - { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
         - type: object
@@ -9879,7 +9964,7 @@ components:
             gt: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
             gte: { type: integer, format: int64, minimum: 0, maximum: 9007199254740991 }
     TextTest:
-      description: A string means equality; an object names another relation, in byte order.
+      description: A string tests for equality. An object specifies another comparison, in byte order.
       oneOf:
         - { type: string }
         - type: object
@@ -9894,7 +9979,7 @@ components:
             gt: { type: string }
             gte: { type: string }
     Operation:
-      description: Exactly one of the five.
+      description: Exactly one of the five operations.
       type: object
       minProperties: 1
       maxProperties: 1
@@ -9959,7 +10044,7 @@ components:
             - required: [key]
             - required: [key_base64]
     ListOperation:
-      description: Without a range, every key.
+      description: Lists a range, or all keys if no range is given.
       type: object
       properties:
         prefix: { type: string, maxLength: 4096 }
@@ -10009,22 +10094,22 @@ components:
       required: [succeeded, revision, results]
       properties:
         succeeded:
-          description: The compares held and `then` ran.
+          description: The comparisons held and `then` ran.
           type: boolean
         failed_if:
-          description: The positions of the compares that did not hold.
+          description: The indexes of the comparisons that failed.
           type: array
           items: { type: integer, minimum: 0, maximum: 127 }
         revision: { $ref: '#/components/schemas/Revision' }
         results:
-          description: One for each operation of the branch that ran, in its order.
+          description: One result for each operation in the branch that ran, in order.
           type: array
           maxItems: 128
           items: { $ref: '#/components/schemas/OperationResult' }
         outcome_only:
           description: |
-            The answer to a repeated `Idempotency-Key` whose first answer was too long to be kept; the
-            results and the failed compares are left out.
+            The response to a retry with an `Idempotency-Key` whose original response was too large to keep. The results
+            and failed comparisons are omitted.
           type: boolean
           enum: [true]
       additionalProperties: false
@@ -10048,9 +10133,9 @@ components:
         add: { $ref: '#/components/schemas/Counter' }
     TxnListResult:
       description: |
-        A listing inside a transaction; it has no further pages. It ends early, with `more`, when the
-        listings of its branch together would pass 4 MiB; each gives at least one entry. With
-        `count_only`, no items.
+        A listing inside a transaction. It has no further pages. If the listings of a branch would exceed 4 MiB in
+        total, it ends early with `more`, but each listing returns at least one entry. With `count_only`, it has no
+        items.
       type: object
       required: [revision, count, more]
       properties:
@@ -10059,7 +10144,7 @@ components:
           type: array
           items: { $ref: '#/components/schemas/Entry' }
         count:
-          description: How many keys the range has.
+          description: The number of keys in the range.
           type: integer
           minimum: 0
         more:
@@ -10101,7 +10186,7 @@ components:
         quorum: { type: integer, minimum: 1 }
         tolerates: { type: integer, minimum: 0 }
         healthy:
-          description: There is a leader, and every member answers.
+          description: There is a leader, and every member is reachable.
           type: boolean
         version: { type: string, minLength: 1 }
       additionalProperties: false
@@ -10119,30 +10204,31 @@ components:
         name: { type: string, minLength: 1 }
         role: { type: string, enum: [voter, learner] }
         state:
-          description: '`candidate` while nobody leads.'
+          description: "`candidate` while there is no leader."
           type: string
           enum: [leader, follower, candidate, unreachable]
         peer_url: { type: string }
         client_url: { type: string }
         version: { type: [string, 'null'] }
         applied_index:
-          description: The last log entry it has applied; null if it does not say.
+          description: The last log entry that the member has applied. Null if the member did not report it.
           type: [integer, 'null']
           minimum: 0
         match_index:
-          description: Up to where its log is the leader's; null if no leader says.
+          description: The last log entry known to match the leader's log. Null if no leader reported it.
           type: [integer, 'null']
           minimum: 0
         lag_entries:
-          description: Entries that it lacks; null if no leader says.
+          description: The number of log entries that the member is behind. Null if no leader reported it.
           type: [integer, 'null']
           minimum: 0
         last_contact_ms:
-          description: Since the leader heard of it; null if it has not, or no leader says.
+          description: |
+            The time since the leader last heard from the member. Null if it never has, or if no leader reported it.
           type: [integer, 'null']
           minimum: 0
         db_bytes:
-          description: Bytes of its data directory; null if it does not say.
+          description: The size of the member's data directory in bytes. Null if the member did not report it.
           type: [integer, 'null']
           minimum: 0
       additionalProperties: false
@@ -10163,37 +10249,40 @@ components:
         name: { type: string, minLength: 1 }
         role: { type: string, enum: [voter, learner] }
         state:
-          description: '`candidate` while nobody leads.'
+          description: "`candidate` while there is no leader."
           type: string
           enum: [leader, follower, candidate, unreachable]
         peer_url: { type: string }
         client_url: { type: string }
         version: { type: [string, 'null'] }
         applied_index:
-          description: The last log entry it has applied; null if it does not say.
+          description: The last log entry that the member has applied. Null if the member did not report it.
           type: [integer, 'null']
           minimum: 0
         match_index:
-          description: Up to where its log is the leader's; null if no leader says.
+          description: The last log entry known to match the leader's log. Null if no leader reported it.
           type: [integer, 'null']
           minimum: 0
         lag_entries:
-          description: Entries that it lacks; null if no leader says.
+          description: The number of log entries that the member is behind. Null if no leader reported it.
           type: [integer, 'null']
           minimum: 0
         last_contact_ms:
-          description: Since the leader heard of it; null if it has not, or no leader says.
+          description: |
+            The time since the leader last heard from the member. Null if it never has, or if no leader reported it.
           type: [integer, 'null']
           minimum: 0
         db_bytes:
-          description: Bytes of its data directory; null if it does not say.
+          description: The size of the member's data directory in bytes. Null if the member did not report it.
           type: [integer, 'null']
           minimum: 0
         replaces:
-          description: The id of the voter whose place this learner is to take.
+          description: The id of the voter that this learner will replace.
           type: string
         join:
-          description: The command for the new member's host, with a token that lets this one member in, once and within a day.
+          description: |
+            The command to run on the new member's host. It contains a single-use token for this member, valid for one
+            day.
           type: string
           minLength: 1
       additionalProperties: false
@@ -10251,7 +10340,7 @@ components:
         user: { type: string, minLength: 1 }
         password: { type: string }
         ttl:
-          description: How long the token counts at least, up to 30d; 12h if it is not given.
+          description: The token's minimum lifetime, up to 30d. The default is 12h.
           $ref: '#/components/schemas/DurationOrSeconds'
         cookie:
           description: Also set a cookie.
@@ -10292,12 +10381,13 @@ components:
         via: { enum: [token, cookie, password, mtls, null] }
         namespace: { $ref: '#/components/schemas/NamespaceName' }
         user_namespace:
-          description: The namespace that has the user's account.
+          description: The namespace that the user's account belongs to.
           type: string
         rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
       additionalProperties: false
     AuthCheck:
-      description: The action, and what a rule would name it for; `admin`, `operate`, `on-call` and `backup` name nothing.
+      description: |
+        An action and its target, written as in a rule. `admin`, `operate`, `on-call` and `backup` have no target.
       type: object
       required: [action]
       properties:
@@ -10361,10 +10451,10 @@ components:
       additionalProperties: false
     Rule:
       description: |
-        What may be done, and to what: one of `key`, `prefix`, `start` with or without `end`, `all`, `locks`,
-        `semaphores` and `elections`. `take` is to see claims, and to make and end one's own; on keys it is for the locks and
-        elections of etcd's clients. `lock` also ends other users' claims. `admin`, `operate`, `on-call` and `backup` belong to
-        roles that are always there.
+        An action and its target. The target is one of `key`, `prefix`, `start` with or without `end`, `all`, `locks`,
+        `semaphores` and `elections`. `take` lets users view claims, and create and release their own. On keys, it
+        covers the locks and elections of etcd's clients. `lock` also lets them release other users' claims. `admin`,
+        `operate`, `on-call` and `backup` belong to built-in roles.
       type: object
       required: [actions]
       properties:
@@ -10389,7 +10479,7 @@ components:
         name: { type: string, minLength: 1 }
         rules: { type: array, items: { $ref: '#/components/schemas/Rule' } }
         builtin:
-          description: It is always there, and stays as it is.
+          description: The role is built in, and cannot be changed or deleted.
           type: boolean
       additionalProperties: false
     RoleList:
@@ -10424,7 +10514,7 @@ components:
               kind: { enum: [lock, semaphore, election] }
               name: { type: string }
             additionalProperties: false
-        more: { type: integer, minimum: 0, description: Leases and claims beyond the first thousand of each. }
+        more: { type: integer, minimum: 0, description: The number of leases and claims beyond 1000 each. }
       additionalProperties: false
     GrantList:
       type: object
@@ -10439,10 +10529,14 @@ components:
               role: { type: string }
               namespace: { type: string }
               covers:
-                description: All of the keys, some of them, or all through a backup or an added member.
+                description: |
+                  Whether the role covers all of the keys (`all`), some of them (`part`), or all of them through a
+                  backup or an added member (`indirect`).
                 enum: [all, part, indirect]
               users:
-                description: Missing for the cluster's roles if a namespace's root asks, as is `oidc_claims`.
+                description: |
+                  If a namespace's root user makes the request, this and `oidc_claims` are omitted for the cluster's
+                  roles.
                 type: array
                 items: { type: string }
               oidc_claims: { type: array, items: { type: string } }
@@ -10455,7 +10549,7 @@ components:
         cookie: { type: boolean, description: Also set a cookie. }
       additionalProperties: false
     OidcChallenge:
-      description: Only the first answer has more than `state`.
+      description: Only the first response has fields other than `state`.
       type: object
       required: [state]
       properties:
@@ -10523,31 +10617,32 @@ components:
 
     NamespaceName: { type: string, pattern: '^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$' }
     NamespaceHosts:
-      description: Host names, without ports, by which its clients reach it. Each leads to one namespace.
+      description: |
+        The host names, without ports, that clients use to reach the namespace. Each name belongs to one namespace.
       type: array
       maxItems: 16
       items: { type: string, pattern: '^[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*$', maxLength: 253 }
     NamespaceLimits:
-      description: What is not named stays as it is; `null` takes a limit away.
+      description: Omitted limits are unchanged. `null` removes a limit.
       type: object
       properties:
         max_keys: { type: [integer, 'null'], minimum: 1 }
         max_bytes:
-          description: Its quota. A new namespace has the default one's.
+          description: The namespace's quota. A new namespace starts with the quota of `default`.
           type: integer
           minimum: 1
         max_leases: { type: [integer, 'null'], minimum: 1 }
         max_history:
-          description: How long former versions are kept; without it, as the members are set to.
+          description: How long to keep earlier versions. By default, the members' setting applies.
           oneOf:
             - { $ref: '#/components/schemas/DurationOrSeconds' }
             - { type: 'null' }
         max_requests:
-          description: Requests a second that each member takes. More are answered 429.
+          description: The maximum number of requests per second on each member. Further requests get 429.
           type: [integer, 'null']
           minimum: 1
         max_watches:
-          description: Watches that may be open on each member. More are answered 429.
+          description: The maximum number of open watches on each member. Further watches get 429.
           type: [integer, 'null']
           minimum: 1
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
@@ -10565,17 +10660,17 @@ components:
             - { $ref: '#/components/schemas/DurationOrSeconds' }
             - { type: 'null' }
         max_requests:
-          description: Requests a second that each member takes. More are answered 429.
+          description: The maximum number of requests per second on each member. Further requests get 429.
           type: [integer, 'null']
           minimum: 1
         max_watches:
-          description: Watches that may be open on each member. More are answered 429.
+          description: The maximum number of open watches on each member. Further watches get 429.
           type: [integer, 'null']
           minimum: 1
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
       additionalProperties: false
     Namespace:
-      description: What it has, and what it may have.
+      description: A namespace's usage and limits.
       type: object
       required: [name, revision, compacted_revision, keys, bytes, leases, max_keys, max_bytes, max_leases, max_history,
         max_requests, max_watches, hosts]
@@ -10585,7 +10680,7 @@ components:
         compacted_revision: { $ref: '#/components/schemas/Revision' }
         keys: { type: integer, minimum: 0 }
         bytes:
-          description: What counts for its quota.
+          description: The bytes that count toward the quota.
           type: integer
           minimum: 0
         leases: { type: integer, minimum: 0 }
@@ -10597,7 +10692,7 @@ components:
         max_watches: { type: [integer, 'null'], minimum: 1 }
         hosts: { $ref: '#/components/schemas/NamespaceHosts' }
         stopped:
-          description: Something in it was found broken. It is only read, until a backup is restored.
+          description: Corruption was found in the namespace. It is read-only until you restore a backup.
           type: boolean
           enum: [true]
       additionalProperties: false
@@ -10614,15 +10709,15 @@ components:
       properties:
         member: { type: string, minLength: 1 }
         for_ms:
-          description: How long was counted.
+          description: The length of the sampling period.
           type: integer
           minimum: 0
         requests:
-          description: Requests that came and were answered in that time, through all APIs.
+          description: The number of requests that started and finished in that period, across all APIs.
           type: integer
           minimum: 0
         operations:
-          description: The most frequent first.
+          description: The operations, most frequent first.
           type: array
           items:
             type: object
@@ -10630,17 +10725,19 @@ components:
             properties:
               api: { type: string, enum: [rest, grpc, gateway] }
               operation:
-                description: An operation of this document, or a method of etcd's.
+                description: An operation in this document, or an etcd method.
                 type: string
               requests: { type: integer, minimum: 1 }
               failed:
-                description: Those that were refused for want of strength (429), failed here, or were given up; no refusal that a request earned.
+                description: |
+                  Requests that were throttled (429), failed on this member, or were abandoned. Client errors, such as a
+                  missing key or permission, are not counted.
                 type: integer
                 minimum: 0
               latency_us:
                 description: |
-                  How long they took until their answers began, in buckets that are an eighth wide: the longest time in each, in
-                  microseconds, and how many. Blocking reads include their wait.
+                  A histogram of the time until each response started, with buckets that are an eighth (12.5%) wide.
+                  Each item is a bucket's upper bound in microseconds and its count. Blocking reads include their wait.
                 type: array
                 items:
                   type: array
@@ -10649,42 +10746,45 @@ components:
                   maxItems: 2
             additionalProperties: false
         keys:
-          description: The keys with the most requests. A key of more than 256 bytes counts by its beginning.
+          description: The keys with the most requests. Keys longer than 256 bytes are truncated before counting.
           $ref: '#/components/schemas/TopCounts'
         prefixes:
-          description: The same for all that lies below a prefix, which ends with a slash; listings and watches count here.
+          description: |
+            The prefixes with the most requests. Each ends with a slash. Listings and watches are counted here.
           $ref: '#/components/schemas/TopCounts'
         clients:
-          description: Who asks, by user and address.
+          description: The clients with the most requests, by user and address.
           $ref: '#/components/schemas/TopCounts'
         watches:
-          description: Those whose readers have not taken for all that time what there was for them, the slowest first.
+          description: Watches whose readers had unread events for the whole period, slowest first.
           type: array
           items:
             type: object
             required: [behind, from_history, 'on']
             properties:
               behind:
-                description: Revisions of the store from the first that waits for the reader to the newest.
+                description: |
+                  The number of revisions from the reader's first unread event to the store's latest revision.
                 type: integer
                 minimum: 0
               from_history:
-                description: What comes next for it is not in memory any more.
+                description: The watch's next events are no longer in memory.
                 type: boolean
               namespace:
-                description: Other than the default one.
+                description: The watch's namespace. Absent for `default`.
                 type: string
               user: { type: string }
               address: { type: string }
               'on':
-                description: What is followed.
+                description: The keys that are watched.
                 type: array
                 items: { $ref: '#/components/schemas/TopRange' }
             additionalProperties: false
         sizes:
           description: |
-            The largest prefixes of the default namespace by bytes, with the largest by keys among them; null if they were not asked
-            for, or have not been summed up yet. One that another nearly fills is left out.
+            The largest prefixes in the default namespace, ordered by bytes and including those with the most keys. Null
+            if you did not request `sizes`, or the totals are not ready yet. A prefix is omitted if a longer one
+            accounts for nearly all of it.
           type: [array, 'null']
           items:
             type: object
@@ -10694,7 +10794,7 @@ components:
               prefix_base64: { $ref: '#/components/schemas/Base64' }
               keys: { type: integer, minimum: 1 }
               bytes:
-                description: Of the keys and their newest values.
+                description: The size of the keys and their latest values.
                 type: integer
                 minimum: 0
             additionalProperties: false
@@ -10704,18 +10804,18 @@ components:
       required: [missed_max, items]
       properties:
         missed_max:
-          description: What is not among the items had no more requests than that.
+          description: The most requests that any unlisted item can have had.
           type: integer
           minimum: 0
         items:
-          description: The most frequent first.
+          description: The operations, most frequent first.
           type: array
           items:
             type: object
             required: [requests, excess, writes]
             properties:
               namespace:
-                description: Other than the default one.
+                description: The watch's namespace. Absent for `default`.
                 type: string
               key: { type: string }
               key_base64: { $ref: '#/components/schemas/Base64' }
@@ -10724,21 +10824,21 @@ components:
               user: { type: string }
               address: { type: string }
               requests:
-                description: Never too low.
+                description: The number of requests. It can be too high, but never too low.
                 type: integer
                 minimum: 1
               excess:
-                description: By so much it may be too high.
+                description: The most by which `requests` can be too high.
                 type: integer
                 minimum: 0
               writes:
-                description: How many of them surely were writes.
+                description: The number of those requests that are known to be writes.
                 type: integer
                 minimum: 0
             additionalProperties: false
       additionalProperties: false
     TopRange:
-      description: One key, all below a prefix, or all from one key to another, which is not among them.
+      description: One key, all keys with a prefix, or a range that excludes its end.
       type: object
       properties:
         key: { type: string }
@@ -10778,20 +10878,22 @@ components:
         revision: { $ref: '#/components/schemas/Revision' }
         compacted_revision: { $ref: '#/components/schemas/Revision' }
         feature_level:
-          description: By which rules all members decide. It rises by itself once every member is of a release that knows them.
+          description: |
+            The feature level that all members operate at. It increases automatically once every member runs a release
+            that supports the next level.
           type: integer
           minimum: 1
         feature_level_max:
-          description: The newest feature level that this member's release knows.
+          description: The highest feature level that this member's release supports.
           type: integer
           minimum: 1
         db_bytes:
-          description: Bytes of the files in the data directory.
+          description: The size of the files in the data directory.
           type: integer
           format: int64
           minimum: 0
         db_bytes_in_use:
-          description: Bytes of current values and kept history, as the quota counts them.
+          description: The size of current values and retained history, as counted toward the quota.
           type: integer
           format: int64
           minimum: 0
@@ -10801,17 +10903,17 @@ components:
         watchers: { type: integer, format: int64, minimum: 0 }
         uptime_ms: { type: integer, format: int64, minimum: 0 }
         disk_free_bytes:
-          description: What can still be written to the disk of the data directory; missing while the disk does not answer.
+          description: Free space on the data directory's disk. Absent while the disk is unresponsive.
           type: integer
           format: int64
           minimum: 0
         disk_total_bytes:
-          description: The size of that disk.
+          description: The total size of the data directory's disk.
           type: integer
           format: int64
           minimum: 0
         time:
-          description: What this member's clock says.
+          description: The current time on this member's clock.
           type: string
           format: date-time
         alarms:
@@ -10822,10 +10924,10 @@ components:
           type: array
           items: { type: string }
         snapshot_failure:
-          description: Why this member could not write its last snapshot; its log grows until it can.
+          description: Why this member could not write its last snapshot. Its log grows until a snapshot succeeds.
           type: string
         certificates:
-          description: Those that this member serves by, if it speaks TLS.
+          description: The certificates that this member uses, if TLS is on.
           type: array
           items:
             type: object
@@ -10833,15 +10935,15 @@ components:
             properties:
               usage:
                 description: |
-                  The member's own certificate, or one of an authority whose certificates clients may show; and the same for
-                  other members.
+                  Whether this is the member's own certificate or a CA certificate, and whether it is used with clients
+                  or with other members.
                 type: string
                 enum: [server, client-ca, peer, peer-ca]
               subject: { type: string }
               not_after: { type: string, format: date-time }
             additionalProperties: false
         certificate_failure:
-          description: Why newer files could not be taken; the former certificates are in force.
+          description: Why updated certificate files could not be loaded. The previous certificates remain in use.
           type: string
       additionalProperties: false
     BackupStatus:
@@ -10936,7 +11038,7 @@ components:
         revision: { $ref: '#/components/schemas/Revision' }
         compacted_revision: { $ref: '#/components/schemas/Revision' }
         applied_index:
-          description: The log position that the hash belongs to.
+          description: The log index at which the hash was computed.
           type: integer
           format: int64
           minimum: 0
@@ -11021,10 +11123,10 @@ components:
           type: array
           items: { $ref: '#/components/schemas/DoctorMember' }
         healthy:
-          description: Whether all findings are notes.
+          description: True if every finding is only a note.
           type: boolean
         findings:
-          description: The most urgent first.
+          description: The findings, most urgent first.
           type: array
           items: { $ref: '#/components/schemas/DoctorFinding' }
       additionalProperties: false
@@ -11131,7 +11233,7 @@ components:
       properties:
         level: { type: string, enum: [error, warn, info, debug, trace] }
         previous:
-          description: What was in effect before.
+          description: The previous log level.
           type: string
           minLength: 1
         for_ms: { type: integer, format: int64, minimum: 0 }
@@ -11154,7 +11256,7 @@ components:
       additionalProperties: false
 
     LockAcquire:
-      description: How a lock is asked for.
+      description: A request to acquire a lock.
       type: object
       properties:
         ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
@@ -11165,7 +11267,7 @@ components:
         enqueue: { type: boolean }
       additionalProperties: false
     SemaphoreAcquire:
-      description: How permits of a semaphore are asked for.
+      description: A request to acquire semaphore permits.
       type: object
       properties:
         ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
@@ -11178,7 +11280,7 @@ components:
         permits: { type: integer, format: int64, minimum: 1 }
       additionalProperties: false
     Campaign:
-      description: How a candidate stands for an election.
+      description: A request to campaign in an election.
       type: object
       properties:
         ttl: { $ref: '#/components/schemas/DurationOrSeconds' }
@@ -11225,8 +11327,8 @@ components:
       additionalProperties: false
     ClaimStatus:
       description: |
-        The answer to `PUT …/claims/{lease}`. Only a held claim has `token` and `fence`. It is safe until `waited_ms` +
-        `ttl_ms` after the time that the request was sent.
+        The response to `PUT …/claims/{lease}`. Only a held claim has `token` and `fence`. It is safe until `waited_ms`
+        + `ttl_ms` after the time that the request was sent.
       type: object
       required: [id, name, kind, state, position, lease, ttl_ms, waited_ms]
       properties:
@@ -11270,10 +11372,9 @@ components:
       else: { properties: { token: { not: {} }, fence: { not: {} } } }
     Claim:
       description: |
-        A claim on a lock, semaphore or election. `token` is its fencing token; `position` 0 is first in the
-        queue. `owner` and `metadata` are the name and the metadata of its lease. `remaining_ms` is absent
-        where this member does not know it. Only `electionProclaim` with `ttl` sends `id`, `fence` and `waited_ms`:
-        see `ClaimStatus`.
+        A claim on a lock, semaphore or election. `token` is its fencing token; `position` 0 is first in the queue.
+        `owner` and `metadata` are the name and the metadata of its lease. `remaining_ms` is absent if this member does
+        not know it. Only `electionProclaim` with `ttl` sends `id`, `fence` and `waited_ms`: see `ClaimStatus`.
       type: object
       required: [name, kind, state, position, token, lease, ttl_ms]
       properties:
@@ -11312,7 +11413,7 @@ components:
       properties:
         name: { type: string, minLength: 1 }
         limit:
-          description: Absent if nobody has set it.
+          description: Absent if no limit has been set.
           type: integer
           format: int64
           minimum: 1
@@ -11335,7 +11436,7 @@ components:
             - { $ref: '#/components/schemas/Claim' }
             - { type: 'null' }
         candidates:
-          description: Those who wait, in their order.
+          description: The waiting candidates, in queue order.
           type: array
           items: { $ref: '#/components/schemas/Claim' }
         revision: { $ref: '#/components/schemas/Revision' }
@@ -11385,7 +11486,7 @@ components:
       required: [broken, revision]
       properties:
         broken:
-          description: The claims that were taken away.
+          description: The claims that were force-released.
           type: array
           items: { $ref: '#/components/schemas/Claim' }
         revision: { $ref: '#/components/schemas/Revision' }
@@ -11427,7 +11528,7 @@ components:
           type: string
       additionalProperties: false
     Holder:
-      description: A claim that holds, by its fencing token and lease.
+      description: A held claim, identified by its fencing token and lease.
       type: object
       required: [token, lease]
       properties:
@@ -11435,7 +11536,7 @@ components:
         lease: { type: string, pattern: '^[0-9a-f]{16}$' }
       additionalProperties: false
     RateTake:
-      description: The policy of a rate limit, and what to take of it.
+      description: A rate limit's policy, and the number of permits to take.
       type: object
       required: [limit, per]
       properties:
@@ -11446,29 +11547,29 @@ components:
         strict: { type: boolean }
       additionalProperties: false
     RateLimit:
-      description: What a rate limit says after a take, or at a look.
+      description: The state of a rate limit after you take permits or check it.
       type: object
       required: [allowed, limit, remaining, retry_after_ms, reset_ms]
       properties:
         allowed: { type: boolean }
         limit: { type: integer, format: int64, minimum: 1 }
         remaining:
-          description: Permits that are left.
+          description: The number of permits left.
           type: integer
           minimum: 0
         retry_after_ms:
-          description: When there will be enough; 0 if it was allowed.
+          description: The time until enough permits are available. 0 if the request was allowed.
           type: integer
           minimum: 0
         reset_ms:
-          description: When it will be full, if nobody takes from it.
+          description: The time until all permits are refilled, if no more are taken.
           type: integer
           minimum: 0
       additionalProperties: false
     Problem:
       description: |
-        An RFC 9457 problem document. The members up to `request_id` are always there, except `hint`,
-        and `applied` on reads; each of the others belongs to certain codes.
+        An RFC 9457 problem document. The fields up to `request_id` are always present, except that `hint` is optional
+        and reads have no `applied`. The remaining fields depend on `code`.
       type: object
       required: [type, code, title, status, detail, retryable, revision, request_id]
       properties:
@@ -11487,51 +11588,52 @@ components:
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, minLength: 1 }
         hint:
-          description: What to do about it.
+          description: What you can do to fix the problem.
           type: string
           minLength: 1
         applied:
-          description: Whether the request changed the store; only on requests that could.
+          description: Whether the request changed the store. Present only for requests that can change it.
           type: string
           enum: ['no', unknown]
         retryable:
           description: The same request can succeed later.
           type: boolean
         revision:
-          description: The store's revision when it happened.
+          description: The store's revision when the error occurred.
           $ref: '#/components/schemas/Revision'
         request_id: { type: string, minLength: 1 }
         key:
-          description: The key that it is about.
+          description: The affected key.
           type: string
         key_base64: { $ref: '#/components/schemas/Base64' }
         compacted_revision: { $ref: '#/components/schemas/Revision' }
         changed_at:
-          description: The revision at which somebody else changed the key (`precondition-failed`).
+          description: The revision at which another request changed the key (`precondition-failed`).
           $ref: '#/components/schemas/Revision'
         lag_entries: { type: integer, minimum: 0 }
         lease: { $ref: '#/components/schemas/LeaseId' }
         action:
-          description: What the user has no right to do (`forbidden`); `key` is where it begins.
+          description: |
+            The action that the user lacks permission for (`forbidden`). `key` is the start of the affected range.
           type: string
           enum: [read, write, admin]
         parameter:
-          description: The parameter or field that is wrong.
+          description: The invalid parameter or field.
           type: string
         suggestion:
-          description: The name that was probably meant.
+          description: The closest known name.
           type: string
         place:
-          description: Where in the body that is, as `then[0].put`.
+          description: The location of the error in the body, such as `then[0].put`.
           type: string
         limit_bytes: { type: integer, minimum: 1 }
         quota_bytes: { type: integer, minimum: 0 }
         line:
-          description: The line of the request body, from 1.
+          description: The line number in the request body, starting at 1.
           type: integer
           minimum: 1
         imported:
-          description: How many entries an import that failed has stored.
+          description: The number of entries that were imported before the failure.
           type: integer
           minimum: 0
         skipped:
@@ -11542,20 +11644,20 @@ components:
           type: integer
           minimum: 0
         current:
-          description: The entry as it is (`precondition-failed`), or the counter's value (`out-of-range`).
+          description: The current entry (`precondition-failed`), or the counter's value (`out-of-range`).
           oneOf:
             - $ref: '#/components/schemas/Entry'
             - { type: integer, format: int64 }
         lock:
-          description: The name of the lock that it is about.
+          description: The name of the affected lock.
           type: string
         semaphore: { type: string }
         election: { type: string }
         token:
-          description: The fencing token that does not hold.
+          description: The fencing token that was rejected.
           $ref: '#/components/schemas/Revision'
         holder:
-          description: Who holds instead; null if nobody does.
+          description: The current holder, or null if there is none.
           oneOf:
             # Generated clients take the first that fits, and every claim has the fields of a holder.
             - { $ref: '#/components/schemas/Claim' }
@@ -11566,10 +11668,10 @@ components:
         allowed: { type: boolean }
         limit: { type: integer, minimum: 1 }
         of:
-          description: What the limit is for (`limit-reached`).
+          description: The resource whose limit was reached (`limit-reached`).
           enum: [keys, leases, namespaces]
         namespace:
-          description: The namespace that is full, or at a limit.
+          description: The namespace that is full or has reached a limit.
           type: string
         remaining: { type: integer, minimum: 0 }
         retry_after_ms: { type: integer, minimum: 0 }
