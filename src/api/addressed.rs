@@ -42,7 +42,7 @@ pub(super) fn resolve_namespace(
     let Some((by, name)) = said.next() else { return Ok(None) };
     match said.find(|(_, other)| *other != name) {
         Some((other_by, other)) => {
-            let problem = format!("{by} says the namespace {name}, and {other_by} says {other}");
+            let problem = format!("{by} selects the namespace {name}, but {other_by} selects {other}");
             Err(Problem::invalid_parameter("ns", problem))
         }
         None => Ok(Some(name)),

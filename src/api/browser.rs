@@ -28,7 +28,7 @@ pub(crate) fn reject_cross_site(parts: &Parts, options: &Options) -> Result<(), 
     {
         return Err(Problem::new(
             Code::CrossSite,
-            "a browser must address this loopback listener by a loopback name, against DNS rebinding",
+            "to prevent DNS rebinding, a browser must use a loopback host name to reach this loopback address",
         )
         .with_hint("use localhost or 127.0.0.1 in the address"));
     }
@@ -41,7 +41,7 @@ pub(crate) fn reject_cross_site(parts: &Parts, options: &Options) -> Result<(), 
     }
     let cross_site = parts.headers.get(SEC_FETCH_SITE).is_some_and(|site| site == "cross-site");
     if cross_site || origin.is_some_and(|origin| !is_same_origin(origin, parts)) {
-        return Err(Problem::new(Code::CrossSite, "a page of another origin may not change this store"));
+        return Err(Problem::new(Code::CrossSite, "a page from another origin may not change this store"));
     }
     Ok(())
 }

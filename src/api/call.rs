@@ -107,7 +107,7 @@ impl Call {
     /// Like `decode_name`, but refuses an empty name.
     pub(crate) fn require_name(&self, parameter: &str, what: &str) -> Result<String, Problem> {
         let name = Some(self.decode_name(parameter)?).filter(|name| !name.is_empty());
-        name.ok_or_else(|| Problem::invalid_parameter(parameter, format!("the path names no {what}")))
+        name.ok_or_else(|| Problem::invalid_parameter(parameter, format!("the {what} is missing from the path")))
     }
 
     /// Reads the request's fences, and refuses them if the operation would ignore them.
@@ -122,7 +122,7 @@ impl Call {
         if timeout > max || timeout.is_zero() {
             return Err(Problem::invalid_parameter(
                 "timeout",
-                format!("`timeout` is between 1ms and {}s", max.as_secs()),
+                format!("`timeout` must be between 1ms and {}s", max.as_secs()),
             ));
         }
         let (caller, trail, dry_run) = (self.caller.clone(), self.trail.clone(), self.dry_run.clone());
@@ -136,15 +136,18 @@ impl Call {
         if values.next().is_some() {
             return Err(Problem::invalid_parameter(name, format!("`{name}` is given more than once")));
         }
-        let text =
-            value.to_str().map_err(|_| Problem::invalid_parameter(name, format!("`{name}` is not visible ASCII")))?;
+        let text = value.to_str().map_err(|_| {
+            Problem::invalid_parameter(name, format!("`{name}` must contain only visible ASCII characters"))
+        })?;
         Ok(Some(text))
     }
 
     /// Returns a list-valued header, joining its lines if there are several.
     pub(crate) fn joined_header(&self, name: &HeaderName) -> Result<Option<Cow<'_, str>>, Problem> {
         let mut lines = self.parts.headers.get_all(name).iter().map(HeaderValue::to_str);
-        let wrong = |_| Problem::invalid_parameter(name.as_str(), format!("`{name}` is not visible ASCII"));
+        let wrong = |_| {
+            Problem::invalid_parameter(name.as_str(), format!("`{name}` must contain only visible ASCII characters"))
+        };
         let Some(first) = lines.next().transpose().map_err(wrong)? else { return Ok(None) };
         let mut all = Cow::Borrowed(first);
         for line in lines {
@@ -205,7 +208,8 @@ impl Call {
         if silent || types.iter().any(|known| essence.eq_ignore_ascii_case(known)) {
             return Ok(());
         }
-        let problem = Problem::new(Code::UnsupportedMediaType, format!("a body of type `{given}` is not taken here"));
+        let problem =
+            Problem::new(Code::UnsupportedMediaType, format!("this endpoint does not accept a body of type `{given}`"));
         let hint = format!("send it as Content-Type: {}", types.first().unwrap_or(&"application/json"));
         Err(problem.with_hint(hint).with_alternatives(ACCEPT, types))
     }
@@ -219,7 +223,9 @@ impl Call {
     pub(crate) fn negotiate_media_type<'t>(&self, types: &[&'t str]) -> Result<&'t str, Problem> {
         let wanted = self.joined_header(&ACCEPT)?;
         let chosen = Accept::parse(wanted.as_deref().unwrap_or_default()).choose_media_type(types);
-        chosen.ok_or_else(|| Problem::new(Code::NotAcceptable, format!("this answer comes as {}", types.join(" or "))))
+        chosen.ok_or_else(|| {
+            Problem::new(Code::NotAcceptable, format!("this response is available only as {}", types.join(" or ")))
+        })
     }
 }
 
@@ -227,8 +233,8 @@ impl Call {
 pub(super) fn reserve_byte_budget(service: &Service, bytes: usize) -> Result<Admission, Problem> {
     service.admission().admit(bytes).map_err(|failure| {
         let (taken, limit) = (service.admission().used_bytes(), service.admission().limit());
-        let detail = format!("{failure}: {taken} of {limit} are taken, and this request needs {bytes}");
-        Problem::new(Code::Throttled, detail).with_hint("retry, or raise `admission-bytes`; namespaces share it")
+        let detail = format!("{failure}: {taken} of {limit} are in use, and this request needs {bytes}");
+        Problem::new(Code::Throttled, detail).with_hint("retry, or raise `admission-bytes`, which all namespaces share")
     })
 }
 

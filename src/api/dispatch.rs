@@ -78,7 +78,7 @@ where
         path if path.starts_with("/livez") || path.starts_with("/readyz") => answer(request.map(axum::body::Body::new)),
         path => {
             let problem = Problem::new(Code::NoSuchRoute, format!("there is nothing at {path}"));
-            let problem = problem.with_hint("this address answers /livez, /readyz, /health, /version and /metrics");
+            let problem = problem.with_hint("this address serves only /livez, /readyz, /health, /version and /metrics");
             let around =
                 ProblemContext { is_write: !request.method().is_safe(), revision: None, request_id: "", pretty: false };
             Box::pin(ready(problem.into_response(around).map(axum::body::Body::new)))
@@ -134,7 +134,7 @@ fn reject_plaintext(state: &State, request: &Request) -> Response {
     if etcd::is_grpc(request.headers()) {
         return etcd::status_response(etcd::tls_required_status());
     }
-    reject_before_routing(state, request, Problem::new(Code::TlsRequired, "this port speaks nothing but TLS"))
+    reject_before_routing(state, request, Problem::new(Code::TlsRequired, "this port accepts only TLS connections"))
 }
 
 fn reject_out_of_service(state: &State, request: &Request, why: &str) -> Response {
@@ -275,7 +275,7 @@ async fn identify_caller(
         && addressed::is_non_default_namespace(named)
         && query::parse_namespace_param(uri.query())?.is_none()
     {
-        let problem = format!("{} is the cluster's, and not at an address of a namespace", uri.path());
+        let problem = format!("{} applies to the whole cluster and is not served at a namespace's address", uri.path());
         return Err(Problem::new(Code::NoSuchRoute, problem));
     }
     let guard =
@@ -344,9 +344,11 @@ fn precheck_request(parts: &Parts, found: RouteMatch, state: &State) -> RouteDec
         RouteMatch::Operation { operation, .. }
             if !operation.def().is_public() && parts.extensions.get::<OverCapacity>().is_some() =>
         {
-            let problem = Problem::new(Code::Throttled, "as many connections have requests under way as may have");
+            let problem =
+                Problem::new(Code::Throttled, "too many connections to this member have requests in progress");
             let hint = format!(
-                "use HTTP/2 or another member; one takes as many as `ulimit -Hn` allows, up to {CONNECTIONS_MAX}"
+                "use HTTP/2 or another member; a member accepts as many connections as `ulimit -Hn` allows, up to \
+                 {CONNECTIONS_MAX}"
             );
             NextStep::Reject(problem.with_hint(hint))
         }
@@ -364,7 +366,7 @@ fn method_not_allowed_error(method: &Method, path: &str, methods: &[&'static str
         "PUT" | "PATCH" if methods.contains(&"POST") => "POST".to_owned(),
         _ => methods.join(", "),
     };
-    Problem::new(Code::MethodNotAllowed, format!("{method} is not possible at {path}"))
+    Problem::new(Code::MethodNotAllowed, format!("{method} is not allowed at {path}"))
         .with_hint(format!("use {meant}"))
         .with_alternatives(ALLOW, methods)
 }
@@ -382,7 +384,7 @@ async fn run_operation(operation: Operation, mut call: Call, permission: Result<
         Err(_) => {
             state.http.count_panic();
             tracing::error!(operation = call.operation.route.operation_id, "a handler panicked");
-            Err(Problem::new(Code::Internal, "this request failed inside")
+            Err(Problem::new(Code::Internal, "the request failed with an internal error")
                 .with_applied(super::status::Applied::Unknown))
         }
     };

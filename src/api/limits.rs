@@ -27,7 +27,8 @@ pub(super) fn explain_login_failure(refusal: EntryRefusal) -> Problem {
                 service.namespace().map_or("", |name| name),
                 service.namespace_table().own_limits().requests.unwrap_or(0),
             );
-            let detail = format!("namespace {name}: the limit of {limit} requests a second is reached on this member");
+            let detail =
+                format!("namespace {name} has reached its limit of {limit} requests per second on this member");
             Problem::new(Code::Throttled, detail)
                 .with_hint(format!("slow down, or {}", format_raise_limit_hint(&service, "requests")))
         }
@@ -56,40 +57,63 @@ fn explain_rejection(problem: Problem, rejection: &Rejection, operation: Operati
     match rejection {
         Rejection::KeyTooLong { .. } => problem.with_hint("use a shorter key; this limit is fixed"),
         Rejection::TooLarge { bytes, limit } if operation == Operation::Revert && *limit == REVERT_BYTES_MAX as u64 => {
-            problem.with_detail(format!("the revert would write {bytes} bytes, the limit is {limit}")).with_hint(SMALLER_REVERT_HINT)
+            problem
+                .with_detail(format!("the revert would write {bytes} bytes, the limit is {limit}"))
+                .with_hint(SMALLER_REVERT_HINT)
         }
-        Rejection::TooLarge { bytes, limit } => {
-            problem.with_detail(format!("the value would be {bytes} bytes long, the limit is {limit}")).with_hint(SMALLER_VALUE_HINT)
+        Rejection::TooLarge { bytes, limit } => problem
+            .with_detail(format!("the value would be {bytes} bytes long, the limit is {limit}"))
+            .with_hint(SMALLER_VALUE_HINT),
+        Rejection::TooManyOps { what: TooMany::Keys, count, limit } => problem
+            .with_detail(format!("the revert would change {count} keys, the limit is {limit}"))
+            .with_hint(SMALLER_REVERT_HINT),
+        Rejection::TooManyOps { what: TooMany::Levels, .. } => {
+            problem.with_hint("nest less deeply; this limit is fixed")
         }
-        Rejection::TooManyOps { what: TooMany::Keys, count, limit } => {
-            problem.with_detail(format!("the revert would change {count} keys, the limit is {limit}")).with_hint(SMALLER_REVERT_HINT)
-        }
-        Rejection::TooManyOps { what: TooMany::Levels, .. } => problem.with_hint("nest less deeply; this limit is fixed"),
         Rejection::TooManyOps { .. } => problem.with_hint(format!(
-            "split the transaction; the limit of {TXN_OPS_MAX} is fixed, and a nested one gets what its parents leave of it"
+            "split the transaction; the limit of {TXN_OPS_MAX} is fixed, and a nested transaction shares it with its \
+             parents"
         )),
         Rejection::QuotaExceeded { quota_bytes } => {
             let stats = service.namespace_table().own_stats();
             let (used, history) = (stats.used_bytes, stats.retained_bytes);
-            let raise = if service.namespace().is_some() { format_raise_limit_hint(service, "bytes") } else { "raise `quota-bytes` on all members".to_owned() };
+            let raise = if service.namespace().is_some() {
+                format_raise_limit_hint(service, "bytes")
+            } else {
+                "raise `quota-bytes` on all members".to_owned()
+            };
             problem
-                .with_detail(format!("the store's quota of {quota_bytes} bytes has no room for this: {used} are used, {history} of them by history"))
-                .with_hint(format!("delete keys and compact history, or {raise}; reads and deletes go on"))
+                .with_detail(format!(
+                    "this write would exceed the store's quota of {quota_bytes} bytes: {used} are used, {history} of \
+                     them by history"
+                ))
+                .with_hint(format!("delete keys and compact history, or {raise}; reads and deletes still work"))
         }
-        Rejection::DiskFull => problem.with_hint("free space on the members that `tenure doctor` names, or lower `disk-reserve-bytes`; reads and deletes go on"),
-        Rejection::LimitReached { what: TooMany::Namespaces, .. } => problem.with_hint("delete a namespace that you no longer need; this limit is fixed"),
+        Rejection::DiskFull => problem.with_hint(
+            "free disk space on the members that `tenure doctor` names, or lower `disk-reserve-bytes`; reads and \
+             deletes still work",
+        ),
+        Rejection::LimitReached { what: TooMany::Namespaces, .. } => {
+            problem.with_hint("delete a namespace that you no longer need; this limit is fixed")
+        }
         Rejection::LimitReached { what, .. } => {
             let stats = service.namespace_table().own_stats();
             let count = if *what == TooMany::Keys { stats.keys } else { stats.leases };
-            problem
-                .with_detail(format!("{rejection}: there are {count}, and this request adds more"))
-                .with_hint(format!("remove {what}, or {}; reads and deletes go on", format_raise_limit_hint(service, &what.to_string())))
+            problem.with_detail(format!("{rejection}: there are {count}, and this request adds more")).with_hint(
+                format!(
+                    "remove {what}, or {}; reads and deletes still work",
+                    format_raise_limit_hint(service, &what.to_string())
+                ),
+            )
         }
         Rejection::IdempotencyTableFull => problem
-            .with_detail(format!("{rejection}: it holds {IDEMPOTENCY_RECORDS_MAX}, each for {} minutes", IDEMPOTENCY_KEPT_MS / 60_000))
+            .with_detail(format!(
+                "{rejection}: it holds {IDEMPOTENCY_RECORDS_MAX}, each for {} minutes",
+                IDEMPOTENCY_KEPT_MS / 60_000
+            ))
             .with_hint("retry later, or write without an idempotency key"),
         Rejection::Auth(AuthRefusal::TooMany { what, of, limit }) => problem
-            .with_detail(format!("{what} would pass the limit of {limit} {of}"))
+            .with_detail(format!("{what} would exceed the limit of {limit} {of}"))
             .with_hint("remove some that you no longer need; this limit is fixed"),
         _ => problem,
     }
@@ -103,9 +127,9 @@ fn explain_overload(problem: Problem, operation: Operation) -> Problem {
             format!("{TOP_REQUESTS_MAX} `top` requests are running on this member, which is the limit")
         }
         Operation::SnapshotGet => {
-            "this member writes one namespace's backup at a time, and is busy with another".to_owned()
+            "this member is already writing a namespace backup, and can write only one at a time".to_owned()
         }
-        Operation::Restore => "this member takes one restore at a time, and is busy with another".to_owned(),
+        Operation::Restore => "this member is already running a restore, and can run only one at a time".to_owned(),
         Operation::WatchGet => {
             format!("slow readers have filled this member's {WATCH_BUFFERED_BYTES_MAX} bytes of watch buffers")
         }
@@ -128,7 +152,7 @@ fn explain_watch_limit(problem: Problem, service: &Service) -> Problem {
         Some(limit) => (limit, format_raise_limit_hint(service, "watches")),
         None => (fixed, "use another member; this limit is fixed".to_owned()),
     };
-    let detail = format!("the namespace's limit of {limit} watches and waits is reached on this member");
+    let detail = format!("the namespace has reached its limit of {limit} watches and waiting requests on this member");
     problem.with_detail(detail).with_hint(format!("close some, or {remedy}"))
 }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use sync_wrapper::SyncWrapper;
 use tokio::sync::Semaphore;
 
-pub(super) const SMALLER_VALUE_HINT: &str = "send less, or raise `max-request-bytes` on all members";
+pub(super) const SMALLER_VALUE_HINT: &str = "send a smaller request, or raise `max-request-bytes` on all members";
 /// A body of unknown length is admitted in steps of this size, as it arrives.
 const STEP_BYTES: usize = 64 << 10;
 /// Fixed overhead that every request is charged in the byte budget, on top of its body.
@@ -78,7 +78,7 @@ impl BodyReader {
         let encoding = call.parts.headers.get(CONTENT_ENCODING);
         if encoding.is_some_and(|encoding| !encoding.as_bytes().eq_ignore_ascii_case(b"identity")) {
             return Err(Problem::new(Code::UnsupportedMediaType, "the body's Content-Encoding is not supported")
-                .with_hint("send the body as it is, without Content-Encoding")
+                .with_hint("send the body uncompressed, without Content-Encoding")
                 .with_alternatives(ACCEPT_ENCODING, &["identity"]));
         }
         // hyper refuses lengths that are not numbers, but one that overflows u64 would be treated as unknown.
@@ -149,7 +149,7 @@ impl BodyReader {
                 None => return Ok(None),
                 Some(Err(error)) => {
                     tracing::debug!(%error, "could not read the request body");
-                    return Err(Problem::invalid_body("the body broke off"));
+                    return Err(Problem::invalid_body("the request body is incomplete"));
                 }
                 Some(Ok(frame)) => {
                     // Ignore trailers.
@@ -184,7 +184,9 @@ fn time_left_for_sender(received: u64, passed: Duration) -> Duration {
 fn too_slow_error() -> Problem {
     Problem::new(
         Code::RequestTimeout,
-        format!("the body came slower than {BODY_RATE_BYTES_PER_S} bytes per second after {BODY_GRACE_S} s"),
+        format!(
+            "the body arrived at less than {BODY_RATE_BYTES_PER_S} bytes per second after the first {BODY_GRACE_S} s"
+        ),
     )
 }
 

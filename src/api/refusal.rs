@@ -33,17 +33,18 @@ pub(super) async fn audit_and_explain_forbidden(call: &mut Call, problem: Proble
     if call.service.namespace().is_none()
         && let Some(home) = call.service.namespace_table().find_caller_namespace(&call.caller).namespace()
     {
-        return problem
-            .with_hint(format!("you are a user of the namespace {home}, and this needs a user of the cluster"));
+        return problem.with_hint(format!(
+            "you are a user of the namespace {home}, but this request requires a user of the cluster"
+        ));
     }
     let roles = call.service.rbac().list_caller_roles(&call.caller);
     let mut rules = call.service.rbac().list_rules(&roles);
     let shown: Vec<String> = rules.by_ref().take(RULES_SHOWN_MAX).map(|rule| rule.to_string()).collect();
     let more = if rules.next().is_some() { "; `tenure whoami` lists the rest" } else { "" };
     if shown.is_empty() {
-        problem.with_hint("you have no rights here: ask root for a role")
+        problem.with_hint("you have no permissions here: ask root for a role")
     } else {
-        problem.with_hint(format!("your rights: {}{more}", shown.join("; ")))
+        problem.with_hint(format!("your permissions: {}{more}", shown.join("; ")))
     }
 }
 

@@ -130,26 +130,29 @@ impl Code {
         match self {
             Self::InvalidParameter => new_code_info(400, "invalid-parameter", "Invalid parameter"),
             Self::InvalidBody => new_code_info(400, "invalid-body", "Invalid body"),
-            Self::EmptyKey => new_code_info(400, "empty-key", "Empty key").with_hint("a key has at least one byte; GET /v1/kv lists"),
+            Self::EmptyKey => new_code_info(400, "empty-key", "Empty key")
+                .with_hint("a key must be at least one byte long; to list keys, use GET /v1/kv"),
             Self::RangeRequired => new_code_info(400, "range-required", "Range required")
                 .with_hint("give exactly one of a non-empty `prefix`, `start` and `end`, or `all=true`"),
             Self::BadCursor => new_code_info(400, "bad-cursor", "Bad cursor")
-                .with_hint("a cursor belongs to the query that gave it; start again without one"),
+                .with_hint("a cursor is valid only for the query that returned it; start again without one"),
             Self::RevisionInFuture => new_code_info(400, "revision-in-future", "Revision in the future")
-                .with_hint("to wait for a revision to arrive here, use `min_revision`"),
+                .with_hint("to wait until this member reaches a revision, use `min_revision`"),
             Self::DuplicateKey => new_code_info(400, "duplicate-key", "Key written twice")
-                .with_hint("a transaction writes each key at most once per branch"),
-            Self::BadTtl => {
-                new_code_info(400, "bad-ttl", "Bad TTL").with_hint("a TTL is between 1s and 8760h (365 days), for example ttl=30s")
+                .with_hint("a transaction may write each key at most once per branch"),
+            Self::BadTtl => new_code_info(400, "bad-ttl", "Bad TTL")
+                .with_hint("a TTL must be between 1s and 8760h (365 days), for example ttl=30s"),
+            Self::TlsRequired => {
+                new_code_info(400, "tls-required", "TLS required").with_hint("begin the URL with https://")
             }
-            Self::TlsRequired => new_code_info(400, "tls-required", "TLS required").with_hint("begin the URL with https://"),
             Self::Forbidden => new_code_info(403, "forbidden", "Forbidden"),
-            Self::CrossSite => {
-                new_code_info(403, "cross-site", "Refused for a browser").with_hint("allow the page's origin with --cors-origin")
-            }
+            Self::CrossSite => new_code_info(403, "cross-site", "Refused for a browser")
+                .with_hint("allow the page's origin with --cors-origin"),
             Self::KeyNotFound => new_code_info(404, "key-not-found", "Key not found"),
             Self::LeaseNotFound => new_code_info(404, "lease-not-found", "Lease not found"),
-            Self::NoSuchRoute => new_code_info(404, "no-such-route", "No such route").with_hint("GET / shows what there is"),
+            Self::NoSuchRoute => {
+                new_code_info(404, "no-such-route", "No such route").with_hint("GET / shows example requests")
+            }
             Self::MethodNotAllowed => new_code_info(405, "method-not-allowed", "Method not allowed"),
             Self::NotAcceptable => new_code_info(406, "not-acceptable", "Not acceptable"),
             Self::RequestTimeout => new_code_info(408, "request-timeout", "Request too slow").mark_retryable(),
@@ -157,20 +160,19 @@ impl Code {
             Self::KeyTooLong => new_code_info(414, "key-too-long", "Key too long"),
             Self::UnsupportedMediaType => new_code_info(415, "unsupported-media-type", "Unsupported media type"),
             Self::OutOfRange => new_code_info(409, "out-of-range", "Out of range"),
-            Self::NotACounter => {
-                new_code_info(409, "not-a-counter", "Not a counter").with_hint("a counter's value is a decimal 64-bit integer as text, without a newline at its end")
-            }
+            Self::NotACounter => new_code_info(409, "not-a-counter", "Not a counter")
+                .with_hint("a counter's value must be a decimal 64-bit integer as text, without a trailing newline"),
             Self::Overflow => new_code_info(409, "overflow", "Counter overflow"),
-            Self::NotJson => new_code_info(409, "not-json", "Not JSON").with_hint("a merge patch needs a stored value that is JSON"),
+            Self::NotJson => {
+                new_code_info(409, "not-json", "Not JSON").with_hint("a merge patch needs a stored value that is JSON")
+            }
             Self::LeaseExists => new_code_info(409, "lease-exists", "Lease exists"),
             Self::SharedLease => new_code_info(409, "shared-lease", "Shared lease")
-                .with_hint("the key is on a lease of its own accord: keep that lease alive instead"),
-            Self::KeyExists => {
-                new_code_info(409, "key-exists", "Key exists").with_hint("use on_conflict=skip or on_conflict=overwrite")
-            }
-            Self::Compacted => {
-                new_code_info(410, "compacted", "Compacted").with_hint("read at the current revision, or start the listing again")
-            }
+                .with_hint("the key is attached to a lease that was granted separately: renew that lease instead"),
+            Self::KeyExists => new_code_info(409, "key-exists", "Key exists")
+                .with_hint("use on_conflict=skip or on_conflict=overwrite"),
+            Self::Compacted => new_code_info(410, "compacted", "Compacted")
+                .with_hint("read at the current revision, or start the listing again"),
             Self::PreconditionFailed => new_code_info(412, "precondition-failed", "Precondition failed")
                 .with_hint("read the key again and retry with the new ETag"),
             Self::TxnNotSucceeded => new_code_info(412, "txn-not-succeeded", "Transaction not succeeded"),
@@ -181,58 +183,73 @@ impl Code {
             Self::NoLeader => new_code_info(503, "no-leader", "No leader").mark_retryable(),
             Self::TooStale => new_code_info(503, "too-stale", "Too stale").mark_retryable(),
             Self::NotReady => new_code_info(503, "not-ready", "Not ready").mark_retryable(),
-            Self::ShuttingDown => new_code_info(503, "shutting-down", "Shutting down").with_hint("ask another member").mark_retryable(),
-            Self::OutcomeUnknown => new_code_info(504, "outcome-unknown", "Outcome unknown")
-                .with_hint("the write may have happened: repeat it only with the same Idempotency-Key"),
-            Self::Timeout => new_code_info(504, "timeout", "Deadline passed").mark_retryable(),
-            Self::RevisionNotReached => new_code_info(504, "revision-not-reached", "Revision not reached").mark_retryable(),
-            Self::DiskStalled => new_code_info(503, "disk-stalled", "Disk stalled").with_hint("ask another member").mark_retryable(),
-            Self::MemberNotFound => new_code_info(404, "member-not-found", "Member not found"),
-            Self::MemberExists => {
-                new_code_info(409, "member-exists", "Member exists").with_hint("remove the old member first, or choose another name")
+            Self::ShuttingDown => {
+                new_code_info(503, "shutting-down", "Shutting down").with_hint("use another member").mark_retryable()
             }
+            Self::OutcomeUnknown => new_code_info(504, "outcome-unknown", "Outcome unknown")
+                .with_hint("the write may have been applied: retry it only with the same Idempotency-Key"),
+            Self::Timeout => new_code_info(504, "timeout", "Deadline passed").mark_retryable(),
+            Self::RevisionNotReached => {
+                new_code_info(504, "revision-not-reached", "Revision not reached").mark_retryable()
+            }
+            Self::DiskStalled => {
+                new_code_info(503, "disk-stalled", "Disk stalled").with_hint("use another member").mark_retryable()
+            }
+            Self::MemberNotFound => new_code_info(404, "member-not-found", "Member not found"),
+            Self::MemberExists => new_code_info(409, "member-exists", "Member exists")
+                .with_hint("remove the old member first, or choose another name"),
             Self::ChangeInProgress => new_code_info(409, "change-in-progress", "Change in progress").mark_retryable(),
             Self::LearnerBehind => new_code_info(409, "learner-behind", "Learner behind").mark_retryable(),
             Self::WouldLoseQuorum => new_code_info(409, "would-lose-quorum", "Would lose the quorum")
-                .with_hint("bring the unreachable voters back first; force=true removes all the same"),
-            Self::BadSnapshot => {
-                new_code_info(400, "bad-snapshot", "Bad snapshot").with_hint("`tenure snapshot inspect FILE` says what is in a file")
-            }
-            Self::Unauthenticated => new_code_info(401, "unauthenticated", "Not authenticated")
-                .with_hint("send `Authorization: Bearer TOKEN`, with a token of POST /v1/auth/login, or a user and password as Basic"),
+                .with_hint("bring the unreachable voters back first, or use force=true to remove the member anyway"),
+            Self::BadSnapshot => new_code_info(400, "bad-snapshot", "Bad snapshot")
+                .with_hint("check the file with `tenure snapshot inspect FILE`"),
+            Self::Unauthenticated => new_code_info(401, "unauthenticated", "Not authenticated").with_hint(
+                "send `Authorization: Bearer TOKEN` with a token from POST /v1/auth/login, or a user name and \
+                     password with Basic authentication",
+            ),
             Self::UserNotFound => new_code_info(404, "user-not-found", "User not found"),
             Self::RoleNotFound => new_code_info(404, "role-not-found", "Role not found"),
             Self::TokenNotFound => new_code_info(404, "token-not-found", "Token not found"),
-            Self::UserExists => new_code_info(409, "user-exists", "User exists").with_hint("PATCH changes a user"),
-            Self::RoleExists => new_code_info(409, "role-exists", "Role exists").with_hint("choose another name, or change a role of your own with PUT"),
-            Self::RootNeeded => new_code_info(409, "root-needed", "Root needed")
-                .with_hint("authentication takes a user `root` with the role `root`, who stays while it is on"),
+            Self::UserExists => {
+                new_code_info(409, "user-exists", "User exists").with_hint("use PATCH to change an existing user")
+            }
+            Self::RoleExists => new_code_info(409, "role-exists", "Role exists")
+                .with_hint("choose another name, or use PUT to change a role that is not built in"),
+            Self::RootNeeded => new_code_info(409, "root-needed", "Root needed").with_hint(
+                "authentication requires a user `root` with the role `root`; neither can be removed while it is \
+                     enabled",
+            ),
             Self::AuthOff => new_code_info(409, "auth-off", "Authentication is off")
-                .with_hint("PUT /v1/auth turns it on; until then every request may do everything"),
-            Self::NamespaceNotFound => {
-                new_code_info(404, "namespace-not-found", "Namespace not found").with_hint("GET /v1/namespaces shows which there are")
+                .with_hint("enable it with PUT /v1/auth; until then every request is allowed"),
+            Self::NamespaceNotFound => new_code_info(404, "namespace-not-found", "Namespace not found")
+                .with_hint("list the namespaces with GET /v1/namespaces"),
+            Self::NamespaceExists => {
+                new_code_info(409, "namespace-exists", "Namespace exists").with_hint("use PATCH to change its limits")
             }
-            Self::NamespaceExists => new_code_info(409, "namespace-exists", "Namespace exists").with_hint("PATCH changes its limits"),
-            Self::LimitReached => {
-                new_code_info(507, "limit-reached", "Limit reached")
-            }
+            Self::LimitReached => new_code_info(507, "limit-reached", "Limit reached"),
             Self::NotAVoter => new_code_info(409, "not-a-voter", "Not a voter").with_hint("promote the learner first"),
-            Self::StorageFull => {
-                new_code_info(507, "storage-full", "Storage full")
-            }
+            Self::StorageFull => new_code_info(507, "storage-full", "Storage full"),
             Self::CostOverBurst => new_code_info(400, "cost-over-burst", "Cost over burst")
-                .with_hint("more than `burst` permits can never be had at once: raise `burst` or lower `cost`"),
+                .with_hint("a request cannot acquire more than `burst` permits at once: raise `burst` or lower `cost`"),
             Self::ClaimNotFound => new_code_info(404, "claim-not-found", "Claim not found"),
-            Self::LockHeld => new_code_info(409, "lock-held", "Lock held").with_hint("give `wait` to wait for it"),
-            Self::LeaderExists => new_code_info(409, "leader-exists", "Leader exists").with_hint("give `wait` to wait for the office"),
+            Self::LockHeld => new_code_info(409, "lock-held", "Lock held").with_hint("use `wait` to wait for it"),
+            Self::LeaderExists => new_code_info(409, "leader-exists", "Leader exists")
+                .with_hint("use `wait` to wait until you are elected"),
             Self::NotLeader => new_code_info(409, "not-leader", "Not the leader"),
             Self::LimitMismatch => new_code_info(409, "limit-mismatch", "Limit mismatch")
-                .with_hint("the first caller set the limit: leave `limit` out, or give the same"),
-            Self::Fenced => new_code_info(412, "fenced", "Fenced off").with_hint("the claim is lost: stop the work that it guarded"),
-            Self::ClaimLost => new_code_info(409, "claim-lost", "Claim lost")
-                .with_hint("another client may have held it meanwhile: stop the work, then ask again without `token`"),
-            Self::FenceRequired => new_code_info(428, "fence-required", "Fence required")
-                .with_hint("hold the claim, and send its `fence` as Tenure-Fence; `tenure guard` lists the guarded prefixes"),
+                .with_hint("the first caller set the limit: omit `limit`, or give the same value"),
+            Self::Fenced => {
+                new_code_info(412, "fenced", "Fenced off").with_hint("the claim is lost: stop the work that it guarded")
+            }
+            Self::ClaimLost => new_code_info(409, "claim-lost", "Claim lost").with_hint(
+                "another client may have held it in the meantime: stop the work, then acquire it again without \
+                     `token`",
+            ),
+            Self::FenceRequired => new_code_info(428, "fence-required", "Fence required").with_hint(
+                "acquire the claim and send its `fence` in the Tenure-Fence header; `tenure guard` lists the \
+                     guarded prefixes",
+            ),
             Self::RateLimited => new_code_info(429, "rate-limited", "Rate limited").mark_retryable(),
         }
     }

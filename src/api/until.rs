@@ -46,7 +46,7 @@ impl HttpBody for ExpiringBody {
         match &mut self.body {
             Some(body) => Pin::new(body).poll_frame(cx),
             None => Poll::Ready(self.on_expiry.take().map(|last| match last {
-                OnExpiry::Abort => Err(axum::Error::new(io::Error::other("the token has run out"))),
+                OnExpiry::Abort => Err(axum::Error::new(io::Error::other("the token has expired"))),
                 OnExpiry::Trailers(trailers) => Ok(Frame::trailers(trailers)),
             })),
         }

@@ -286,37 +286,37 @@ pub enum AuthRefusal {
     Failed,
     #[error("authentication is not enabled")]
     NotEnabled,
-    #[error("there is no user root")]
+    #[error("user root does not exist")]
     RootUserMissing,
     #[error("user root does not have the role root")]
     RootRoleMissing,
     #[error("while authentication is enabled there must be a user root with the role root")]
     RootIsNeeded,
-    #[error("the user's name is empty")]
+    #[error("the user name is empty")]
     UserNameEmpty,
-    #[error("the role's name is empty")]
+    #[error("the role name is empty")]
     RoleNameEmpty,
-    #[error("user {0} exists already")]
+    #[error("user {0} already exists")]
     UserExists(String),
-    #[error("there is no user {0}")]
+    #[error("user {0} does not exist")]
     UserNotFound(String),
-    #[error("role {0} exists already")]
+    #[error("role {0} already exists")]
     RoleExists(String),
-    #[error("there is no role {0}")]
+    #[error("role {0} does not exist")]
     RoleNotFound(String),
     #[error("the user does not have this role")]
     RoleNotGranted,
     #[error("the role does not have this permission")]
     PermissionNotGranted,
-    #[error("a permission's range holds at least one key, and its first key is not empty")]
+    #[error("a permission's range must contain at least one key, and its first key must not be empty")]
     BadPermission,
     #[error("{what} has more than {limit} {of}")]
     TooMany { what: String, of: String, limit: u64 },
     #[error("there is no user {0:?}, whom the client's certificate names")]
     NobodyCertified(String),
-    #[error("there is no token {0:016x}")]
+    #[error("token {0:016x} does not exist")]
     KeyNotFound(NamedTokenId),
-    #[error("{0} is the name of a role that is always there")]
+    #[error("{0} is the name of a built-in role")]
     ReadyRole(String),
     #[error("the token is not accepted: {0}")]
     Unacceptable(String),

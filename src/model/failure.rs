@@ -63,9 +63,9 @@ pub enum Outcome {
 pub enum Why {
     #[error("no leader is known")]
     NoLeader,
-    #[error("the deadline passed")]
+    #[error("the request timed out")]
     Timeout,
-    #[error("too many bytes of requests and answers are in flight on this member")]
+    #[error("too many bytes of requests and responses are in flight on this member")]
     Overloaded,
     #[error("this member is shutting down")]
     ShuttingDown,
@@ -73,17 +73,17 @@ pub enum Why {
     NotReady,
     #[error("this member has not heard from a leader within the allowed staleness")]
     TooStale,
-    #[error("this member has not applied the wanted revision in time")]
+    #[error("this member did not reach the requested revision in time")]
     RevisionNotReached,
     #[error("the backup could not be staged on enough voters")]
     NotStaged,
-    #[error("the members' states differ: this member does not serve this until that is resolved")]
+    #[error("the members' states differ: this member cannot serve the request until that is resolved")]
     Diverged,
-    #[error("this member's disk does not answer")]
+    #[error("this member's disk is not responding")]
     DiskStalled,
-    #[error("as many watch streams and waits are open on this member as it allows")]
+    #[error("this member has reached its limit of open watches and waiting requests")]
     TooManyStreams,
-    #[error("the audit log cannot be written, and no change may go without its line")]
+    #[error("the audit log cannot be written, and changes are refused unless they can be logged")]
     Unaudited,
 }
 
@@ -108,7 +108,7 @@ pub enum Rejection {
     TooManyOps { what: TooMany, count: u64, limit: u64 },
     #[error("lease {0:x} not found")]
     LeaseNotFound(LeaseId),
-    #[error("lease {0:x} exists already")]
+    #[error("lease {0:x} already exists")]
     LeaseExists(LeaseId),
     #[error("the value is not a decimal int64")]
     NotACounter { key: Bytes },
@@ -118,9 +118,9 @@ pub enum Rejection {
     OutOfRange { key: Bytes, current: i64, min: Option<i64>, max: Option<i64>, operation: u32 },
     #[error("the stored value is not JSON")]
     NotJson { key: Bytes },
-    #[error("the store's quota of {quota_bytes} bytes is used up")]
+    #[error("the store's quota of {quota_bytes} bytes is exhausted")]
     QuotaExceeded { quota_bytes: u64 },
-    #[error("the disk's reserve is reached")]
+    #[error("free disk space has fallen to the reserve")]
     DiskFull,
     #[error("the idempotency key was used for another request")]
     IdempotencyKeyReused,
@@ -130,7 +130,7 @@ pub enum Rejection {
     PermissionDenied(Need),
     #[error("{field}: {problem}")]
     Invalid { field: String, problem: String },
-    #[error("the key is attached to lease {lease:x}, which is not its own")]
+    #[error("the key is attached to lease {lease:x}, which was granted separately")]
     SharedLease { key: Bytes, lease: LeaseId },
     #[error("proposed in term {proposed}, applied in term {current}")]
     StaleTerm { proposed: u64, current: u64 },
@@ -138,19 +138,19 @@ pub enum Rejection {
     Fenced { of: ClaimName, token: Revision, holder: Option<Holder> },
     #[error("lease {lease:x} has no claim on {of}")]
     ClaimNotFound { of: ClaimName, lease: LeaseId },
-    #[error("the claim does not lead {of}")]
+    #[error("the claim is not the leader of {of}")]
     NotLeader { of: ClaimName },
     #[error("the limit of {of} is {limit}")]
     LimitMismatch { of: ClaimName, limit: u64 },
-    #[error("there is no member {0}")]
+    #[error("member {0} does not exist")]
     MemberNotFound(String),
-    #[error("a member called {0} exists already")]
+    #[error("a member named {0} already exists")]
     MemberExists(String),
-    #[error("another change of the membership is being made")]
+    #[error("another membership change is in progress")]
     ChangeInProgress,
     #[error("the learner is {lag_entries} entries behind{}", unreachable_hint(.reachable))]
     LearnerBehind { lag_entries: u64, reachable: bool },
-    #[error("{in_reach} of the {voters} remaining voters are in reach: no majority")]
+    #[error("only {in_reach} of the {voters} remaining voters are reachable, which is not a quorum")]
     WouldLoseQuorum { voters: u64, in_reach: u64 },
     #[error("{0} is not a voter")]
     NotAVoter(String),
@@ -158,20 +158,20 @@ pub enum Rejection {
     BadSnapshot(String),
     #[error(transparent)]
     Auth(#[from] AuthRefusal),
-    #[error("somebody has changed a key meanwhile, at revision {revision}")]
+    #[error("a key was changed in the meantime, at revision {revision}")]
     ChangedMeanwhile { key: Bytes, revision: Revision },
     #[error("the limit of {limit} for {what} is reached")]
     LimitReached { what: TooMany, limit: u64 },
-    #[error("there is no namespace {0}")]
+    #[error("namespace {0} does not exist")]
     NamespaceNotFound(String),
-    #[error("there is a namespace {0} already")]
+    #[error("namespace {0} already exists")]
     NamespaceExists(String),
-    #[error("nothing is written in this namespace: its state was found broken, and awaits a backup")]
+    #[error("this namespace is read-only because its state is damaged: restore it from a backup")]
     NamespaceStopped,
 }
 
 fn unreachable_hint(reachable: &bool) -> &'static str {
-    if *reachable { "" } else { " and cannot be reached: is it running, and is its peer URL right?" }
+    if *reachable { "" } else { " and is unreachable: check that it is running and that its peer URL is correct" }
 }
 
 /// The current holder, reported when a fence check fails.

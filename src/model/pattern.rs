@@ -39,7 +39,7 @@ impl KeyPattern {
         }
         if text.len() > PATTERN_BYTES_MAX {
             let bytes = text.len();
-            return Err(format!("the pattern has {bytes} bytes; shorten it to {PATTERN_BYTES_MAX} with a *"));
+            return Err(format!("the pattern is {bytes} bytes long; use a * to shorten it to {PATTERN_BYTES_MAX}"));
         }
         let mut steps = vec![Step::default(); 256];
         let mut position: Positions = 1;
@@ -58,7 +58,8 @@ impl KeyPattern {
                     }
                 }
                 b'\\' => {
-                    let literal = rest.next().ok_or("the pattern ends in a backslash; write two to find one")?;
+                    let literal =
+                        rest.next().ok_or("the pattern ends in a backslash; write two to match a literal backslash")?;
                     steps[usize::from(literal)].enters |= position;
                 }
                 literal => steps[usize::from(literal)].enters |= position,

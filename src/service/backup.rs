@@ -172,7 +172,7 @@ impl Backups<'_> {
         RestoreOptions { without_auth, keep_leases }: RestoreOptions,
     ) -> Result<Answer<Restored>, RestoreFailure> {
         if keep_leases && self.core.view().feature_level() < FEATURE_LEVEL_0_3 {
-            let problem = "leases can be kept once all members run 0.3 or later".to_owned();
+            let problem = "keeping leases requires all members to run 0.3 or later".to_owned();
             return Err(Rejection::Invalid { field: "keep_leases".to_owned(), problem }.into());
         }
         let Upload { import, tasks, _alone } = upload;
@@ -221,8 +221,8 @@ impl Backups<'_> {
         if !self.service.auth().is_enabled() {
             return Ok(());
         }
-        let problem = "authentication is on in this cluster and off in the backup, with which whoever reaches the \
-                       cluster may do everything: say `true` if that is what you want";
+        let problem = "authentication is enabled in this cluster but disabled in the backup, so after the restore \
+                       anyone who can reach the cluster has full access: set this option to proceed";
         Err(Rejection::Invalid { field: "without_auth".to_owned(), problem: problem.to_owned() }.into())
     }
 

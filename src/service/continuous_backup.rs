@@ -219,7 +219,7 @@ impl<'a> ContinuousBackup<'a> {
             Point::Ago(ago) => Ok(self.core.parts().clock.wall_ms().saturating_sub(to_millis(ago))),
             Point::Revision(_) => Err(Rejection::Invalid {
                 field: "at".to_owned(),
-                problem: "give a time like 2026-12-17T09:00Z, or how long ago, like 2h".to_owned(),
+                problem: "give a time like 2026-12-17T09:00Z, or a duration before now, like 2h".to_owned(),
             }),
         }
     }

@@ -83,7 +83,7 @@ impl Invitation {
                 signature: *signature,
             })
         };
-        read().ok_or_else(|| "this is no token of `tenure member add`, or only a part of one".to_owned())
+        read().ok_or_else(|| "the token is incomplete, or does not come from `tenure member add`".to_owned())
     }
 
     /// Checks that the member with this key hash may join with this token.
@@ -97,20 +97,20 @@ impl Invitation {
         key: u128,
         now: Duration,
     ) -> Result<(), String> {
-        let anew = "add the member again by `tenure member add`, which prints a new one";
+        let anew = "add the member again with `tenure member add`, which prints a new token";
         let is_ours = members.values().any(|member| member.incarnation.key_hash() == Some(self.signer.hash()));
         let said = build_signed_payload(cluster_id, self.place, self.expires_at_s, &self.members);
         if !is_ours || !self.signer.has_signed(&said, &self.signature) {
-            return Err(format!("the token was not made by a member that this cluster has now; {anew}"));
+            return Err(format!("the token was not issued by a current member of this cluster; {anew}"));
         }
         let Some(place) = members.get(&self.place) else {
             return Err(format!("the member that the token is for was removed; {anew}"));
         };
         if !place.incarnation.is_awaiting_join() && place.incarnation.key_hash() != Some(key) {
-            return Err(format!("the token was used: {} has joined by it; {anew}", place.name));
+            return Err(format!("the token was already used by {}; {anew}", place.name));
         }
         if now.as_secs() >= self.expires_at_s {
-            return Err(format!("the token has ended; remove {} and {anew}", place.name));
+            return Err(format!("the token has expired; remove {} and {anew}", place.name));
         }
         Ok(())
     }
@@ -156,13 +156,13 @@ mod tests {
         let refused = |token: &Invitation, members: &BTreeMap<_, _>, key: &MemberKey| {
             token.check(7, members, key.hash(), now).unwrap_err()
         };
-        assert!(refused(&made(&signer, 1_000), &members, &newcomer).contains("has ended"));
-        assert!(refused(&made(&other, 1_001), &members, &newcomer).contains("not made by a member"));
+        assert!(refused(&made(&signer, 1_000), &members, &newcomer).contains("has expired"));
+        assert!(refused(&made(&other, 1_001), &members, &newcomer).contains("not issued by a current member"));
         assert!(token.check(8, &members, newcomer.hash(), now).is_err(), "of another cluster");
         let changed = Invitation { expires_at_s: 9_999, ..token.clone() };
-        assert!(refused(&changed, &members, &newcomer).contains("not made by a member"));
+        assert!(refused(&changed, &members, &newcomer).contains("not issued by a current member"));
         members.insert(4, member("n4", Incarnation::from_key_hash(newcomer.hash())));
-        assert!(refused(&token, &members, &other).contains("was used"));
+        assert!(refused(&token, &members, &other).contains("was already used"));
         assert_eq!(token.check(7, &members, newcomer.hash(), now), Ok(()), "its answer may have been lost");
         members.remove(&4);
         assert!(refused(&token, &members, &newcomer).contains("was removed"));

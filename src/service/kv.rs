@@ -134,9 +134,7 @@ impl Kv<'_> {
             if requested < compacted {
                 return Err(Rejection::Compacted { requested, compacted, current }.into());
             }
-            let problem = format!(
-                "the hash is kept of the newest state only, which is at revision {current}; leave out `revision`"
-            );
+            let problem = format!("the hash is available only for the current revision, {current}; omit `revision`");
             return Err(Rejection::Invalid { field: "revision".to_owned(), problem }.into());
         }
         let body = HashReply {
@@ -170,13 +168,14 @@ impl Kv<'_> {
         let Some(Guard { prefix, claim }) = Guard::from_entry(&put.key, &put.value) else { return Ok(()) };
         let is_name = str::from_utf8(&put.value).is_ok() && is_valid_name(&claim.name);
         let (field, problem) = if self.core.cluster_view().feature_level() < FEATURE_LEVEL_0_3 {
-            ("feature_level", "guards work once all members run release 0.3.0 or later")
+            ("feature_level", "guards require all members to run release 0.3.0 or later")
         } else if prefix.starts_with(HIDDEN_PREFIX) {
             ("key", "keys below _tenure/ cannot be guarded")
         } else if !is_name {
             (
                 "value",
-                "a guard's value is a name such as `deploy`, `sem:builders` or `election:scheduler`, without a newline",
+                "a guard's value must be a name such as `deploy`, `sem:builders` or `election:scheduler`, without a \
+                 newline",
             )
         } else {
             return Ok(());

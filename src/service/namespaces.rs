@@ -249,7 +249,8 @@ impl NamespaceTable<'_> {
         if !service.core.is_default() {
             return Ok(service);
         }
-        let problem = "the default namespace stays, and has what the members are set to".to_owned();
+        let problem =
+            "the default namespace cannot be deleted or changed; its limits come from the members' settings".to_owned();
         Err(Rejection::Invalid { field: "name".to_owned(), problem }.into())
     }
 

@@ -87,7 +87,7 @@ impl ClusterSettings<'_> {
                 self.raise_feature_level().await?;
             }
         }
-        let problem = "all members must be of this release first".to_owned();
+        let problem = "upgrade all members to this release first".to_owned();
         Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into())
     }
 

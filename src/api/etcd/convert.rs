@@ -278,7 +278,7 @@ impl TxnReplyConverter {
             }
             OpReply::Txn(inner) => Response::ResponseTxn(self.convert_txn(Some(pb::ResponseHeader::default()), inner)?),
             OpReply::Add { .. } | OpReply::MergePatch { .. } | OpReply::RateTake { .. } | OpReply::Session { .. } => {
-                return Err(Status::internal("etcdserver: an answer that no request of etcd's has"));
+                return Err(Status::internal("etcdserver: internal error: unexpected response type"));
             }
         };
         Ok(pb::ResponseOp { response: Some(response) })

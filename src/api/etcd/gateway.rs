@@ -149,7 +149,7 @@ impl Gateway {
                 }
             };
         let Ok(mut call) = build_grpc_request(method, &parts, body) else {
-            return error_response(&Status::invalid_argument("a header cannot be passed on"));
+            return error_response(&Status::invalid_argument("a request header cannot be converted to gRPC metadata"));
         };
         if let Some(named) = named {
             call.extensions_mut().insert(ResolvedNamespace(named));
@@ -226,12 +226,12 @@ impl BodyReader {
                 let earned = u64::try_from(self.received).unwrap_or(u64::MAX) / BODY_RATE_BYTES_PER_S;
                 let allowed = Duration::from_secs(BODY_GRACE_S.saturating_add(earned));
                 let left = allowed.saturating_sub(self.clock.monotonic().saturating_sub(self.started_at));
-                let slow = |_| Status::deadline_exceeded("the body came too slowly");
+                let slow = |_| Status::deadline_exceeded("the request body arrived too slowly");
                 tokio::time::timeout(left, self.body.frame()).await.map_err(slow)?
             };
             match frame {
                 None => return Ok(None),
-                Some(Err(_)) => return Err(Status::invalid_argument("the body broke off")),
+                Some(Err(_)) => return Err(Status::invalid_argument("the request body is incomplete")),
                 Some(Ok(frame)) => {
                     let Ok(bytes) = frame.into_data() else { continue };
                     self.received = self.received.saturating_add(bytes.len());
@@ -351,7 +351,7 @@ impl GrpcMessageReader {
                             frame.trailers_ref().and_then(Status::from_header_map).or(self.final_status.take());
                     }
                 },
-                Some(Err(_)) => return Err(Status::internal("the answer broke off")),
+                Some(Err(_)) => return Err(Status::internal("the response is incomplete")),
                 None => {
                     return match self.final_status.take() {
                         Some(status) if status.code() != Code::Ok => Err(status),
@@ -368,7 +368,7 @@ async fn unary_response_to_json(answer: Response, method: &MethodDescriptor, ser
     let mut frames = GrpcMessageReader::new(answer);
     let message = match frames.next_message().await {
         Ok(Some(message)) => message,
-        Ok(None) => return error_response(&Status::internal("the call was not answered")),
+        Ok(None) => return error_response(&Status::internal("the call returned no response")),
         Err(status) => return error_response(&status),
     };
     let mut transcript = JsonTranscoder::new(&method.output(), message);

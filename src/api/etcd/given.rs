@@ -98,7 +98,9 @@ fn normalize_message(descriptor: &MessageDescriptor, value: &mut Value) -> Resul
         let Some(field) = field.filter(|_| !value.is_null()) else { continue };
         let place = field.containing_oneof().map_or_else(|| field.name().to_owned(), |one| one.full_name().to_owned());
         if !given.insert(place) {
-            return Err(format!("duplicate field {name:?}: it is given by another name, or one that excludes it is"));
+            return Err(format!(
+                "duplicate field {name:?}: it is already set under another name, or a mutually exclusive field is set"
+            ));
         }
         normalize_field(&field.kind(), value)?;
     }

@@ -135,7 +135,7 @@ fn to_read_options(serializable: bool) -> ReadOptions {
 }
 
 fn unexpected_reply_error() -> Status {
-    Status::internal("etcdserver: a write was answered with something else")
+    Status::internal("etcdserver: internal error: unexpected response to a write")
 }
 
 impl GrpcHandler {

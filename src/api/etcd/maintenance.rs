@@ -46,7 +46,7 @@ impl Maintenance for GrpcHandler {
                 allowed.map_err(|failure| self.audit_failure_to_status(&failure))?;
                 Ok(Response::new(pb::AlarmResponse { header: Some(self.current_header()), alarms: Vec::new() }))
             }
-            AlarmAction::Activate => Err(Status::unimplemented("etcdserver: alarms are raised by their causes only")),
+            AlarmAction::Activate => Err(Status::unimplemented("etcdserver: alarms cannot be raised manually")),
         }
     }
 
@@ -96,7 +96,7 @@ impl Maintenance for GrpcHandler {
             .map_err(|failure| self.audit_failure_to_status(&failure))?;
         // Use the first 32 bits of the hash.
         let hash = answer.body.hash.get(..8).and_then(|digits| u32::from_str_radix(digits, 16).ok());
-        let hash = hash.ok_or_else(|| Status::internal("etcdserver: the hash is none"))?;
+        let hash = hash.ok_or_else(|| Status::internal("etcdserver: the hash is invalid"))?;
         Ok(Response::new(pb::HashResponse { header: Some(header_to_proto(&answer.header)), hash }))
     }
 

@@ -239,11 +239,11 @@ pub(super) fn status_response(status: Status) -> Response {
 }
 
 pub(super) fn panic_status() -> Status {
-    Status::internal("etcdserver: this request failed inside")
+    Status::internal("etcdserver: the request failed with an internal error")
 }
 
 pub(super) fn tls_required_status() -> Status {
-    Status::failed_precondition("etcdserver: this port speaks nothing but TLS: use https://")
+    Status::failed_precondition("etcdserver: this port accepts only TLS connections: use https://")
 }
 
 pub(super) fn unavailable_status(why: &str) -> Status {
@@ -299,7 +299,7 @@ impl Identity {
 /// A namespace that does not exist is reported as unavailable. It may be created in a moment, and clients then retry.
 fn missing_namespace_status(named: Option<&str>, failure: &Failure) -> Option<Status> {
     let name = named.filter(|_| matches!(failure, Failure::Rejected(Rejection::NamespaceNotFound(_))))?;
-    Some(unavailable_status(&format!("there is no namespace {name}")))
+    Some(unavailable_status(&format!("namespace {name} does not exist")))
 }
 
 impl GrpcHandler {

@@ -151,11 +151,11 @@ impl<'a> Reader<'a> {
         loop {
             self.skip_space();
             if self.peek() != Some(b'"') {
-                return Err(self.error_at_position("expected a member name in quotes"));
+                return Err(self.error_at_position("expected a field name in quotes"));
             }
             let name = self.parse_string()?;
             if !names.insert(name.clone()) {
-                return Err(self.error_at_position(format!("member `{name}` is given twice")));
+                return Err(self.error_at_position(format!("field `{name}` is given twice")));
             }
             self.skip_space();
             if !self.consume_if(b':') {
@@ -229,13 +229,13 @@ impl<'a> Reader<'a> {
                 }
                 Some(0..=0x1f) => return Err(self.error_at_position("a control character in a string must be escaped")),
                 Some(_) => self.at += 1,
-                None => return Err(self.error_at_position("the string does not end")),
+                None => return Err(self.error_at_position("unterminated string")),
             }
         }
     }
 
     fn parse_escape(&mut self) -> Result<char, JsonError> {
-        let Some(byte) = self.peek() else { return Err(self.error_at_position("the string does not end")) };
+        let Some(byte) = self.peek() else { return Err(self.error_at_position("unterminated string")) };
         self.at += 1;
         Ok(match byte {
             b'"' => '"',
@@ -256,17 +256,17 @@ impl<'a> Reader<'a> {
         let code = match first {
             0xd800..=0xdbff => {
                 if !(self.consume_if(b'\\') && self.consume_if(b'u')) {
-                    return Err(self.error_at_position("a lone surrogate is not text"));
+                    return Err(self.error_at_position("unpaired surrogate"));
                 }
                 let second = self.parse_four_hex_digits()?;
                 if !(0xdc00..=0xdfff).contains(&second) {
-                    return Err(self.error_at_position("a lone surrogate is not text"));
+                    return Err(self.error_at_position("unpaired surrogate"));
                 }
                 0x1_0000 + ((first - 0xd800) << 10) + (second - 0xdc00)
             }
             other => other,
         };
-        char::from_u32(code).ok_or_else(|| self.error_at_position("a lone surrogate is not text"))
+        char::from_u32(code).ok_or_else(|| self.error_at_position("unpaired surrogate"))
     }
 
     fn parse_four_hex_digits(&mut self) -> Result<u32, JsonError> {
@@ -298,7 +298,7 @@ mod tests {
 
     #[test]
     fn duplicates_deep_nesting_and_trailing_bytes_are_rejected() {
-        assert_eq!(parse_error_message(r#"{"a":1,"\u0061":2}"#), "member `a` is given twice");
+        assert_eq!(parse_error_message(r#"{"a":1,"\u0061":2}"#), "field `a` is given twice");
         assert_eq!(parse_error_message("{} {}"), "unexpected bytes after the JSON value");
         assert_eq!(parse_error_message(""), "unexpected end of JSON");
         let deep = |levels: usize| "[".repeat(levels) + &"]".repeat(levels);

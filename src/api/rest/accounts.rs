@@ -244,9 +244,8 @@ pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
                 (Some(current), _) => current.into_owned(),
                 (None, Ok(Credentials::Password { password, .. })) => password,
                 (None, _) => {
-                    return Err(
-                        missing_field_error("current_password").with_hint("send it too, or use `tenure passwd`")
-                    );
+                    return Err(missing_field_error("current_password")
+                        .with_hint("include your current password, or use `tenure passwd`"));
                 }
             };
             call.service
@@ -410,7 +409,7 @@ pub(crate) async fn add_token(call: &mut Call) -> Outcome {
         (Some(user), None) => KeyHolder::User(user),
         (None, Some(roles)) => KeyHolder::Roles(roles),
         _ => {
-            let problem = "give either `user`, who is there, or `roles`, for a user that is made for the token";
+            let problem = "give either `user` (an existing user) or `roles` (to create a user for the token)";
             return Err(Problem::invalid_body(problem).with_string_field("parameter", "user"));
         }
     };
@@ -426,7 +425,7 @@ pub(crate) async fn delete_token(call: &mut Call) -> Outcome {
     let text = call.require_name("id", "token")?;
     let id = u64::from_str_radix(&text, 16).ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_hexdigit()));
     let context = parse_write_context(call)?;
-    let id = id.ok_or_else(|| Problem::new(Code::TokenNotFound, format!("there is no token {text:?}")))?;
+    let id = id.ok_or_else(|| Problem::new(Code::TokenNotFound, format!("token {text:?} does not exist")))?;
     let answer = call.service.tokens().delete_named(&context, id).await?;
     respond_deleted(call, answer.header)
 }

@@ -88,7 +88,7 @@ pub(crate) async fn login(call: &mut Call) -> Outcome {
     let is_for_browser = fields.take_bool("cookie")?.unwrap_or(false);
     fields.reject_unknown_fields()?;
     if !(AUTH_TOKEN_TTL_MIN_S..=AUTH_TOKEN_TTL_MAX_S).contains(&ttl.as_secs()) {
-        return Err(Problem::invalid_parameter("ttl", "`ttl` is between 1s and 30d"));
+        return Err(Problem::invalid_parameter("ttl", "`ttl` must be between 1s and 30d"));
     }
     let from = client_ip(&call.parts.extensions);
     let answer = call.service.login().authenticate(&context, from, user, Password::new(password), Some(ttl)).await?;
@@ -253,6 +253,5 @@ fn parse_required_permissions(mut fields: Fields<'_>) -> Result<RequiredRights, 
 
 fn unknown_action_error(action: &str) -> Problem {
     let known = "`read` or `write` with keys, `take` or `lock` with `locks`, `semaphores` or `elections`, and `admin`, `operate`, `on-call` or `backup` alone";
-    Problem::invalid_body(format!("`{action}` is not possible here: an action is {known}"))
-        .with_string_field("parameter", "action")
+    Problem::invalid_body(format!("`{action}` is not valid here: use {known}")).with_string_field("parameter", "action")
 }

@@ -134,16 +134,17 @@ fn explain_refusal(error: RestoreDryRunError, service: &Service, at_ms: Option<u
     let restore_elsewhere = || {
         let command = format_restore_command(service, at_ms);
         format!(
-            "to look at that moment, run this on another machine and serve the result: `{command} --data-dir restored`"
+            "to inspect the data as of that time, run this on another machine and serve the result: `{command} \
+             --data-dir restored`"
         )
     };
     match error {
         RestoreDryRunError::NotSetUp => Problem::new(Code::PreconditionFailed, "this member has no continuous backup")
             .with_hint("start all members with `tenure serve --backup-to DIR|URL`"),
         RestoreDryRunError::NoImage => Problem::new(Code::PreconditionFailed, "the backup has no image yet")
-            .with_hint("try again when the leader has written one; `tenure doctor` says if it cannot"),
+            .with_hint("try again when the leader has written one; `tenure doctor` reports if it cannot"),
         RestoreDryRunError::Busy => Problem::new(Code::Throttled, "another dry run is running on this member")
-            .with_hint("try again when it is done, or ask another member"),
+            .with_hint("try again when it has finished, or use another member"),
         RestoreDryRunError::NotCovered(why) => Problem::invalid_parameter("at", why)
             .with_hint("choose another time; `tenure backup status` lists the periods that can be restored"),
         RestoreDryRunError::Unreachable(why) => Problem::new(Code::NotReady, why).with_hint(restore_elsewhere()),

@@ -52,7 +52,7 @@ fn parse_key_or_range(query: &Query) -> Result<KeyRange, Problem> {
 }
 
 fn truncated_cursor_error() -> Problem {
-    Problem::new(Code::BadCursor, "the cursor is cut short")
+    Problem::new(Code::BadCursor, "the cursor is truncated")
 }
 
 /// The part of history that a log has yet to list. The cursor carries it, so that `since=2h` does not move between
@@ -160,7 +160,7 @@ pub(crate) async fn diff_revisions(call: &mut Call) -> Outcome {
         None => {
             let from = query.get_revision_or_time("from")?;
             let from =
-                from.ok_or_else(|| Problem::invalid_parameter("from", "`from` is missing: a revision or a time"))?;
+                from.ok_or_else(|| Problem::invalid_parameter("from", "`from` is missing: give a revision or a time"))?;
             let to = call.resolve_revision(&context, read, query.get_revision_or_time("to")?).await?;
             (call.resolve_revision(&context, read, Some(from)).await?, to, None)
         }

@@ -250,7 +250,7 @@ fn parse_new_member(
 fn parse_url_param(scalars: &mut QueryOrBodyParams<'_, '_>, name: &'static str) -> Result<Option<String>, Problem> {
     let Some(text) = scalars.take_string(name)? else { return Ok(None) };
     if !text.strip_prefix("http://").or_else(|| text.strip_prefix("https://")).is_some_and(is_host_and_port) {
-        let problem = format!("`{name}` is not a URL such as http://10.0.0.4:2380, without path or user");
+        let problem = format!("`{name}` must be a URL such as http://10.0.0.4:2380, without a path or user name");
         return Err(Problem::invalid_parameter(name, problem));
     }
     Ok(Some(text))
@@ -259,14 +259,14 @@ fn parse_url_param(scalars: &mut QueryOrBodyParams<'_, '_>, name: &'static str) 
 fn parse_wait_param(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<Duration, Problem> {
     let wait = scalars.take_duration("wait")?.unwrap_or(WAIT_DEFAULT);
     if wait > WAIT_MAX {
-        return Err(Problem::invalid_parameter("wait", format!("`wait` is at most {}s", WAIT_MAX.as_secs())));
+        return Err(Problem::invalid_parameter("wait", format!("`wait` must be at most {}s", WAIT_MAX.as_secs())));
     }
     Ok(wait)
 }
 
 fn parse_max_lag_param(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<u64, Problem> {
     let lag = scalars.take_int_or("max_lag", MAX_LAG_DEFAULT.cast_signed())?;
-    u64::try_from(lag).map_err(|_| Problem::invalid_parameter("max_lag", "`max_lag` is never negative"))
+    u64::try_from(lag).map_err(|_| Problem::invalid_parameter("max_lag", "`max_lag` must not be negative"))
 }
 
 fn write_member_list(json: &mut Writer, members: &[ClusterMember]) {

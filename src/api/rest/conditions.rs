@@ -107,15 +107,15 @@ impl Conditions {
         self.descriptions.push(asked);
     }
 
-    /// Describes the failed conditions, for example `app/db is at revision 42, asked was If-Match: "12"`.
+    /// Describes the failed conditions, for example `a is at revision 42, but the request requires If-Match: "12"`.
     pub(crate) fn describe_failure(&self, key: &[u8], current: Option<&KeyValue>, failed_if: &[u32]) -> String {
         let key = String::from_utf8_lossy(key);
         let failed = failed_if.iter().filter_map(|at| self.descriptions.get(usize::try_from(*at).ok()?));
         let asked: Vec<&str> = failed.map(String::as_str).collect();
         let asked = if asked.is_empty() { self.descriptions.join(", ") } else { asked.join(", ") };
         match current {
-            Some(kv) => format!("{key} is at revision {}, asked was {asked}", kv.mod_revision),
-            None => format!("{key} does not exist, asked was {asked}"),
+            Some(kv) => format!("{key} is at revision {}, but the request requires {asked}", kv.mod_revision),
+            None => format!("{key} does not exist, but the request requires {asked}"),
         }
     }
 }
@@ -128,7 +128,9 @@ fn parse_single_etag(name: &HeaderName, text: &str) -> Result<Option<Revision>, 
             [revision] if !text.contains(',') => Ok(Some(revision)),
             _ => Err(Problem::invalid_parameter(
                 name.as_str(),
-                format!("on a write, `{name}` is `*` or one ETag of this store: a revision in quotes, like \"42\""),
+                format!(
+                    "on a write, `{name}` must be `*` or one ETag from this store: a revision in quotes, like \"42\""
+                ),
             )),
         },
     }
@@ -168,7 +170,10 @@ mod tests {
             "If-Match: \"12\"".to_owned(),
         );
         conditions.require_key_absent(&"a".into(), "cas=0".into());
-        assert_eq!(conditions.describe_failure(b"a", None, &[0]), "a does not exist, asked was If-Match: \"12\"");
+        assert_eq!(
+            conditions.describe_failure(b"a", None, &[0]),
+            "a does not exist, but the request requires If-Match: \"12\""
+        );
         assert_eq!(conditions.compares[1].target, CompareTarget::Version(0));
         assert_eq!(
             (strong_etag(42), weak_etag(42)),

@@ -47,16 +47,16 @@ impl Cursor {
 
     /// Decodes a cursor. Refuses one that is malformed or belongs to another query.
     pub(crate) fn decode(text: &str, filter: FilterHash) -> Result<Self, Problem> {
-        let bytes = from_base64url(text).ok_or_else(|| bad_cursor_error("this is not a cursor"))?;
+        let bytes = from_base64url(text).ok_or_else(|| bad_cursor_error("the cursor is not valid"))?;
         let (head, resume) =
-            bytes.split_at_checked(HEADER_BYTES).ok_or_else(|| bad_cursor_error("the cursor is cut short"))?;
+            bytes.split_at_checked(HEADER_BYTES).ok_or_else(|| bad_cursor_error("the cursor is truncated"))?;
         if head[0] != VERSION {
-            return Err(bad_cursor_error("the cursor is of another release"));
+            return Err(bad_cursor_error("the cursor comes from a different release of Tenure"));
         }
-        let revision: [u8; 8] = head[1..9].try_into().map_err(|_| bad_cursor_error("the cursor is cut short"))?;
+        let revision: [u8; 8] = head[1..9].try_into().map_err(|_| bad_cursor_error("the cursor is truncated"))?;
         let revision = Revision::from_be_bytes(revision);
         if revision < 1 || resume.is_empty() {
-            return Err(bad_cursor_error("this is not a cursor"));
+            return Err(bad_cursor_error("the cursor is not valid"));
         }
         if head[9..] != filter {
             return Err(bad_cursor_error("the cursor belongs to another query"));

@@ -14,25 +14,29 @@ pub(crate) const TENURE_FENCE: &str = "tenure-fence";
 pub(crate) fn from_headers(headers: &HeaderMap, can_be_fenced: bool) -> Result<Vec<Fence>, Problem> {
     let mut fences = Vec::new();
     for value in headers.get_all(TENURE_FENCE) {
-        let text = value.to_str().map_err(|_| malformed_fence_error("it is not visible ASCII"))?;
+        let text =
+            value.to_str().map_err(|_| malformed_fence_error("it contains characters other than visible ASCII"))?;
         fences.extend(text.split(',').map(|part| parse(part.trim())).collect::<Result<Vec<_>, _>>()?);
     }
     if !fences.is_empty() && !can_be_fenced {
         return Err(Problem::invalid_parameter(TENURE_FENCE, "only a write to the store can be fenced"));
     }
     if fences.len() > FENCES_MAX {
-        return Err(Problem::invalid_parameter(TENURE_FENCE, format!("at most {FENCES_MAX} fences guard one write")));
+        return Err(Problem::invalid_parameter(TENURE_FENCE, format!("a write can carry at most {FENCES_MAX} fences")));
     }
     Ok(fences)
 }
 
 fn malformed_fence_error(why: &str) -> Problem {
-    Problem::invalid_parameter(TENURE_FENCE, format!("`Tenure-Fence` is `name=token`; {why}"))
-        .with_hint("percent-encode a name's `,`, `%` and what is not ASCII; `sem:` and `election:` go in front of other names than a lock's")
+    Problem::invalid_parameter(TENURE_FENCE, format!("`Tenure-Fence` must have the form `name=token`; {why}"))
+        .with_hint(
+            "percent-encode `,`, `%` and non-ASCII characters in the name; prefix a semaphore with `sem:` and an \
+             election with `election:`",
+        )
 }
 
 fn parse(text: &str) -> Result<Fence, Problem> {
-    let (name, token) = text.rsplit_once('=').ok_or_else(|| malformed_fence_error("there is no `=`"))?;
+    let (name, token) = text.rsplit_once('=').ok_or_else(|| malformed_fence_error("the `=` is missing"))?;
     let token = token.parse().ok().filter(|token| is_valid_fencing_token(*token));
     let token = token.ok_or_else(|| malformed_fence_error("the token is not a revision"))?;
     let (kind, name) = ClaimKind::split_tag(name);
@@ -49,7 +53,7 @@ pub(super) fn is_valid_fencing_token(token: Revision) -> bool {
 /// Validates the name of a lock, semaphore or election.
 pub(crate) fn validate_claim_name(parameter: &str, name: String) -> Result<String, Problem> {
     if !is_valid_name(&name) {
-        let rule = format!("a name has 1 to {NAME_BYTES_MAX} bytes of UTF-8 and no control characters");
+        let rule = format!("a name must be 1 to {NAME_BYTES_MAX} bytes of UTF-8 without control characters");
         return Err(Problem::invalid_parameter(parameter, rule));
     }
     Ok(name)

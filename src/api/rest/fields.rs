@@ -21,7 +21,7 @@ pub(crate) fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
 
 pub(crate) fn parse_json_body(body: &[u8]) -> Result<Node<'_>, Problem> {
     parse(strip_byte_order_mark(body))
-        .map_err(|error| Problem::invalid_body(format!("the body is not acceptable JSON: {error}")))
+        .map_err(|error| Problem::invalid_body(format!("the body is not valid JSON: {error}")))
 }
 
 pub(crate) fn is_null(node: &Node<'_>) -> bool {
@@ -163,7 +163,7 @@ impl<'a> Fields<'a> {
         let encoded = self.take_string(base64_name)?;
         match (self.take_string(name)?, encoded) {
             (Some(_), Some(_)) => {
-                Err(self.invalid_field_error(name, &format!("possible together with `{base64_name}`")))
+                Err(self.invalid_field_error(name, &format!("allowed together with `{base64_name}`")))
             }
             (Some(text), None) => Ok(Some(Bytes::from(text.into_owned().into_bytes()))),
             (None, Some(encoded)) => {
@@ -195,7 +195,7 @@ impl<'a> Fields<'a> {
         let json = self.take_even_if_null("value_json");
         match (self.take_bytes("value", "value_base64")?, json) {
             (Some(_), Some(json)) if !is_null(&json) => {
-                Err(self.invalid_field_error("value_json", "possible together with another form of the value"))
+                Err(self.invalid_field_error("value_json", "allowed together with `value` or `value_base64`"))
             }
             (Some(value), _) => Ok(Some(RequestValue { value, is_json: false })),
             // Keep the original bytes, so that nothing is rounded, reordered or escaped differently.
@@ -238,7 +238,7 @@ impl<'q, 'a> QueryOrBodyParams<'q, 'a> {
     pub(crate) fn take_non_negative_int(&mut self, name: &'static str) -> Result<Option<i64>, Problem> {
         match self.take_int(name)? {
             Some(negative) if negative < 0 => {
-                Err(Problem::invalid_parameter(name, format!("`{name}` is never negative")))
+                Err(Problem::invalid_parameter(name, format!("`{name}` must not be negative")))
             }
             value => Ok(value),
         }

@@ -52,7 +52,7 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let every = match every {
         None => ttl / 3,
         Some(every) if every < RENEW_INTERVAL_MIN || every > ttl / 2 => {
-            let problem = format!("`every` is between 100ms and half of the TTL, which is {} ms", ttl.as_millis());
+            let problem = format!("`every` must be between 100ms and half of the TTL, which is {} ms", ttl.as_millis());
             return Err(Problem::invalid_parameter("every", problem));
         }
         Some(every) => every,

@@ -43,7 +43,7 @@ pub(crate) fn from_request(
 ) -> Result<Option<Idempotency>, Problem> {
     let Some(key) = call.header_text(IDEMPOTENCY_KEY)? else { return Ok(None) };
     if key.is_empty() || key.len() > IDEMPOTENCY_KEY_BYTES_MAX {
-        let limit = format!("`Idempotency-Key` has 1 to {IDEMPOTENCY_KEY_BYTES_MAX} characters");
+        let limit = format!("`Idempotency-Key` must be 1 to {IDEMPOTENCY_KEY_BYTES_MAX} characters long");
         return Err(Problem::invalid_parameter(IDEMPOTENCY_KEY, limit));
     }
     let header = |name: HeaderName| call.parts.headers.get(name).map_or(&b""[..], HeaderValue::as_bytes);
@@ -79,7 +79,7 @@ pub(crate) fn reject_if_present(call: &Call) -> Result<(), Problem> {
         None => Ok(()),
         Some(_) => Err(Problem::invalid_parameter(
             IDEMPOTENCY_KEY,
-            "this operation is many transactions and takes no `Idempotency-Key`",
+            "this operation runs as several transactions and does not accept `Idempotency-Key`",
         )),
     }
 }

@@ -218,7 +218,7 @@ impl Import {
         if !reply.succeeded {
             let at = reply.failed_if.first().and_then(|at| usize::try_from(*at).ok()).unwrap_or(0);
             let (line, key) = (lines.get(at).copied().unwrap_or(0), keys.get(at).cloned().unwrap_or_default());
-            let detail = format!("{} of line {line} exists", String::from_utf8_lossy(&key));
+            let detail = format!("{} on line {line} already exists", String::from_utf8_lossy(&key));
             return Err(Problem::new(Code::KeyExists, detail).with_u64_field("line", line).with_store_key(&key));
         }
         let skipped = reply.results.iter().filter(|result| was_skipped(result)).count() as u64;
@@ -268,9 +268,10 @@ fn parse_entry(line: &[u8], prefix: &Bytes) -> Result<Entry, Problem> {
     let mut fields = Fields::from_object(parse_json_body(line)?, "")?;
     // Detect etcdctl's output, which has the same field names as ours in a different order.
     if fields.names().take(2).eq(["key", "create_revision"]) {
-        let hint = "`tenure import --from-etcd URL` copies an etcd, and `jq -c '{key: (.key | @base64d), value: (.value | @base64d)}'` makes lines as they are expected here";
+        let hint = "copy directly from etcd with `tenure import --from-etcd URL`, or convert the lines with \
+                    `jq -c '{key: (.key | @base64d), value: (.value | @base64d)}'`";
         return Err(Problem::invalid_body(format!(
-            "this is a line of etcdctl's, with key and value in base64: {hint}"
+            "this line is etcdctl output, with the key and value in base64: {hint}"
         )));
     }
     let lease = fields.take_string("lease")?.map(|text| parse_lease_id("lease", &text)).transpose()?;

@@ -72,7 +72,10 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
             call.service.kv().range(&context, read, range).await?
         }
         Some(_) if revision != 0 => {
-            return Err(Problem::invalid_parameter("wait", "`wait` watches the newest state: leave `revision` out"));
+            return Err(Problem::invalid_parameter(
+                "wait",
+                "`revision` cannot be used with `wait`, which watches the current state",
+            ));
         }
         Some(wait) => wait_for_change(call, context, read, key.clone(), none_match.as_ref(), wait).await?,
     };
@@ -89,7 +92,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     };
     if matches.is_some_and(|tags| !tags.matches_entry(&kv)) {
         let key = String::from_utf8_lossy(&key);
-        let detail = format!("{key} is at revision {}, which is none that `If-Match` names", kv.mod_revision);
+        let detail = format!("{key} is at revision {}, which does not match `If-Match`", kv.mod_revision);
         return Err(Problem::new(Code::PreconditionFailed, detail).with_header(header));
     }
     let unchanged = none_match.is_some_and(|tags| tags.matches_entry(&kv));
@@ -137,7 +140,10 @@ async fn wait_for_change(
         None => None,
         Some(ETagList::Revisions(revisions)) if revisions.len() <= 1 => revisions.first().copied(),
         Some(_) => {
-            return Err(Problem::invalid_parameter("if-none-match", "with `wait`, give the one ETag that is known"));
+            return Err(Problem::invalid_parameter(
+                "if-none-match",
+                "with `wait`, give exactly one ETag: the last one you received",
+            ));
         }
     };
     context.timeout += wait;
@@ -220,14 +226,14 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let given = call.header_text(CONTENT_TYPE.as_str())?.unwrap_or_default();
     let essence = strip_media_type_parameters(given);
     if !essence.eq_ignore_ascii_case(MERGE_PATCH) {
-        return Err(Problem::new(Code::UnsupportedMediaType, format!("a patch of type `{given}` is not known"))
+        return Err(Problem::new(Code::UnsupportedMediaType, format!("patches of type `{given}` are not supported"))
             .with_hint("send an RFC 7396 patch as Content-Type: application/merge-patch+json")
             .with_alternatives(ACCEPT_PATCH, &[MERGE_PATCH]));
     }
     let write = ConditionalWrite::prepare(call, &query, key.clone())?;
     let patch = receive::read_whole_body(call).await?;
     let patch = patch.slice_ref(strip_byte_order_mark(&patch));
-    parse(&patch).map_err(|error| Problem::invalid_body(format!("the patch is not acceptable JSON: {error}")))?;
+    parse(&patch).map_err(|error| Problem::invalid_body(format!("the patch is not valid JSON: {error}")))?;
     let idempotency = idempotency::from_request(call, &query, &patch, &write.context.caller)?;
     let op = Op::MergePatch { key, patch, prev_kv: write.prev_kv, lease: lease_choice_from_query(call, &query)? };
     write.run(call, op, idempotency).await
@@ -265,7 +271,8 @@ impl ConditionalWrite {
             );
         }
         if !self.conditions.compares.is_empty() || self.prev_kv {
-            let problem = "`renew` writes whatever the key holds: leave `cas`, `prev`, If-Match and If-None-Match out";
+            let problem =
+                "`renew` writes unconditionally and cannot be used with `cas`, `prev`, If-Match or If-None-Match";
             return Err(Problem::invalid_parameter("renew", problem));
         }
         let Some(Answer { header, body: kv, .. }) = call.service.kv().renew_if_unchanged(&self.context, put).await?

@@ -40,7 +40,7 @@ fn parse_grant_request(scalars: &mut QueryOrBodyParams<'_, '_>, body: &[u8]) -> 
         .as_ref()
         .is_some_and(|name| name.is_empty() || name.len() > LEASE_NAME_BYTES_MAX || name.chars().any(char::is_control))
     {
-        let problem = format!("`name` has 1 to {LEASE_NAME_BYTES_MAX} bytes and no control characters");
+        let problem = format!("`name` must be 1 to {LEASE_NAME_BYTES_MAX} bytes without control characters");
         return Err(Problem::invalid_parameter("name", problem));
     }
     let metadata = parse_metadata(body)?;
@@ -58,7 +58,7 @@ pub(super) fn parse_metadata(body: &[u8]) -> Result<Option<Bytes>, Problem> {
         let limit = LEASE_METADATA_BYTES_MAX;
         let problem = format!("`metadata` is {} bytes of JSON, the limit is {limit}", node.raw.len());
         let problem = Problem::new(Code::TooLarge, problem).with_u64_field("limit_bytes", limit as u64);
-        return Err(problem.with_hint("keep the data in a key, and name that key here; this limit is fixed"));
+        return Err(problem.with_hint("store the data in a key and refer to that key here; this limit is fixed"));
     }
     Ok(Some(Bytes::copy_from_slice(node.raw)))
 }
@@ -91,7 +91,7 @@ pub(crate) async fn list(call: &mut Call) -> Outcome {
     call.require_acceptable_type(&["application/json"])?;
     let context = call.build_context(&query)?;
     let limit = query.get_positive_int("limit")?.unwrap_or(LIST_PAGE_DEFAULT).min(LIST_PAGE_MAX);
-    let bad_cursor = || Problem::new(Code::BadCursor, "this is no cursor of a list of leases");
+    let bad_cursor = || Problem::new(Code::BadCursor, "the cursor does not belong to a list of leases");
     let from = match query.get_string("cursor")? {
         None => 0,
         Some(cursor) => parse_lease_id("cursor", cursor).map_err(|_| bad_cursor())?,

@@ -137,7 +137,7 @@ impl ListRequest {
         let refuse = |name: &str, why: &str| Err(Problem::invalid_parameter(name, format!("`{name}` {why}")));
         let sorted = self.op.sort != RangeSort::Key;
         if sorted && query.contains("cursor") {
-            return refuse("cursor", "cannot be used with `sort`: only listings by key have pages");
+            return refuse("cursor", "cannot be used with `sort`: only listings in key order are paginated");
         }
         if sorted && self.op.delimiter.is_some() {
             return refuse("delimiter", "cannot be used with `sort`");
@@ -149,12 +149,15 @@ impl ListRequest {
                 return refuse(name, "cannot be used with `match`, which searches a page at a time in key order");
             }
             if self.ndjson {
-                return refuse("match", "cannot be used with NDJSON: ask for JSON and follow `next`");
+                return refuse("match", "cannot be used with NDJSON: request JSON and follow `next`");
             }
         }
         if self.ndjson && (sorted || self.op.delimiter.is_some() || self.op.count || self.op.count_only) {
             let name = ["sort", "delimiter", "count_only", "count"].into_iter().find(|name| query.contains(name));
-            return refuse(name.unwrap_or("sort"), "cannot be used with NDJSON, which is one entry per line by key");
+            return refuse(
+                name.unwrap_or("sort"),
+                "cannot be used with NDJSON, which returns one entry per line in key order",
+            );
         }
         Ok(())
     }
@@ -416,8 +419,10 @@ fn parse_delete_range(query: &Query) -> Result<KeyRange, Problem> {
         (None, Some(range), false) => Ok(range),
         (None, None, true) => Ok(KeyRange::all()),
         (Some([]), None, false) => Err(Problem::new(Code::RangeRequired, "the prefix is empty")),
-        (None, None, false) => Err(Problem::new(Code::RangeRequired, "it is not said what to delete")),
-        _ => Err(Problem::new(Code::RangeRequired, "what to delete is said in more than one way")),
+        (None, None, false) => {
+            Err(Problem::new(Code::RangeRequired, "the request does not specify which keys to delete"))
+        }
+        _ => Err(Problem::new(Code::RangeRequired, "the request specifies the keys to delete in more than one way")),
     }
 }
 

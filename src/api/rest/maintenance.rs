@@ -183,7 +183,7 @@ pub(crate) async fn set_log_level(call: &mut Call) -> Outcome {
     let set = match duration {
         None => call.state.logs.set(level),
         Some(duration) if duration.is_zero() || duration > LOG_LEVEL_DURATION_MAX => {
-            return Err(Problem::invalid_parameter("for", "`for` is between 1ms and 24h"));
+            return Err(Problem::invalid_parameter("for", "`for` must be between 1ms and 24h"));
         }
         Some(duration) => call.state.logs.set_for(level, duration, &call.state.tasks),
     };
@@ -218,7 +218,7 @@ pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
     if !query.get_string("confirm")?.is_some_and(|confirmed| confirmed == named || is_id(confirmed)) {
         reader.discard_remaining(call).await;
         let detail = format!("this replaces everything in {whole}");
-        let hint = format!("add confirm={named} to the query if that is what you want");
+        let hint = format!("to proceed, add confirm={named} to the query");
         return Err(Problem::new(Code::PreconditionFailed, detail).with_hint(hint));
     }
     reader.reserve_chunk_budget(call)?;
@@ -249,8 +249,8 @@ fn explain_restore_failure(RestoreFailure { failure, missing }: RestoreFailure) 
         return problem;
     }
     problem.with_hint(format!(
-        "{} did not take it. Bring them back and check their disk space, or restore into fresh data directories with \
-         `tenure snapshot restore --data-dir`",
+        "{} did not receive the backup. Make sure they are running and have disk space, or restore into new data \
+         directories with `tenure snapshot restore --data-dir`",
         missing.join(", ")
     ))
 }

@@ -163,8 +163,8 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     let context = call.build_context(&query)?;
     if query.get_string("confirm")? != Some(&*name) {
         let info = call.service.namespace_table().describe(&context, parse_read_options(&query)?, &name).await?.body;
-        let detail = format!("this deletes the namespace {name} with its {} keys, for good", info.usage.keys);
-        let hint = format!("add confirm={name} to the query if that is what you want");
+        let detail = format!("this permanently deletes the namespace {name} and its {} keys", info.usage.keys);
+        let hint = format!("to proceed, add confirm={name} to the query");
         return Err(Problem::new(Code::PreconditionFailed, detail).with_hint(hint));
     }
     let answer = call.service.namespace_table().delete(&context, &name).await?;

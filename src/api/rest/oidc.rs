@@ -29,8 +29,8 @@ pub(crate) async fn start_or_poll_sign_in(call: &mut Call) -> Outcome {
     fields.reject_unknown_fields()?;
     let Some(provider) = call.service.auth().identity_provider().filter(|_| call.service.auth().is_enabled()).cloned()
     else {
-        let problem = Problem::new(Code::AuthOff, "signing in with an identity provider is not set up");
-        return Err(problem.with_hint("turn authentication on, and start the members with `oidc-issuer`"));
+        let problem = Problem::new(Code::AuthOff, "login with an identity provider is not configured");
+        return Err(problem.with_hint("enable authentication, and start the members with `oidc-issuer`"));
     };
     let failed = |why| {
         Problem::new(Code::NotReady, format!("the identity provider cannot be used: {why}"))

@@ -20,7 +20,9 @@ pub(crate) fn parse_namespace_param(raw: Option<&str>) -> Result<Option<String>,
         if form_decode(name).is_some_and(|name| name == b"ns") {
             let named = form_decode(value).and_then(|value| String::from_utf8(value).ok());
             let named = named.filter(|name| !name.is_empty());
-            return named.map(Some).ok_or_else(|| Problem::invalid_parameter("ns", "`ns` names no namespace"));
+            return named
+                .map(Some)
+                .ok_or_else(|| Problem::invalid_parameter("ns", "`ns` is not a valid namespace name"));
         }
     }
     Ok(None)
@@ -123,7 +125,7 @@ impl Query {
                 // Libraries write a parameter without a value as `name=`. Python prints `True`, and PHP `1`.
                 b"true" | b"1" | b"" => Ok(Some(true)),
                 b"false" | b"0" => Ok(Some(false)),
-                _ => Err(Problem::invalid_parameter(name, format!("`{name}` is `true` or `false`"))),
+                _ => Err(Problem::invalid_parameter(name, format!("`{name}` must be `true` or `false`"))),
             },
         }
     }
@@ -138,7 +140,7 @@ impl Query {
     pub(crate) fn get_revision(&self, name: &str) -> Result<Option<Revision>, Problem> {
         match self.get_int(name)? {
             Some(outside) if !(0..=REVISION_MAX).contains(&outside) => {
-                Err(Problem::invalid_parameter(name, format!("`{name}` is a revision, from 0 to {REVISION_MAX}")))
+                Err(Problem::invalid_parameter(name, format!("`{name}` must be a revision, from 0 to {REVISION_MAX}")))
             }
             revision => Ok(revision),
         }
@@ -175,11 +177,14 @@ impl Query {
 
 pub(crate) fn require_positive(name: &str, value: i64) -> Result<u64, Problem> {
     let value = u64::try_from(value).ok().filter(|value| *value > 0);
-    value.ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is at least 1")))
+    value.ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` must be at least 1")))
 }
 
 pub(crate) fn invalid_duration_error(name: &str) -> Problem {
-    Problem::invalid_parameter(name, format!("`{name}` is a duration like 500ms, 30s, 5m or 24h, or whole seconds"))
+    Problem::invalid_parameter(
+        name,
+        format!("`{name}` must be a duration like 500ms, 30s, 5m or 24h, or a whole number of seconds"),
+    )
 }
 
 pub(crate) fn parse_choice<T: Copy>(name: &str, text: &str, choices: &[(&str, T)]) -> Result<T, Problem> {
@@ -187,7 +192,7 @@ pub(crate) fn parse_choice<T: Copy>(name: &str, text: &str, choices: &[(&str, T)
         Some((_, value)) => Ok(*value),
         None => {
             let all: Vec<_> = choices.iter().map(|(choice, _)| format!("`{choice}`")).collect();
-            Err(Problem::invalid_parameter(name, format!("`{name}` is one of {}", all.join(", "))))
+            Err(Problem::invalid_parameter(name, format!("`{name}` must be one of {}", all.join(", "))))
         }
     }
 }
@@ -195,7 +200,7 @@ pub(crate) fn parse_choice<T: Copy>(name: &str, text: &str, choices: &[(&str, T)
 /// Builds the error for an unknown name, and suggests a known name if one is close.
 pub(crate) fn unknown_name_error<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Problem {
     if name == "ns" {
-        let problem = "`ns` is not known here: a request for keys, leases or claims has one, in its query";
+        let problem = "`ns` is not known here: only requests for keys, leases or claims accept it, in the query";
         return Problem::invalid_parameter(name, problem);
     }
     let problem = Problem::invalid_parameter(name, format!("`{name}` is not known here"));

@@ -34,13 +34,14 @@ struct Policy {
 fn build_policy(limit: Option<i64>, per: Option<Duration>, burst: Option<i64>) -> Result<Policy, Problem> {
     let positive = |name: &str, value: i64| {
         let number = u64::try_from(value).ok().filter(|number| *number > 0);
-        number.ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` is at least 1")))
+        number.ok_or_else(|| Problem::invalid_parameter(name, format!("`{name}` must be at least 1")))
     };
-    let missing = |name: &str| Problem::invalid_parameter(name, format!("`{name}` is missing: as in limit=100&per=1m"));
+    let missing =
+        |name: &str| Problem::invalid_parameter(name, format!("`{name}` is missing: for example limit=100&per=1m"));
     let limit = positive("limit", limit.ok_or_else(|| missing("limit"))?)?;
     let per = per.filter(|per| !per.is_zero()).ok_or_else(|| missing("per"))?;
     if per > Duration::from_millis(LEASE_TTL_MAX_MS) {
-        return Err(Problem::invalid_parameter("per", "`per` is at most 365 days"));
+        return Err(Problem::invalid_parameter("per", "`per` must be at most 365 days"));
     }
     let burst = burst.map_or(Ok(limit), |burst| positive("burst", burst))?;
     // Round up, so that the rate never exceeds the limit.
@@ -95,9 +96,9 @@ pub(crate) async fn take_permits(call: &mut Call) -> Outcome {
     scalars.reject_unknown_fields()?;
     let Policy { limit, rate } = policy?;
     let cost = u64::try_from(cost).ok().filter(|cost| *cost > 0);
-    let cost = cost.ok_or_else(|| Problem::invalid_parameter("cost", "`cost` is at least 1"))?;
+    let cost = cost.ok_or_else(|| Problem::invalid_parameter("cost", "`cost` must be at least 1"))?;
     if cost > rate.burst {
-        let detail = format!("`cost` is {cost}, but at most {} permits can be had at once", rate.burst);
+        let detail = format!("`cost` is {cost}, but at most {} permits can be acquired at once", rate.burst);
         return Err(Problem::new(Code::CostOverBurst, detail).with_string_field("parameter", "cost"));
     }
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;

@@ -56,7 +56,7 @@ pub(crate) async fn get_samples(call: &mut Call) -> Outcome {
     let query = call.parse_query(&SAMPLES)?;
     call.require_acceptable_type(&["application/json"])?;
     let after_ms = u64::try_from(query.get_int("after_ms")?.unwrap_or(0)).map_err(|_| {
-        Problem::invalid_parameter("after_ms", "`after_ms` is a time in milliseconds since 1970, and never negative")
+        Problem::invalid_parameter("after_ms", "`after_ms` must be a time in milliseconds since 1970, and not negative")
     })?;
     let members = call.service.reports().collect_samples().await;
     let mut json = Writer::default();
@@ -105,9 +105,9 @@ pub(crate) async fn list_audit_lines(call: &mut Call) -> Outcome {
     let query = call.parse_query(&AUDIT)?;
     call.require_acceptable_type(&["application/json"])?;
     let limit = usize::try_from(query.get_int("limit")?.unwrap_or(AUDIT_LIMIT_DEFAULT)).ok();
-    let limit = limit
-        .filter(|limit| (1..=RECENT_LINES_MAX).contains(limit))
-        .ok_or_else(|| Problem::invalid_parameter("limit", format!("`limit` is between 1 and {RECENT_LINES_MAX}")))?;
+    let limit = limit.filter(|limit| (1..=RECENT_LINES_MAX).contains(limit)).ok_or_else(|| {
+        Problem::invalid_parameter("limit", format!("`limit` must be between 1 and {RECENT_LINES_MAX}"))
+    })?;
     let members = call.service.reports().collect_audit_lines(limit).await;
     let mut lines: Vec<&Bytes> =
         members.iter().filter_map(|member| member.report.as_ref().ok()?.as_ref()).flatten().collect();

@@ -35,7 +35,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let (to, seen) = (scalars.take_revision_or_time("to")?, scalars.take_non_negative_int("unchanged_since")?);
     let (leased, dry_run) = (scalars.take_flag("leased")?, scalars.take_flag("dry_run")?);
     scalars.reject_unknown_fields()?;
-    let to = to.ok_or_else(|| Problem::invalid_parameter("to", "`to` is missing: a revision or a time"))?;
+    let to = to.ok_or_else(|| Problem::invalid_parameter("to", "`to` is missing: give a revision or a time"))?;
     let to = call.resolve_revision(&context, ReadOptions::default(), Some(to)).await?;
     // Skip the generic dry-run response, because this handler reports the changes in full.
     call.dry_run = None;
@@ -83,7 +83,7 @@ fn parse_revert_range(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<KeyRang
         (None, None, (Some(start), Some(end)), false) if !end.is_empty() => Ok(KeyRange { start, end: Some(end) }),
         (None, None, (None, None), true) => Ok(KeyRange::all()),
         _ => {
-            let detail = "it is not said, or in more than one way, which keys to revert";
+            let detail = "the request must specify the keys to revert in exactly one way";
             let hint = "give `key`, `prefix`, `start` and `end`, or `all`";
             Err(Problem::new(Code::RangeRequired, detail).with_hint(hint))
         }

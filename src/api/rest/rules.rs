@@ -69,24 +69,28 @@ pub(super) fn parse_permissions(name: &str, rules: Vec<Node<'_>>) -> Result<Vec<
             Problem::invalid_body(format!("`{place}`: {problem}")).with_string_field("parameter", &place)
         };
         if actions.is_empty() {
-            return Err(wrong("say what may be done: `read`, `write`, `take` or `lock`".to_owned()));
+            return Err(wrong("give at least one action: `read`, `write`, `take` or `lock`".to_owned()));
         }
         for action in actions {
-            let Value::String(action) = action.value else { return Err(wrong("each is a string".to_owned())) };
+            let Value::String(action) = action.value else {
+                return Err(wrong("each action must be a string".to_owned()));
+            };
             if let Some(role) = role_for_global_action(&action) {
-                return Err(wrong(format!("`{action}` is not of any keys: give the user the role `{role}` instead")));
+                return Err(wrong(format!(
+                    "`{action}` does not apply to keys: give the user the role `{role}` instead"
+                )));
             }
             let Some(target) = &target else {
                 let targets = "`key`, `prefix`, `start` and `end`, `all`, `locks`, `semaphores` or `elections`";
-                return Err(wrong(format!("say of what, by {targets}")));
+                return Err(wrong(format!("specify what the actions apply to with {targets}")));
             };
             let action = parse_action(&action, target).ok_or_else(|| {
                 let of = if matches!(target, Target::Claims { .. }) {
-                    "`take`, `lock`, or `read` to look"
+                    "`take`, `lock` or `read`"
                 } else {
                     "`read` or `write`"
                 };
-                wrong(format!("`{action}` is not possible there: it takes {of}"))
+                wrong(format!("`{action}` does not apply to this target: use {of}"))
             })?;
             for Permission { range, access } in action.to_permissions(target) {
                 let (reads, writes) = permissions.entry(range).or_default();
@@ -189,13 +193,13 @@ mod tests {
     #[test]
     fn invalid_rule_errors_explain_the_problem() {
         for (rules, said) in [
-            (r#"[{"prefix":"a"}]"#, "say what may be done"),
-            (r#"[{"actions":["read"]}]"#, "say of what"),
-            (r#"[{"actions":["lock"],"prefix":"a"}]"#, "`lock` is not possible there"),
+            (r#"[{"prefix":"a"}]"#, "give at least one action"),
+            (r#"[{"actions":["read"]}]"#, "specify what the actions apply to"),
+            (r#"[{"actions":["lock"],"prefix":"a"}]"#, "`lock` does not apply to this target"),
             (r#"[{"actions":["admin"]}]"#, "the role `root`"),
             (r#"[{"actions":["operate"]}]"#, "the role `operator`"),
             (r#"[{"actions":["read"],"prefix":"a","key":"b"}]"#, "only one of"),
-            (r#"[{"actions":["read"],"prefx":"a"}]"#, "say of what"),
+            (r#"[{"actions":["read"],"prefx":"a"}]"#, "specify what the actions apply to"),
             (r#"[{"actions":["read"],"key":"a","locs":"a"}]"#, "`locs`"),
         ] {
             let problem = format!("{:?}", parse_rules_json(rules).unwrap_err());

@@ -20,7 +20,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.require_acceptable_type(&["application/json"])?;
     let lasts = query.get_duration("for")?.unwrap_or(WINDOW_DEFAULT);
     if !(WINDOW_MIN..=WINDOW_MAX).contains(&lasts) {
-        return Err(Problem::invalid_parameter("for", "`for` is between 10ms and 60s"));
+        return Err(Problem::invalid_parameter("for", "`for` must be between 10ms and 60s"));
     }
     let Top { took, seen, watches, prefixes } =
         call.service.activity().observe(lasts, query.get_flag("sizes")?).await?;

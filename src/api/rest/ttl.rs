@@ -42,8 +42,9 @@ pub(crate) fn validate_and_round_ttl(name: &str, ttl: Duration) -> Result<u64, P
 /// Parses a lease id in hexadecimal, as responses show it.
 pub(crate) fn parse_lease_id(name: &str, text: &str) -> Result<LeaseId, Problem> {
     let id = LeaseId::from_str_radix(text, 16).ok().filter(|id| *id > 0 && !text.starts_with('+'));
-    let wrong =
-        || Problem::invalid_parameter(name, format!("`{name}` is a lease's id: 1 to 16 hexadecimal digits, not all 0"));
+    let wrong = || {
+        Problem::invalid_parameter(name, format!("`{name}` must be a lease ID: 1 to 16 hexadecimal digits, not all 0"))
+    };
     id.filter(|_| text.len() <= 16).ok_or_else(wrong)
 }
 
@@ -62,7 +63,7 @@ impl LeaseParams {
             (None, None, true) => Ok(LeaseChoice::Keep),
             (None, None, false) if self.keep.is_some() => Ok(LeaseChoice::Detach),
             (None, None, false) => Ok(unsaid),
-            _ => Err(Problem::invalid_parameter("ttl", "give one of `ttl`, `lease` and `keep_ttl`")),
+            _ => Err(Problem::invalid_parameter("ttl", "give only one of `ttl`, `lease` and `keep_ttl`")),
         }
     }
 }

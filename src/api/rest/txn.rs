@@ -56,7 +56,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     )?;
     if refused {
         let failed: Vec<String> = reply.failed_if.iter().map(u32::to_string).collect();
-        let detail = format!("these compares do not hold: {}", failed.join(", "));
+        let detail = format!("these comparisons failed: {}", failed.join(", "));
         let problem = Problem::new(Code::TxnNotSucceeded, detail).with_fields(&members);
         return Err(call.charge_problem_to_budget(problem).with_header(answer.header));
     }
@@ -156,8 +156,8 @@ fn parse_key_or_range(fields: &mut Fields<'_>) -> Result<KeyRange, Problem> {
     match (fields.take_key()?, parse_key_range(fields)?) {
         (Some(key), None) => Ok(KeyRange::key(key)),
         (None, Some(range)) => Ok(range),
-        (None, None) => Err(fields.invalid_field_error("key", "there, nor `prefix`, nor `start` and `end`")),
-        (Some(_), Some(_)) => Err(fields.invalid_field_error("key", "possible together with a range")),
+        (None, None) => Err(fields.invalid_field_error("key", "given: specify `key`, `prefix`, or `start` and `end`")),
+        (Some(_), Some(_)) => Err(fields.invalid_field_error("key", "allowed together with a range")),
     }
 }
 
@@ -173,13 +173,13 @@ fn parse_compare(mut fields: Fields<'_>) -> Result<Compare, Problem> {
     for target in targets {
         if let Some(node) = fields.take(target) {
             if found.is_some() {
-                return Err(fields.invalid_field_error(target, "possible here: an entry of `if` compares one thing"));
+                return Err(fields.invalid_field_error(target, "allowed here: each entry of `if` compares one thing"));
             }
             found = Some((target, node));
         }
     }
-    let (target, node) =
-        found.ok_or_else(|| fields.invalid_field_error("exists", "there, nor anything else to compare with"))?;
+    let (target, node) = found
+        .ok_or_else(|| fields.invalid_field_error("exists", "given, and neither is any other field to compare"))?;
     let (op, target) = parse_condition(&fields, target, node)?;
     fields.reject_unknown_fields()?;
     Ok(Compare { range, op, target })
@@ -192,7 +192,8 @@ fn parse_fence_compare(fields: &mut Fields<'_>) -> Result<Option<Fence>, Problem
         if let Some(name) = fields.take_string(member)? {
             let name = validate_claim_name(&fields.field_path(member), name.into_owned())?;
             let token = fields.take_int("token")?.filter(|token| is_valid_fencing_token(*token));
-            let token = token.ok_or_else(|| fields.invalid_field_error("token", "there as a fencing token"))?;
+            let token =
+                token.ok_or_else(|| fields.invalid_field_error("token", "given, or is not a valid fencing token"))?;
             return Ok(Some(Fence { of: ClaimName::new(kind, name), token }));
         }
     }
@@ -227,7 +228,7 @@ fn parse_condition(
         ("lease", Value::String(text)) => {
             CompareTarget::Lease(if text == "0" { 0 } else { parse_lease_id(target, &text)? })
         }
-        ("lease", _) => return Err(fields.invalid_field_error(target, "a lease's id as text, or `\"0\"` for none")),
+        ("lease", _) => return Err(fields.invalid_field_error(target, "a lease ID as a string, or `\"0\"` for none")),
         (_, operand) => parse_numeric_target(fields, target, &operand)?,
     };
     Ok((op, target))
@@ -278,13 +279,13 @@ fn parse_operation(mut fields: Fields<'_>, new_id: LeaseIdGenerator<'_>) -> Resu
     let names: Vec<String> = fields.names().map(str::to_owned).collect();
     let [name] = &names[..] else {
         return Err(Problem::invalid_body(format!(
-            "`{}` holds exactly one operation: {}",
+            "`{}` must contain exactly one operation: {}",
             fields.field_path("").trim_end_matches('.'),
             OPERATIONS.join(", ")
         )));
     };
     if name == "txn" {
-        return Err(Problem::invalid_body("transactions do not nest"));
+        return Err(Problem::invalid_body("transactions cannot be nested"));
     }
     let Some(known) = OPERATIONS.into_iter().find(|known| known == name) else {
         return Err(unknown_name_error(name, OPERATIONS.into_iter()));
@@ -317,8 +318,8 @@ fn parse_put(fields: &mut Fields<'_>, new_id: LeaseIdGenerator<'_>) -> Result<(O
     let key = fields.require_key()?;
     let lease = lease_choice_from_fields(new_id, fields, LeaseChoice::Detach)?;
     let value = fields.take_value()?;
-    let RequestValue { value, is_json } =
-        value.ok_or_else(|| fields.invalid_field_error("value", "there, nor `value_base64`, nor `value_json`"))?;
+    let RequestValue { value, is_json } = value
+        .ok_or_else(|| fields.invalid_field_error("value", "given: specify `value`, `value_base64` or `value_json`"))?;
     let content_type = parse_content_type(fields, is_json)?;
     let prev_kv = fields.take_bool("prev")?.unwrap_or(false);
     let op = PutOp { key, value, content_type, lease, prev_kv, ignore_value: false };

@@ -40,7 +40,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let (mut request, shape) = parse_watch_request(call, &query)?;
     let timeout = query.get_duration("timeout")?;
     if timeout.is_some_and(|timeout| timeout.is_zero()) {
-        return Err(Problem::invalid_parameter("timeout", "`timeout` is at least 1ms"));
+        return Err(Problem::invalid_parameter("timeout", "`timeout` must be at least 1ms"));
     }
     call.read_fences()?;
     let trail = call.trail.clone();
@@ -70,7 +70,7 @@ fn parse_watch_request(call: &Call, query: &Query) -> Result<(WatchRequest, Even
     if polls {
         reject_stream_only_params(query)?;
     } else if query.get_positive_int("limit")?.is_some_and(|limit| limit != WATCH_POLL_EVENTS_DEFAULT) {
-        return Err(Problem::invalid_parameter("limit", "`limit` is for long-polls: give `wait` too"));
+        return Err(Problem::invalid_parameter("limit", "`limit` applies only to long polls: add `wait`"));
     }
     let fallback = if initial { OnCompacted::Resync } else { OnCompacted::Fail };
     let choices = [("fail", OnCompacted::Fail), ("resync", OnCompacted::Resync)];
@@ -95,7 +95,10 @@ fn reject_stream_only_params(query: &Query) -> Result<(), Problem> {
     let has_default_bookmarks = parse_bookmark_interval(query)? == Some(Duration::from_millis(BOOKMARK_DEFAULT_MS));
     for name in ["on_compacted", "bookmarks", "format"] {
         if query.contains(name) && !(name == "bookmarks" && has_default_bookmarks) {
-            return Err(Problem::invalid_parameter(name, format!("`{name}` is for streams: leave it or `wait` out")));
+            return Err(Problem::invalid_parameter(
+                name,
+                format!("`{name}` applies only to streams and cannot be used with `wait`"),
+            ));
         }
     }
     Ok(())
@@ -115,7 +118,7 @@ fn parse_targets(query: &Query) -> Result<Vec<KeyRange>, Problem> {
     if targets.len() > WATCH_TARGETS_MAX {
         let name = if query.contains("prefix") { "prefix" } else { "key" };
         let detail =
-            format!("{} keys, prefixes and ranges are given; one watch follows {WATCH_TARGETS_MAX}", targets.len());
+            format!("the watch has {} keys, prefixes and ranges, the limit is {WATCH_TARGETS_MAX}", targets.len());
         return Err(
             Problem::invalid_parameter(name, detail).with_hint("watch a common prefix, or open several streams")
         );
@@ -144,8 +147,9 @@ pub(super) fn read_last_event_id(call: &Call) -> Result<Option<Revision>, Proble
 
 fn parse_last_event_id(id: &str) -> Result<Revision, Problem> {
     let revision = id.parse().ok().filter(|revision| (0..=REVISION_MAX).contains(revision) && !id.starts_with('+'));
-    revision
-        .ok_or_else(|| Problem::invalid_parameter(LAST_EVENT_ID, "`Last-Event-ID` is not a revision that a watch gave"))
+    revision.ok_or_else(|| {
+        Problem::invalid_parameter(LAST_EVENT_ID, "`Last-Event-ID` must be a revision that you received from a watch")
+    })
 }
 
 fn parse_event_kinds(query: &Query) -> Result<Kinds, Problem> {
@@ -172,7 +176,7 @@ fn parse_bookmark_interval(query: &Query) -> Result<Option<Duration>, Problem> {
 }
 
 fn invalid_bookmarks_error() -> Problem {
-    Problem::invalid_parameter("bookmarks", "`bookmarks` is `off`, or a duration between 1s and 5m")
+    Problem::invalid_parameter("bookmarks", "`bookmarks` must be `off`, or a duration between 1s and 5m")
 }
 
 fn choose_stream_format(call: &Call, query: &Query) -> Result<Format, Problem> {

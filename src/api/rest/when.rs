@@ -24,7 +24,8 @@ fn restore_utc_offset_plus(text: &str) -> Option<String> {
 }
 
 pub(crate) fn invalid_revision_or_time_error(name: &str) -> Problem {
-    let detail = format!("`{name}` is a revision, a time like 2026-12-17T09:00Z, or how long ago, like 2h");
+    let detail =
+        format!("`{name}` must be a revision, a time like 2026-12-17T09:00Z, or a duration before now, like 2h");
     Problem::invalid_parameter(name, detail)
 }
 

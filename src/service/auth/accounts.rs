@@ -36,8 +36,7 @@ impl Accounts<'_> {
         self.core.read_barrier(context).await?;
         let root = self.core.view().credentials(ROOT);
         if !root_has_certificate && root.is_some_and(|root| root.password.is_none()) {
-            let problem =
-                "user root has no password: ask for this with root's certificate, or give root one".to_owned();
+            let problem = "user root has no password: set one, or send this request with root's certificate".to_owned();
             return Err(Rejection::Invalid { field: "enabled".to_owned(), problem }.into());
         }
         self.enable_auth(context).await.map(drop)
@@ -48,7 +47,8 @@ impl Accounts<'_> {
     pub async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
         if self.service.auth().is_enforced_by_cluster() {
             self.core.view().check_access(&context.caller, &Need::Administer)?;
-            let problem = "the cluster has authentication, and so have all its namespaces".to_owned();
+            let problem =
+                "authentication cannot be disabled in a namespace while it is enabled for the cluster".to_owned();
             return Err(Rejection::Invalid { field: "enabled".to_owned(), problem }.into());
         }
         self.propose_change(context, AuthCommand::Disable).await
@@ -230,7 +230,7 @@ impl Accounts<'_> {
         match self.core.view().credentials(ROOT) {
             None => self.add(context, ROOT.to_owned(), Some(password)).await.map(drop)?,
             Some(Credentials { password: None, .. }) => {
-                let problem = "user root has none, and comes in by a certificate".to_owned();
+                let problem = "user root has no password and authenticates with a certificate".to_owned();
                 return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());
             }
             Some(_) => self.set_password(context, ROOT.to_owned(), password).await.map(drop)?,
@@ -343,13 +343,14 @@ impl Accounts<'_> {
         let about = consensus.roster().describe_all(DESCRIBE_TIMEOUT).await;
         for (id, member) in consensus.roster().list() {
             let problem = match about.get(&id) {
-                None => "does not answer",
+                None => "does not respond",
                 Some(about) if !is_version_at_least(&about.version, FIRST_RELEASE_WITH_USERS) => {
-                    "is of a release without users"
+                    "runs a release that does not support users"
                 }
                 Some(_) => continue,
             };
-            let problem = format!("member {} {problem}: all members must know users before there are any", member.name);
+            let problem =
+                format!("member {} {problem}: all members must support users before you can create any", member.name);
             return Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into());
         }
         let raise = Command::RaiseFeatureLevel { level: AUTH_FEATURE_LEVEL };

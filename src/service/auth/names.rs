@@ -32,7 +32,7 @@ fn check_not_confusable<'a>(kind: &str, name: &str, existing: impl Iterator<Item
     let problem = match similar.first() {
         // An exact duplicate is handled at apply time.
         _ if similar.contains(&name) => return Ok(()),
-        _ if name.contains(SEPARATOR) => "a name cannot contain a NUL character: leave it out".to_owned(),
+        _ if name.contains(SEPARATOR) => "a name cannot contain a NUL character: remove it".to_owned(),
         Some(other) => format!(
             "\"{}\" looks like the existing {kind} \"{}\": choose a name that people can tell apart",
             name.escape_default(),

@@ -107,7 +107,7 @@ impl Passwords {
 
     pub(super) async fn hash(&self, Password(password): Password) -> Result<PasswordHash, Failure> {
         if password.len() > limits::AUTH_PASSWORD_BYTES_MAX {
-            let problem = format!("a password has at most {} bytes", limits::AUTH_PASSWORD_BYTES_MAX);
+            let problem = format!("a password must be at most {} bytes long", limits::AUTH_PASSWORD_BYTES_MAX);
             return Err(Rejection::Invalid { field: "password".to_owned(), problem }.into());
         }
         let salt: [u8; 16] = random_bytes(&*self.entropy);

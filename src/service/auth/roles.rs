@@ -203,7 +203,8 @@ impl RoleEdit {
                 _ => {
                     let rule: String =
                         list_rules(std::slice::from_ref(revoked)).iter().map(ToString::to_string).collect();
-                    let problem = format!("the role has no rule to {rule}: name the right exactly as it was granted");
+                    let problem =
+                        format!("the role has no rule to {rule}: specify the permission exactly as it was granted");
                     return Err(Rejection::Invalid { field: "revoke".to_owned(), problem });
                 }
             }

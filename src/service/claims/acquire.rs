@@ -341,7 +341,7 @@ pub(super) fn missing_claim_error() -> Failure {
 }
 
 fn too_many_permits_error(limit: u64) -> Failure {
-    let problem = format!("more than the semaphore's limit of {limit} can never be had");
+    let problem = format!("you cannot acquire more permits than the semaphore's limit of {limit}");
     Rejection::Invalid { field: "permits".to_owned(), problem }.into()
 }
 
@@ -349,7 +349,7 @@ fn limit_mismatch_error(request: &ClaimRequest, stored: Option<u64>) -> Failure 
     match stored {
         Some(limit) => Rejection::LimitMismatch { of: request.of.clone(), limit }.into(),
         None => {
-            let problem = "nobody has set this semaphore's limit yet: give one".to_owned();
+            let problem = "this semaphore has no limit yet: give one".to_owned();
             Rejection::Invalid { field: "limit".to_owned(), problem }.into()
         }
     }

@@ -144,7 +144,9 @@ impl ClaimPut {
         if self.ttl_ms.is_none_or(|ttl_ms| ttl_ms <= actual_ms) {
             return Ok(());
         }
-        let problem = format!("this id has a lease with a TTL of {actual_ms} ms: give that TTL, or choose another id");
+        let problem = format!(
+            "the claim with this ID has a lease with a TTL of {actual_ms} ms: give that TTL, or choose another ID"
+        );
         Err(Rejection::Invalid { field: "ttl".to_owned(), problem })
     }
 
@@ -156,7 +158,7 @@ impl ClaimPut {
             return Ok(());
         }
         let problem =
-            format!("this id has a claim with `permits` {actual}: give that number, or release the claim first");
+            format!("the claim with this ID has `permits` {actual}: give that number, or release the claim first");
         Err(Rejection::Invalid { field: "permits".to_owned(), problem })
     }
 }

@@ -38,7 +38,12 @@ pub(crate) async fn get_or_wait_for_leader(call: &mut Call) -> Outcome {
     let known = match parse_etag_header(call, &IF_NONE_MATCH)? {
         None => None,
         Some(ETagList::Revisions(revisions)) if revisions.len() <= 1 => revisions.first().copied(),
-        Some(_) => return Err(Problem::invalid_parameter("if-none-match", "give the one ETag that is known")),
+        Some(_) => {
+            return Err(Problem::invalid_parameter(
+                "if-none-match",
+                "give exactly one ETag: the last one you received",
+            ));
+        }
     };
     let given = call.parts.headers.contains_key(IF_NONE_MATCH);
     let mut context = call.build_context(&query)?;
@@ -115,7 +120,10 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
     };
     let bounds = Duration::from_secs(1)..=Duration::from_secs(300);
     if bookmarks.is_some_and(|every| !bounds.contains(&every)) {
-        return Err(Problem::invalid_parameter("bookmarks", "`bookmarks` is `off`, or 1s to 5m"));
+        return Err(Problem::invalid_parameter(
+            "bookmarks",
+            "`bookmarks` must be `off`, or a duration between 1s and 5m",
+        ));
     }
     let context = call.build_context(&query)?;
     let mut read = parse_read_options(&query)?;

@@ -101,7 +101,7 @@ pub(super) fn not_acquired_error(kind: ClaimKind, holder: Option<&Claim>, waitin
             let of = format!("{} '{}'", holder.of.kind.singular(), holder.of.name);
             format!("{of} is held by {owner} (token {}{left}); {waiting} waiting", holder.token)
         }
-        None => format!("not held in time; {waiting} waiting"),
+        None => format!("not acquired in time; {waiting} waiting"),
     };
     let mut members = Writer::default();
     members.write_field_name("holder");

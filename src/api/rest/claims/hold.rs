@@ -29,7 +29,10 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let body = receive::read_whole_body(call).await?;
     let AcquireRequest { request, wait, enqueue } = parse_acquire_request(&query, &body, of)?;
     if enqueue {
-        return Err(Problem::invalid_parameter("enqueue", "`hold` is told when it holds: leave `enqueue` out"));
+        return Err(Problem::invalid_parameter(
+            "enqueue",
+            "`enqueue` cannot be used with `hold`, which reports when the claim is acquired",
+        ));
     }
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
     call.admission = None;

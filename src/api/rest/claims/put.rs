@@ -38,15 +38,21 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
     }
     let context = call.build_context(&query)?;
     if !context.fences.is_empty() {
-        return Err(Problem::invalid_parameter(TENURE_FENCE, "this call takes no fence: name the claim's `token`"));
+        return Err(Problem::invalid_parameter(
+            TENURE_FENCE,
+            "this request does not accept a fence: give the claim's `token` instead",
+        ));
     }
     let body = receive::read_whole_body(call).await?;
     let json = if is_raw_value { &[][..] } else { &body };
     let mut scalars = QueryOrBodyParams::new(&query, json)?;
     let token = scalars.take_int("token")?;
     if token.is_some_and(|token| !is_valid_fencing_token(token)) {
-        return Err(Problem::invalid_parameter("token", "`token` is the positive number that the held claim has")
-            .with_hint("leave it out until the claim is held"));
+        return Err(Problem::invalid_parameter(
+            "token",
+            "`token` must be the fencing token of the held claim, a positive number",
+        )
+        .with_hint("omit it until you hold the claim"));
     }
     let mut params = ClaimParams::parse(scalars, json, kind)?;
     if is_raw_value && !body.is_empty() && params.value.replace(validate_election_value(body.clone())?).is_some() {
@@ -76,7 +82,7 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
 fn claim_lost_error(name: &ClaimName, token: Option<Revision>) -> Problem {
     let detail = match token {
         Some(token) => format!("the claim with token {token} no longer holds {name}"),
-        None => format!("the claim on {name} ended while it waited"),
+        None => format!("the claim on {name} ended while it was waiting"),
     };
     Problem::new(Code::ClaimLost, detail).with_string_field(name.kind.singular(), &name.name)
 }

@@ -67,7 +67,10 @@ pub(super) fn parse_acquire_request(query: &Query, body: &[u8], of: ClaimName) -
     let params = ClaimParams::parse(scalars, body, of.kind)?;
     let wait = params.wait;
     if enqueue && wait.is_some_and(|wait| !wait.is_zero()) {
-        return Err(Problem::invalid_parameter("enqueue", "`enqueue` answers at once: leave `wait` out"));
+        return Err(Problem::invalid_parameter(
+            "enqueue",
+            "`wait` cannot be used with `enqueue`, which returns immediately",
+        ));
     }
     Ok(AcquireRequest { request: params.into_request(of, lease)?, wait, enqueue })
 }
@@ -104,13 +107,13 @@ impl ClaimParams {
         scalars.ignore_field("metadata");
         scalars.reject_unknown_fields()?;
         if wait.is_some_and(|wait| wait > Duration::from_millis(CLAIM_WAIT_MAX_MS)) {
-            return Err(Problem::invalid_parameter("wait", "`wait` is at most 10m")
+            return Err(Problem::invalid_parameter("wait", "`wait` must be at most 10m")
                 .with_hint("to wait longer, repeat PUT …/claims/ID, or use `enqueue` or `hold`"));
         }
         if label.name.as_deref().is_some_and(|owner| {
             owner.is_empty() || owner.len() > LEASE_NAME_BYTES_MAX || owner.chars().any(char::is_control)
         }) {
-            let rule = format!("`owner` has 1 to {LEASE_NAME_BYTES_MAX} bytes and no control characters");
+            let rule = format!("`owner` must be 1 to {LEASE_NAME_BYTES_MAX} bytes without control characters");
             return Err(Problem::invalid_parameter("owner", rule));
         }
         let ttl_ms = ttl.map(|ttl| validate_and_round_ttl("ttl", ttl)).transpose()?;
@@ -127,7 +130,10 @@ impl ClaimParams {
             (None, _) => Session::New { ttl_ms: ttl_ms.unwrap_or(default_ttl_ms), label },
             (Some(lease), None) => Session::Lease(lease),
             (Some(_), Some((name, _))) => {
-                return Err(Problem::invalid_parameter(name, format!("with `lease`, `{name}` is that of the lease")));
+                return Err(Problem::invalid_parameter(
+                    name,
+                    format!("`{name}` cannot be used with `lease`: the claim takes it from the lease"),
+                ));
             }
         };
         Ok(ClaimRequest { of, session, value: value.unwrap_or_default(), permits, limit })
@@ -157,7 +163,7 @@ pub(super) fn validate_election_value(value: Bytes) -> Result<Bytes, Problem> {
         let limit = ELECTION_VALUE_BYTES_MAX;
         let problem = format!("`value` is {} bytes, the limit is {limit}", value.len());
         let problem = Problem::new(Code::TooLarge, problem).with_u64_field("limit_bytes", limit as u64);
-        return Err(problem.with_hint("keep the data in a key, and name that key here; this limit is fixed"));
+        return Err(problem.with_hint("store the data in a key and refer to that key here; this limit is fixed"));
     }
     Ok(value)
 }

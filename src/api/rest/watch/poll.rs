@@ -70,7 +70,7 @@ pub(super) async fn serve_long_poll(
 
 fn too_many_entries_error() -> Failure {
     let problem =
-        "there are more entries than one answer holds: read them with GET /v1/kv, then poll after its revision";
+        "the entries do not fit in one response: read them with GET /v1/kv, then poll for changes after its revision";
     Rejection::Invalid { field: "initial".to_owned(), problem: problem.to_owned() }.into()
 }
 

@@ -64,16 +64,16 @@ impl Provider {
     }
 
     fn require_http_client(&self) -> Result<&dyn ProviderClient, String> {
-        self.http_client.get().map(Box::as_ref).ok_or_else(|| "this member cannot call it".to_owned())
+        self.http_client.get().map(Box::as_ref).ok_or_else(|| "this member cannot send requests to it".to_owned())
     }
 
     async fn post_with_client_id(&self, endpoint: &Value, fields: &[(&str, &str)]) -> Result<Value, String> {
-        let url = endpoint.as_str().ok_or("it does not offer the device flow")?;
+        let url = endpoint.as_str().ok_or("it does not support the device flow")?;
         let client_id = self.settings().client_ids.first().map_or("", String::as_str);
         self.require_http_client()?.post_form(url, &[&[("client_id", client_id)], fields].concat()).await
     }
 }
 
 fn describe_error(answer: &Value) -> String {
-    answer["error_description"].as_str().or(answer["error"].as_str()).unwrap_or("its answer is incomplete").to_owned()
+    answer["error_description"].as_str().or(answer["error"].as_str()).unwrap_or("its response is incomplete").to_owned()
 }

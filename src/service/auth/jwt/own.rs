@@ -21,7 +21,7 @@ impl FromStr for SignMethod {
     fn from_str(name: &str) -> Result<Self, String> {
         let known = Algorithm::from_str(name).map(Self);
         known.map_err(|_| {
-            format!("{name:?} is none of RS256 to RS512, PS256 to PS512, ES256, ES384, EdDSA, HS256 to HS512")
+            format!("{name:?} is not one of RS256 to RS512, PS256 to PS512, ES256, ES384, EdDSA, HS256 to HS512")
         })
     }
 }
@@ -52,7 +52,8 @@ impl OwnTokens {
         ttl: Duration,
     ) -> Result<Self, String> {
         crypto::install_provider();
-        let wrong = |what: &str, error: &dyn fmt::Display| format!("{what} is no key for {algorithm:?}: {error}");
+        let wrong =
+            |what: &str, error: &dyn fmt::Display| format!("{what} is not a valid key for {algorithm:?}: {error}");
         let signing = private.map(|pem| match algorithm.family() {
             AlgorithmFamily::Hmac => EncodingKey::from_secret(pem),
             AlgorithmFamily::Rsa => EncodingKey::from_rsa_pem(pem),
@@ -75,13 +76,15 @@ impl OwnTokens {
             (None, Some(private)) => {
                 crypto::derive_verification_key(algorithm, private).map_err(|error| wrong("priv-key", &error))?
             }
-            (None, None) => return Err("it takes a priv-key, or a pub-key to take tokens of others only".to_owned()),
+            (None, None) => {
+                return Err("give a priv-key, or a pub-key to only verify tokens that others have signed".to_owned());
+            }
         };
         let own = Self { algorithm, signing_key: signing, verifying_key: verifying, ttl };
         if own.signing_key.is_some() {
             let nobody = Caller::User { name: String::new(), auth_revision: 0 };
             let token = own.issue(&nobody, 0).map_err(|error| wrong("priv-key", &error))?;
-            own.decode_claims(&token).ok_or("priv-key and pub-key do not fit together")?;
+            own.decode_claims(&token).ok_or("priv-key and pub-key do not match")?;
         }
         Ok(own)
     }

@@ -76,9 +76,9 @@ impl FromStr for ProviderKeys {
     /// Parses a key set as served at `jwks_uri`. Skips a byte order mark, which some editors add.
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
-        let set: JwkSet = serde_json::from_str(text).map_err(|error| format!("no key set (JWKS): {error}"))?;
+        let set: JwkSet = serde_json::from_str(text).map_err(|error| format!("not a valid key set (JWKS): {error}"))?;
         let keys: Vec<Key> = set.keys.iter().filter_map(Key::from_jwk).collect();
-        if keys.is_empty() { Err("no key in it signs tokens".to_owned()) } else { Ok(Self(Arc::new(keys))) }
+        if keys.is_empty() { Err("the key set contains no signing key".to_owned()) } else { Ok(Self(Arc::new(keys))) }
     }
 }
 

@@ -27,11 +27,11 @@ struct Pattern {
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum RulesError {
-    #[error("a rule is CLAIM=VALUE:ROLE, not {0:?}")]
+    #[error("a rule must have the form CLAIM=VALUE:ROLE, not {0:?}")]
     Form(String),
     #[error("{0:?} has more than one `*`")]
     Stars(String),
-    #[error("the role of {0:?} has a `*`, and the value has none that it could stand for")]
+    #[error("the role in {0:?} contains a `*`, so the value must contain one too")]
     NothingToStandFor(String),
 }
 
