@@ -6,8 +6,8 @@ use clap::Args;
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct Fence {
-    /// Write only while these claims are held: exit code 4 if one is lost. NAME is a lock's; `sem:` or `election:` goes
-    /// before others. Empty: none
+    /// Write only while these claims are held, and exit with code 4 if one is lost. NAME is a lock name, `sem:NAME` or
+    /// `election:NAME`, and TOKEN is its fencing token. An empty value means no fence
     #[arg(long, value_name = "NAME=TOKEN,…", env = "TENURE_FENCE", hide_env_values = true)]
     fence: Option<String>,
 }

@@ -216,7 +216,7 @@ fn parse_file_settings(file: &ConfigFile) -> Result<Vec<(&'static str, String)>,
             (None, _) => problems.push(format!("{shown}: {}", format_unknown_key(&name, ""))),
             (Some(key), Some(text)) => values.push((key.name, text)),
             (Some(_), None) => problems.push(format!(
-                "{shown}: {name}: a {} is not expected here, write text, a number, true or false",
+                "{shown}: {name}: expected a string, a whole number, true or false, but found a TOML {}",
                 value.type_str()
             )),
         }
@@ -571,12 +571,12 @@ impl SettingsParser<'_> {
         }
         if !members.is_empty() {
             if !join.is_empty() || expect > 0 {
-                let problem = "give either this or join and bootstrap-expect, not both".to_owned();
+                let problem = "cannot be combined with join or bootstrap-expect".to_owned();
                 self.record_if_invalid("initial-cluster", Err(problem));
             } else if !members.iter().any(|(member, _)| member == name) {
                 self.record_if_invalid(
                     "initial-cluster",
-                    Err(format!("this member's own name, {name:?}, is not among them")),
+                    Err(format!("does not include this member's name, {name:?}; add it, or set name")),
                 );
             }
             return if members.len() == 1 { Forming::Alone } else { Forming::Static(members) };
@@ -586,7 +586,10 @@ impl SettingsParser<'_> {
             (0, false) => Forming::Join(join),
             (expect, false) => Forming::Expect { expect, join },
             (_, true) => {
-                self.record_if_invalid("bootstrap-expect", Err("needs join, to find the others".to_owned()));
+                self.record_if_invalid(
+                    "bootstrap-expect",
+                    Err("needs join, with the peer URLs of the other members".to_owned()),
+                );
                 Forming::Alone
             }
         }
@@ -612,13 +615,10 @@ impl SettingsParser<'_> {
         if says_tls && checked.tls.is_none() {
             self.record_if_invalid(
                 "advertise-client",
-                Err("this member speaks no TLS: give it tls-cert, or say http://".to_owned()),
+                Err("TLS is off on this member: set tls-cert, or write http://".to_owned()),
             );
         } else if needs_tls && !says_tls {
-            self.record_if_invalid(
-                "advertise-client",
-                Err("this member takes nothing but TLS: say https://".to_owned()),
-            );
+            self.record_if_invalid("advertise-client", Err("this member accepts only TLS: write https://".to_owned()));
         }
         if checked.heartbeat * 2 > checked.election_timeout.min {
             self.problems.push(format!(
@@ -630,15 +630,18 @@ impl SettingsParser<'_> {
             && abort < checked.election_timeout.max * 2
         {
             self.problems.push(format!(
-                "disk-stall-abort {abort:?}: must be at least two of the longest election timeouts, {:?}",
+                "disk-stall-abort {abort:?}: must be at least twice the longest election timeout, {:?}",
                 checked.election_timeout.max * 2
             ));
         }
         if checked.admission_bytes < u64::try_from(checked.max_request_bytes).unwrap_or(u64::MAX) {
-            self.problems.push("admission-bytes: must hold at least one request of max-request-bytes".to_owned());
+            self.problems.push("admission-bytes: must be at least max-request-bytes".to_owned());
         }
         if checked.max_request_bytes < limits::KEY_BYTES_MAX {
-            self.problems.push(format!("max-request-bytes: must hold a key of {} bytes", limits::KEY_BYTES_MAX));
+            self.problems.push(format!(
+                "max-request-bytes: must be at least {} bytes, the maximum key size",
+                limits::KEY_BYTES_MAX
+            ));
         }
     }
 

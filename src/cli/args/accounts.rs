@@ -10,47 +10,47 @@ use std::time::Duration;
 pub(in crate::cli) enum AuthCommand {
     /// Show whether authentication is on
     Status,
-    /// Set user root's password, turn authentication on, and log in as root
+    /// Set the root user's password, turn authentication on, and log in as root
     Enable,
-    /// Turn authentication off: every request may do everything
+    /// Turn authentication off, which gives every client full access
     Disable,
-    /// Tell whether somebody may do something, as `tenure can` does
+    /// Check whether a user may perform an operation; same as `tenure can`
     CanI(Can),
-    /// Give user root another password, from the host of a running member
+    /// Reset the root user's password; run this on the host of a running member
     ResetRoot(ResetRoot),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ResetRoot {
-    /// Where the member has its data
+    /// Data directory of the running member
     #[arg(long, value_name = "DIR", default_value = "./tenure-data", env = "TENURE_DATA_DIR", hide_env_values = true)]
     pub(in crate::cli) data_dir: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Login {
-    /// Who logs in; the password may also come from --password-file, or is asked for
+    /// User to log in as. Without PASSWORD, it is read from --password-file or you are prompted for it
     #[arg(value_name = "NAME[:PASSWORD]")]
     pub(in crate::cli) login: Option<Secret>,
-    /// By the cluster's identity provider: it shows a code to be confirmed in a browser, here or elsewhere
+    /// Log in through the cluster's identity provider, by confirming a code in a browser on any device
     #[arg(long, conflicts_with_all = ["login", "lasts"])]
     pub(in crate::cli) oidc: bool,
-    /// How long the token counts, and longer while it is used
+    /// How long the token stays valid; using it extends this time
     #[arg(long, value_name = "DURATION", default_value = "12h", value_parser = parse::duration)]
     pub(in crate::cli) lasts: Duration,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Can {
-    /// Without an action, list all rights
+    /// The operation to check; leave it out to list all permissions
     pub(in crate::cli) action: Option<Action>,
-    /// A key, `PREFIX/` or `PREFIX*`; with `take` or `lock` a lock's name or `PREFIX*`
+    /// What to check: a key, `PREFIX/` or `PREFIX*`; for `take` and `lock`, a lock name or `PREFIX*`
     #[arg(value_name = "WHAT")]
     pub(in crate::cli) what: Option<String>,
-    /// Another user than who asks
+    /// Check this user's permissions instead of your own
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) of: Option<String>,
-    /// List the roles and users that may do the action to WHAT; the default action is `read`
+    /// List the roles and users that may perform ACTION on WHAT; the default action is `read`
     #[arg(long, value_name = "WHAT", conflicts_with = "of")]
     pub(in crate::cli) who: Option<Option<String>>,
 }
@@ -69,127 +69,139 @@ pub(in crate::cli) enum Action {
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum UserCommand {
-    /// List users, their roles and their last log-in
+    /// List users with their roles and last login
     #[command(visible_alias = "list", name = "ls")]
     List,
-    /// Show a user's roles, rights, tokens, leases and locks
+    /// Show a user's roles, permissions, tokens, leases and locks
     Show(Named),
-    /// Make a user
+    /// Create a user
     Add(UserAdd),
-    /// Give a user another password
+    /// Change a user's password
     Passwd(UserPasswd),
-    /// Replace a user's roles. Without any, this removes them all
+    /// Replace a user's roles; if you name none, all are removed
     Roles(UserRoles),
-    /// Remove a user, end the user's tokens, and list the leases and locks that remain
+    /// Remove a user, revoke the user's tokens, and list the leases and locks that remain
     #[command(visible_alias = "rm")]
     Remove(UserRemove),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UserRemove {
+    /// Name of the user to remove
     pub(in crate::cli) name: String,
-    /// Also end the user's leases, which deletes their keys and releases their locks
+    /// Also revoke the user's leases, which deletes their keys and releases their locks
     #[arg(long)]
     pub(in crate::cli) all: bool,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Passwd {
-    /// A file with nothing but the new password; without one, you are asked for it
+    /// Read the new password from this file instead of prompting for it
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) new_password_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UserAdd {
-    /// A name; its password may also come from a file, or is asked for
+    /// Name of the new user. Without PASSWORD, it is read from --new-password-file or you are prompted for it
     #[arg(value_name = "NAME[:PASSWORD]")]
     pub(in crate::cli) login: Secret,
-    /// What the user may do; may be repeated
+    /// Give the user this role; may be repeated
     #[arg(long = "role", value_name = "NAME")]
     pub(in crate::cli) roles: Vec<String>,
-    /// A file with nothing but the new user's password
+    /// Read the new user's password from this file instead of prompting for it
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) new_password_file: Option<PathBuf>,
-    /// It comes in by a certificate or a named token only
+    /// Create the user without a password, to authenticate only with a certificate or a named token
     #[arg(long, conflicts_with = "new_password_file")]
     pub(in crate::cli) no_password: bool,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UserPasswd {
+    /// The user and the new password. Without PASSWORD, it is read from --new-password-file or you are prompted for it
     #[arg(value_name = "NAME[:PASSWORD]")]
     pub(in crate::cli) login: Secret,
-    /// A file with nothing but the new password
+    /// Read the new password from this file instead of prompting for it
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) new_password_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UserRoles {
+    /// Name of the user
     pub(in crate::cli) name: String,
+    /// All roles that the user should have
     pub(in crate::cli) roles: Vec<String>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Named {
+    /// Name of the user or role
     pub(in crate::cli) name: String,
 }
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum RoleCommand {
-    /// List roles and what they allow
+    /// List roles and their permissions
     #[command(visible_alias = "list", name = "ls")]
     List,
-    /// Show what a role allows, and who has it
+    /// Show a role's permissions and users
     Show(Named),
-    /// Make a role, or replace all its rights. Without any, this empties the role
+    /// Create a role or replace all its permissions; if you give none, the role is emptied
     Set(RoleSet),
-    /// Add rights to a role
+    /// Add permissions to a role
     Grant(RoleSet),
-    /// Take rights from a role, named as they were granted
+    /// Remove permissions from a role; specify them exactly as they were granted
     Revoke(RoleSet),
-    /// Rename a role, also for its users. Rules in oidc-roles are not changed
-    Rename { name: String, new_name: String },
-    /// Remove a role, also from its users
+    /// Rename a role. Its users keep it, but rules in the oidc-roles setting are not updated
+    Rename {
+        /// Current name of the role
+        name: String,
+        /// New name of the role
+        new_name: String,
+    },
+    /// Delete a role and remove it from all users
     #[command(visible_alias = "rm")]
     Remove(Named),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct RoleSet {
+    /// Name of the role
     pub(in crate::cli) name: String,
-    /// Read a key, or all below `PREFIX/` or `PREFIX*`; may be repeated
+    /// Permission to read a key, or all keys under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
     pub(in crate::cli) read: Vec<String>,
-    /// Write a key, or all below `PREFIX/` or `PREFIX*`; may be repeated
+    /// Permission to write a key, or all keys under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
     pub(in crate::cli) write: Vec<String>,
-    /// Take and see a lock, or all of `PREFIX*`, and release only your own claims; may be repeated
+    /// Permission to acquire and view a lock (or `PREFIX*`), and release only the user's own claims; may be repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) take_lock: Vec<String>,
-    /// The same for semaphores
+    /// Permission to acquire and view a semaphore (or `PREFIX*`), and release only the user's own claims; may be
+    /// repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) take_semaphore: Vec<String>,
-    /// The same for elections
+    /// Permission to join and view an election (or `PREFIX*`), and resign only the user's own claims; may be repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) take_election: Vec<String>,
-    /// Break other users' claims on a lock too, as a watchdog does; otherwise like --take-lock
+    /// Like --take-lock, plus permission to break other users' claims, as a watchdog needs
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) lock: Vec<String>,
-    /// The same for semaphores
+    /// Like --take-semaphore, plus permission to break other users' claims
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) semaphore: Vec<String>,
-    /// The same for elections
+    /// Like --take-election, plus permission to end other users' claims
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) election: Vec<String>,
-    /// Compact the history of all keys, as a Kubernetes API server does
+    /// Permission to compact the history of all keys, as a Kubernetes API server needs
     #[arg(long)]
     pub(in crate::cli) compact: bool,
-    /// Use and reset a rate limit, or all below `PREFIX/` or `PREFIX*`; may be repeated
+    /// Permission to use and reset a rate limit, or all under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
     pub(in crate::cli) ratelimit: Vec<String>,
-    /// Any other rule, as the REST API writes it; may be repeated
+    /// Any other rule, in the JSON format of the REST API; may be repeated
     #[arg(long, value_name = "JSON", value_parser = |text: &str| serde_json::from_str::<serde_json::Value>(text))]
     pub(in crate::cli) rule: Vec<serde_json::Value>,
 }
@@ -199,29 +211,29 @@ pub(in crate::cli) enum TokenCommand {
     /// List named tokens and when they were last used
     #[command(visible_alias = "list", name = "ls")]
     List,
-    /// Make a token for a program, and print it this once
+    /// Create a token for a program and print it; it cannot be shown again
     Add(TokenAdd),
-    /// End a token at once
+    /// Revoke a token immediately
     Revoke(TokenRevoke),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct TokenAdd {
-    /// What it is for
+    /// Name of the token, such as the program that will use it
     pub(in crate::cli) name: String,
-    /// The user it stands for
+    /// Make the token act as this user
     #[arg(long = "as", value_name = "USER", conflicts_with = "roles")]
     pub(in crate::cli) holder: Option<String>,
-    /// Or a role of a user of the token's own; may be repeated. Without either, it may do everything in the --ns
+    /// Create a user for the token and give it this role; may be repeated. Either --role or --as is required
     #[arg(long = "role", value_name = "NAME")]
     pub(in crate::cli) roles: Vec<String>,
-    /// When it ends by itself [default: never]
+    /// How long until the token expires [default: never]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) lasts: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct TokenRevoke {
-    /// As `tenure token ls` shows it
+    /// Id of the token, as shown by `tenure token ls`
     pub(in crate::cli) id: String,
 }

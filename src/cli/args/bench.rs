@@ -8,69 +8,69 @@ use std::time::Duration;
 pub(in crate::cli) enum BenchCommand {
     #[command(flatten)]
     Loop(BenchLoop),
-    /// Follow keys with many streams while they are written
+    /// Measure how fast writes reach many watchers
     Watch(BenchWatch),
-    /// Hand one lock around
+    /// Measure how fast one lock passes between competing clients
     Lock(BenchLock),
-    /// Keep leases alive, or let them all run out at once
+    /// Measure lease renewals, or many leases expiring at once
     Lease(BenchLease),
-    /// Read a history on one stream
+    /// Measure how fast one watch stream replays history
     Replay(BenchReplay),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct BenchLock {
-    /// Clients that want it, each on a connection of its own
+    /// Number of clients competing for the lock, each with its own connection
     #[arg(short, long, value_name = "COUNT", default_value_t = 8, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) contenders: u64,
-    /// With --grpc: connections that the clients share instead
+    /// With --grpc: share this many connections among the clients
     #[arg(long, value_name = "COUNT", requires = "grpc", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) connections: Option<u64>,
-    /// How long
+    /// How long to run the benchmark
     #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
     pub(in crate::cli) duration: Duration,
-    /// The lock's name
+    /// Name of the lock
     #[arg(long, value_name = "NAME", default_value = "bench")]
     pub(in crate::cli) name: String,
-    /// Speak etcd's gRPC instead (v3lockpb): to an etcd, or a member
+    /// Use etcd's gRPC lock API (v3lockpb) instead of REST; works with etcd and Tenure
     #[arg(long)]
     pub(in crate::cli) grpc: bool,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct BenchLease {
-    /// How many leases
+    /// Number of leases
     #[arg(short, long, value_name = "COUNT", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     pub(in crate::cli) leases: u64,
-    /// Connections that grant and renew them, one after the other; with --grpc on one stream each
+    /// Number of connections, each granting and renewing one lease at a time; with --grpc, each uses one stream
     #[arg(short, long, value_name = "COUNT", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) connections: u64,
-    /// How long to renew
+    /// How long to keep renewing the leases
     #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
     pub(in crate::cli) duration: Duration,
-    /// Instead of renewing, let them all end after this long, each with a key
+    /// Attach a key to each lease and let all of them expire after this time, instead of renewing them
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) expire: Option<Duration>,
-    /// Clients that write 100 times a second each while the leases end
+    /// With --expire: number of clients that each write 100 times per second while the leases expire
     #[arg(long, value_name = "COUNT", default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=1000))]
     pub(in crate::cli) bystanders: u64,
-    /// Speak etcd's gRPC instead: to an etcd, or a member
+    /// Use etcd's gRPC API instead of REST; works with etcd and Tenure
     #[arg(long, conflicts_with = "expire")]
     pub(in crate::cli) grpc: bool,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct BenchReplay {
-    /// Revisions to write and then to read
+    /// Number of revisions to write and then replay
     #[arg(short, long, value_name = "COUNT", default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
     pub(in crate::cli) revisions: u64,
-    /// Bytes of a value
+    /// Size of each value in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
     pub(in crate::cli) value_size: u64,
-    /// Clients that write them, each on a connection of its own; with --grpc they share 2 to each endpoint
+    /// Number of writing clients, each with its own connection; with --grpc, they share 2 connections per endpoint
     #[arg(short, long, value_name = "COUNT", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) connections: u64,
-    /// Speak etcd's gRPC instead: to an etcd, or a member
+    /// Use etcd's gRPC API instead of REST; works with etcd and Tenure
     #[arg(long)]
     pub(in crate::cli) grpc: bool,
 }
@@ -78,15 +78,15 @@ pub(in crate::cli) struct BenchReplay {
 /// Connections that each send one request after the other.
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum BenchLoop {
-    /// Write
+    /// Measure writes
     Put(BenchPut),
-    /// Read single keys
+    /// Measure reads of single keys
     Get(BenchGet),
-    /// Read and write
+    /// Measure a mix of reads and writes
     Mixed(BenchMixed),
-    /// Read ranges of keys
+    /// Measure reads of key ranges
     Range(BenchRange),
-    /// Count all keys of the key space
+    /// Measure requests that count all the benchmark's keys
     Count(BenchGet),
 }
 
@@ -104,37 +104,37 @@ impl BenchLoop {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct BenchWatch {
-    /// Streams [default: 1000, each on a connection of its own; with --grpc 10]
+    /// Number of watch streams [default: 1000, each with its own connection; 10 with --grpc]
     #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(in crate::cli) streams: Option<u64>,
-    /// With --grpc: watches on each stream [default: 100]
+    /// With --grpc: number of watches per stream [default: 100]
     #[arg(short, long, value_name = "COUNT", requires = "grpc", value_parser = clap::value_parser!(u64).range(1..=20_000))]
     pub(in crate::cli) watches_per_stream: Option<u64>,
-    /// With --grpc: connections that the streams share [default: 2 to each endpoint]
+    /// With --grpc: number of connections that the streams share [default: 2 per endpoint]
     #[arg(short, long, value_name = "COUNT", requires = "grpc", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) connections: Option<u64>,
-    /// Writes a second
+    /// Writes per second
     #[arg(long, value_name = "OPS", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) rate: u64,
-    /// How long to write
+    /// How long to keep writing
     #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
     pub(in crate::cli) duration: Duration,
-    /// Distinct keys; streams, or watches, and writes are dealt to them in turn
+    /// Number of distinct keys; watches and writes are spread evenly across them
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     pub(in crate::cli) key_space: u64,
-    /// Bytes of a key
+    /// Size of each key in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 32, value_parser = clap::value_parser!(u64).range(8..=4096))]
     pub(in crate::cli) key_size: u64,
-    /// Bytes of a value
+    /// Size of each value in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = clap::value_parser!(u64).range(16..=1_048_576))]
     pub(in crate::cli) value_size: u64,
-    /// What the keys begin with
+    /// Prefix of the keys that the benchmark uses
     #[arg(long, value_name = "PREFIX", default_value = "w/")]
     pub(in crate::cli) key_prefix: String,
-    /// Threads of the load generator
+    /// Number of threads that generate load
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=256))]
     pub(in crate::cli) threads: u64,
-    /// Speak etcd's gRPC instead: to an etcd, or a member
+    /// Use etcd's gRPC API instead of REST; works with etcd and Tenure
     #[arg(long)]
     pub(in crate::cli) grpc: bool,
 }
@@ -158,7 +158,7 @@ pub(in crate::cli) struct BenchGet {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct BenchMixed {
-    /// Reads among 100 operations
+    /// Percentage of operations that are reads
     #[arg(long, value_name = "PERCENT", default_value_t = 90, value_parser = clap::value_parser!(u64).range(0..=100))]
     pub(in crate::cli) reads: u64,
     #[command(flatten)]
@@ -169,7 +169,7 @@ pub(in crate::cli) struct BenchMixed {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct BenchRange {
-    /// Keys in each range
+    /// Number of keys in each range
     #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) limit: u64,
     #[command(flatten)]
@@ -180,59 +180,61 @@ pub(in crate::cli) struct BenchRange {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct BenchRead {
-    /// Read any member's state, even if it lags
+    /// Read each member's local data, which may be out of date
     #[arg(long)]
     pub(in crate::cli) stale: bool,
-    /// The keys are there already: do not write them first
+    /// Skip writing the keys first, because they already exist
     #[arg(long)]
     pub(in crate::cli) no_fill: bool,
 }
 
 #[derive(Debug, Clone, Args)]
 pub(in crate::cli) struct BenchLoad {
-    /// Connections [default: 64, each with one request at a time; with --grpc 2 to each endpoint, which the clients share]
+    /// Number of connections [default: 64, each with one request at a time; with --grpc, 2 per endpoint, shared by the
+    /// clients]
     #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) connections: Option<u64>,
-    /// With --grpc: clients, each with one request at a time, dealt to the connections in turn [default: 64]
+    /// With --grpc: number of clients, each with one request at a time, spread evenly across the connections [default:
+    /// 64]
     #[arg(long, value_name = "COUNT", requires = "grpc", value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(in crate::cli) clients: Option<u64>,
     /// How long to measure
     #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
     pub(in crate::cli) duration: Duration,
-    /// Stop after this many operations instead
+    /// Stop after this many operations instead of after --duration
     #[arg(short = 'n', long, conflicts_with = "duration")]
     pub(in crate::cli) count: Option<u64>,
-    /// Load before measuring [default: 1s, none with --count]
+    /// How long to generate load before measuring [default: 1s, or none with --count]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) warm_up: Option<Duration>,
-    /// Bytes of a key
+    /// Size of each key in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 32, value_parser = clap::value_parser!(u64).range(8..=4096))]
     pub(in crate::cli) key_size: u64,
-    /// Bytes of a value
+    /// Size of each value in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = clap::value_parser!(u64).range(0..=1_048_576))]
     pub(in crate::cli) value_size: u64,
-    /// Distinct keys
+    /// Number of distinct keys
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub(in crate::cli) key_space: u64,
-    /// In which order keys are used
+    /// Order in which the keys are used
     #[arg(long, value_name = "ORDER", default_value = "random")]
     pub(in crate::cli) keys: KeyOrder,
-    /// Operations a second over all connections, instead of as many as possible
+    /// Total operations per second across all connections [default: as many as possible]
     #[arg(long, value_name = "OPS", value_parser = clap::value_parser!(u64).range(1..))]
     pub(in crate::cli) rate: Option<u64>,
-    /// What the keys begin with
+    /// Prefix of the keys that the benchmark uses
     #[arg(long, value_name = "PREFIX", default_value = "b/")]
     pub(in crate::cli) key_prefix: String,
-    /// Threads of the load generator
+    /// Number of threads that generate load
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=256))]
     pub(in crate::cli) threads: u64,
-    /// Makes the order of random keys repeatable
+    /// Seed for the random key order, to make runs repeatable
     #[arg(long)]
     pub(in crate::cli) seed: Option<u64>,
-    /// Speak to etcd's JSON gateway (/v3) instead: an etcd, or a member
+    /// Use etcd's JSON gateway (/v3) instead of REST; works with etcd and Tenure
     #[arg(long)]
     pub(in crate::cli) etcd: bool,
-    /// Speak etcd's gRPC instead: to an etcd, or a member
+    /// Use etcd's gRPC API instead of REST; works with etcd and Tenure
     #[arg(long, conflicts_with = "etcd")]
     pub(in crate::cli) grpc: bool,
 }

@@ -7,19 +7,19 @@ use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum CertCommand {
-    /// Make an authority: ca.crt, which everybody gets, and ca.key, which nobody does
+    /// Create a certificate authority (CA): ca.crt to distribute, and ca.key to keep secret
     Init(CertInit),
-    /// Issue a member's certificate, or a client's, or either anew
+    /// Issue or renew a certificate for a member or a client
     Issue(CertIssue),
-    /// Add certificates to ca.crl, the list for --tls-client-crl
+    /// Revoke certificates by adding them to ca.crl, the file for --tls-client-crl
     Revoke(CertRevoke),
-    /// Show what certificates say
+    /// Show the details of certificates
     Show(CertShow),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Authority {
-    /// Where the authority is, and what it issues
+    /// Directory that holds the CA and the certificates it issues
     #[arg(long, visible_alias = "out", value_name = "DIR", default_value = "tls")]
     pub(in crate::cli) dir: PathBuf,
 }
@@ -28,10 +28,10 @@ pub(in crate::cli) struct Authority {
 pub(in crate::cli) struct CertInit {
     #[command(flatten)]
     pub(in crate::cli) authority: Authority,
-    /// What it calls itself [default: Tenure CA and a random number]
+    /// Name of the CA [default: Tenure CA and a random number]
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) name: Option<String>,
-    /// How long it lasts [default: 10y]
+    /// How long the CA certificate is valid [default: 10y]
     #[arg(long, value_name = "DURATION", default_value = "10y", hide_default_value = true, value_parser = parse::duration)]
     pub(in crate::cli) lasts: Duration,
 }
@@ -44,19 +44,19 @@ pub(in crate::cli) const CA_VALIDITY: Duration = Duration::from_secs(10 * 31_557
 pub(in crate::cli) struct CertIssue {
     #[command(flatten)]
     pub(in crate::cli) authority: Authority,
-    /// Make the authority first, if there is none
+    /// Create the CA first if it does not exist
     #[arg(long)]
     pub(in crate::cli) init: bool,
-    /// For the member of this name, reached at localhost, at --san, and at its name if that is a host's
+    /// Issue a certificate for this member. It is valid for localhost, the --san hosts, and NAME if that is a host name
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) server: Option<String>,
-    /// For the user of this name
+    /// Issue a client certificate for this user
     #[arg(long, value_name = "USER")]
     pub(in crate::cli) client: Option<String>,
-    /// Names and addresses at which clients reach the member, separated by commas
+    /// Host names and IP addresses that clients use to reach the member, separated by commas
     #[arg(long, value_name = "HOST,…", value_delimiter = ',', conflicts_with = "client")]
     pub(in crate::cli) san: Vec<String>,
-    /// How long it lasts
+    /// How long the certificate is valid
     #[arg(long, value_name = "DURATION", default_value = "1y", value_parser = parse::duration)]
     pub(in crate::cli) lasts: Duration,
 }
@@ -65,12 +65,14 @@ pub(in crate::cli) struct CertIssue {
 pub(in crate::cli) struct CertRevoke {
     #[command(flatten)]
     pub(in crate::cli) authority: Authority,
+    /// Certificate files to revoke
     #[arg(value_name = "CERTIFICATE", required = true)]
     pub(in crate::cli) files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct CertShow {
+    /// Certificate files to show
     #[arg(value_name = "FILE", required = true)]
     pub(in crate::cli) files: Vec<PathBuf>,
 }

@@ -8,16 +8,18 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 const HOLD_HELP: &str = "\
-COMMAND is stopped, with all that it started, when the claim is lost or cannot be renewed in time, and when this process \
-is killed. Its environment tells it what it holds: TENURE_LOCK_NAME, TENURE_SEMAPHORE_NAME or TENURE_ELECTION_NAME, \
-TENURE_FENCING_TOKEN and TENURE_LEASE; and TENURE_FENCE, which every `tenure` that writes heeds.
+COMMAND and every process that it started are stopped if the claim is lost or cannot be renewed in time, or if \
+tenure is killed. COMMAND gets these environment variables: TENURE_LOCK_NAME, TENURE_SEMAPHORE_NAME or \
+TENURE_ELECTION_NAME; TENURE_FENCING_TOKEN; TENURE_LEASE; and TENURE_FENCE, which makes `tenure` commands write \
+only while the claim is held.
 
-Exit codes: that of COMMAND; 5 if it is held by others and not waited for, 125 if it is lost or the members cannot be asked, \
-126 and 127 if COMMAND cannot be run; without COMMAND those of every `tenure`.
+Exit codes: that of COMMAND; 5 if another client holds the claim and you do not wait for it; 125 if the claim is \
+lost or the cluster is unreachable; 126 or 127 if COMMAND cannot be run. Without COMMAND, the usual exit codes \
+apply.
 
-Only a fence helps where nobody can stop COMMAND in time: on a host that stands still, if its guard is killed as well, and \
-if it runs as another user. Where there is no /proc, what it started itself is not stopped. What it leaves running when it \
-ends by itself runs on.";
+COMMAND cannot be stopped in time if the host is paused, if the process that supervises it is killed too, or if it \
+runs as another user. In those cases only a fence protects your data. On systems without /proc, the child processes \
+of COMMAND are not stopped. Processes that COMMAND leaves behind when it exits keep running.";
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = HOLD_HELP)]
@@ -33,10 +35,10 @@ pub(in crate::cli) struct Lock {
 pub(in crate::cli) struct Sem {
     #[command(subcommand)]
     pub(in crate::cli) command: Option<ClaimCommand>,
-    /// How many permits there are; the first caller sets it
+    /// Total number of permits in the semaphore; the first caller sets it
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     pub(in crate::cli) limit: Option<u64>,
-    /// How many permits to take
+    /// Number of permits to acquire
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     pub(in crate::cli) permits: u64,
     #[command(flatten)]
@@ -48,16 +50,16 @@ pub(in crate::cli) struct Sem {
 pub(in crate::cli) struct Elect {
     #[command(subcommand)]
     pub(in crate::cli) command: Option<ElectCommand>,
-    /// What the leader is known for, such as its address
+    /// Value to publish while you are the leader, such as your address
     #[arg(long, value_name = "VALUE", default_value = "")]
     pub(in crate::cli) value: String,
-    /// Follow who leads instead of standing
+    /// Print leader changes instead of becoming a candidate
     #[arg(long, conflicts_with_all = ["leader", "value"])]
     pub(in crate::cli) observe: bool,
-    /// Print the leader's value: exit code 3 if nobody leads
+    /// Print the leader's value; exit with code 3 if there is no leader
     #[arg(long, conflicts_with = "value")]
     pub(in crate::cli) leader: bool,
-    /// Do not stand again when the office is lost
+    /// Exit after losing leadership instead of becoming a candidate again
     #[arg(long)]
     pub(in crate::cli) once: bool,
     #[command(flatten)]
@@ -67,74 +69,78 @@ pub(in crate::cli) struct Elect {
 /// How a claim is had and held, and what runs meanwhile.
 #[derive(Debug, Args)]
 pub(in crate::cli) struct HoldArgs {
-    /// What is claimed
+    /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME", required = true)]
     pub(in crate::cli) name: Option<String>,
-    /// Do not wait
+    /// Fail immediately instead of waiting if another client holds it
     #[arg(short = 'n', long = "try", conflicts_with = "wait")]
     pub(in crate::cli) once_only: bool,
-    /// Wait this long [default: without end]
+    /// Give up after waiting this long [default: wait forever]
     #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) wait: Option<Duration>,
-    /// How long it stays held if this process vanishes
+    /// How long the claim stays held if this process stops renewing it
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse::duration)]
     pub(in crate::cli) ttl: Duration,
-    /// Between SIGTERM and SIGKILL for a command whose claim is in danger [default: 5s, at most a third of the TTL]
+    /// Time between SIGTERM and SIGKILL for COMMAND when the claim is about to be lost [default: 5s, at most a third of
+    /// the TTL]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) grace: Option<Duration>,
-    /// What others see it as [default: host:pid]
+    /// Owner name that other clients see [default: host:pid]
     #[arg(long, value_name = "TEXT")]
     pub(in crate::cli) owner: Option<String>,
-    /// Exit code when it is not had
+    /// Exit code to use if --try or --wait gives up
     #[arg(short = 'E', long, value_name = "CODE", default_value_t = HELD)]
     pub(in crate::cli) conflict_exit_code: u8,
-    /// Runs while it is held, and is stopped before anybody else can hold it; after a `break`, at the next renewal
+    /// Command to run while the claim is held. It is stopped before another client can acquire the claim, or at the
+    /// next renewal after a `break`
     #[arg(last = true, value_name = "COMMAND")]
     pub(in crate::cli) command_line: Vec<OsString>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum ClaimCommand {
-    /// List what is claimed, by whom, and how many wait
+    /// List the locks or semaphores in use, their holders, and how many clients are waiting
     Ls(ClaimLs),
-    /// Show one and its queue
+    /// Show the holders and the queue of a lock or semaphore
     Status(ClaimNamed),
-    /// Give a claim up
+    /// Release a claim, or leave the queue
     Release(ClaimLeased),
-    /// Take it from whoever holds it
+    /// Force the release of a lock or semaphore, whoever holds it
     Break(ClaimNamed),
 }
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum ElectCommand {
-    /// List elections, their leaders, and how many wait
+    /// List elections, their leaders, and how many candidates are waiting
     Ls(ClaimLs),
-    /// Show one and its candidates
+    /// Show an election's leader and candidates
     Status(ClaimNamed),
-    /// Give the office, or the candidature, up
+    /// Give up leadership, or withdraw as a candidate
     Resign(ClaimLeased),
-    /// Publish another value as the leader
+    /// Change the value that you publish as the leader
     Proclaim(Proclaim),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ClaimLs {
-    /// Only names that begin with this
+    /// List only names with this prefix
     #[arg(value_name = "PREFIX")]
     pub(in crate::cli) prefix: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ClaimNamed {
+    /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME")]
     pub(in crate::cli) name: String,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ClaimLeased {
+    /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME")]
     pub(in crate::cli) name: String,
-    /// The claim's lease
+    /// Id of the lease that the claim is attached to
     #[arg(long, value_name = "ID", env = "TENURE_LEASE")]
     pub(in crate::cli) lease: String,
 }
@@ -143,13 +149,13 @@ pub(in crate::cli) struct ClaimLeased {
 pub(in crate::cli) struct Proclaim {
     #[command(flatten)]
     pub(in crate::cli) claim: ClaimLeased,
-    /// What the leader is known for
+    /// New value to publish, such as the leader's address
     #[arg(value_name = "VALUE")]
     pub(in crate::cli) value: String,
 }
 
 const GUARD_HELP: &str = "\
-Without an option, this lists the guards that cover PREFIX or lie below it, or all guards.
+Without an option, this lists the guards that overlap PREFIX, or all guards if you give no PREFIX.
 
 Once a prefix is guarded, write to it from a command that holds the claim:
   tenure lock deploy -- tenure put app/version v2
@@ -158,16 +164,16 @@ Other writes fail with exit code 4. Keys still expire with their lease.";
 #[derive(Debug, Args)]
 #[command(after_help = GUARD_HELP)]
 pub(in crate::cli) struct GuardArgs {
-    /// The start of the keys to guard, byte for byte
+    /// Prefix of the keys to guard, matched exactly as typed
     #[arg(value_parser = raw_bytes_parser(), value_name = "PREFIX")]
     pub(in crate::cli) prefix: Option<RawBytes>,
-    /// Require the fence of this lock
+    /// Accept only writes with the fencing token of this lock's holder
     #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
     pub(in crate::cli) lock: Option<String>,
-    /// Require the fence of a holder of this semaphore
+    /// Accept only writes with the fencing token of a holder of this semaphore
     #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
     pub(in crate::cli) sem: Option<String>,
-    /// Require the fence of this election's leader
+    /// Accept only writes with the fencing token of this election's leader
     #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
     pub(in crate::cli) election: Option<String>,
     /// Remove the guard of PREFIX

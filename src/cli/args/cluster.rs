@@ -11,43 +11,43 @@ use std::time::Duration;
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Asks all members, for about a second, and changes nothing. Exit code 0 if nothing needs doing, else 10.
-With authentication on it takes a user with the role `operator` or `root`.")]
+Queries all members for about a second and changes nothing. Exits with 0 if no action is needed, otherwise 10.
+If authentication is on, you need the role `operator` or `root`.")]
 pub(in crate::cli) struct Doctor {}
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Asks all members, and adds up what they say. On a terminal that is shown anew until Ctrl-C; otherwise there is one report.
-With authentication on it takes a user with the role `root`, since it shows keys.")]
+Shows totals for all members. On a terminal, the report refreshes until Ctrl-C; otherwise it is printed once.
+If authentication is on, you need the role `root`, because the report shows keys.")]
 pub(in crate::cli) struct Top {
-    /// Write one report, on a terminal, too
+    /// Print one report and exit, even on a terminal
     #[arg(long)]
     pub(in crate::cli) once: bool,
-    /// How long to count for each report, at most 60s
+    /// How long to collect data for each report, at most 60s
     #[arg(long = "for", value_name = "DURATION", value_parser = parse::duration, default_value = "2s")]
     pub(in crate::cli) lasts: Duration,
-    /// How many lines each list has [default: 10, or what the terminal has room for]
+    /// Number of rows in each list [default: 10, or as many as fit the terminal]
     #[arg(short = 'n', long, value_name = "COUNT")]
     pub(in crate::cli) rows: Option<usize>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Status {
-    /// Show it again and again
+    /// Refresh the status at this interval, or every 2s if you give none
     #[arg(short, long, value_name = "EVERY", num_args = 0..=1, default_missing_value = "2s", value_parser = parse::duration)]
     pub(in crate::cli) watch: Option<Duration>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum MemberCommand {
-    /// List the members and how they do
+    /// List the members and their health
     #[command(visible_alias = "list", name = "ls")]
     List,
-    /// Announce a new member; it joins as a learner
+    /// Add a member to the cluster; it joins as a learner, which does not vote
     Add(MemberAdd),
-    /// Make a learner a voter once it has caught up
+    /// Promote a learner to a voter once it has caught up
     Promote(MemberPromote),
-    /// Remove a member, also the leader
+    /// Remove a member from the cluster, even if it is the leader
     Remove(MemberRemove),
     /// Replace a voter: print the command for the new member, wait for it, and remove the old one
     Replace(MemberReplace),
@@ -55,52 +55,52 @@ pub(in crate::cli) enum MemberCommand {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct MemberAdd {
-    /// Its name, unique in the cluster
+    /// Name of the new member, unique in the cluster
     #[arg(value_name = "NAME")]
     pub(in crate::cli) name: String,
-    /// Where other members reach it, such as http://10.0.0.4:2380
+    /// URL at which other members reach the new member, such as http://10.0.0.4:2380
     #[arg(value_name = "PEER_URL")]
     pub(in crate::cli) peer_url: String,
-    /// Where clients reach it
+    /// URL at which clients reach the new member
     #[arg(long, value_name = "URL")]
     pub(in crate::cli) client_url: Option<String>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct MemberPromote {
-    /// Name or id
+    /// Name or id of the learner to promote
     #[arg(value_name = "MEMBER")]
     pub(in crate::cli) member: String,
-    /// How long it may take to catch up
+    /// How long to wait for the learner to catch up
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse::duration)]
     pub(in crate::cli) wait: Duration,
-    /// How many entries behind it may be
+    /// Number of log entries by which the learner may lag behind the leader
     #[arg(long, value_name = "ENTRIES")]
     pub(in crate::cli) max_lag: Option<u64>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct MemberRemove {
-    /// Name or id
+    /// Name or id of the member to remove
     #[arg(value_name = "MEMBER")]
     pub(in crate::cli) member: String,
-    /// Also when too few of the others are in reach
+    /// Remove the member even if too few of the remaining voters are reachable for a quorum
     #[arg(long)]
     pub(in crate::cli) force: bool,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct MemberReplace {
-    /// Name or id of the voter that goes
+    /// Name or id of the voter to replace
     #[arg(value_name = "OLD")]
     pub(in crate::cli) old: String,
-    /// Name of the member that comes [default: the same name and address, for a host with a new disk]
+    /// Name of the new member [default: the same name and address, for a host with a new disk]
     #[arg(value_name = "NAME", requires = "peer_url")]
     pub(in crate::cli) name: Option<String>,
-    /// Where other members reach it
+    /// URL at which other members reach the new member
     #[arg(value_name = "PEER_URL")]
     pub(in crate::cli) peer_url: Option<String>,
-    /// How long it may take to start and catch up [default: 10m, or 60s with NAME]
+    /// How long to wait for the new member to start and catch up [default: 10m, or 60s with NAME]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) wait: Option<Duration>,
 }
@@ -115,9 +115,9 @@ pub(in crate::cli) struct Leader {
 pub(in crate::cli) enum LeaderCommand {
     /// Print the leader's name
     Show,
-    /// Move leadership to a voter, or to the one that is furthest
+    /// Transfer leadership to another voter
     Move {
-        /// Name or id
+        /// Name or id of the new leader [default: the most up-to-date voter]
         #[arg(value_name = "TO")]
         to: Option<String>,
     },
@@ -134,20 +134,20 @@ pub(in crate::cli) struct Compact {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(in crate::cli) struct CompactUpTo {
-    /// Forget what was superseded at or before this revision or time
+    /// Discard versions that were replaced or deleted at or before this revision or time
     #[arg(value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
     pub(in crate::cli) revision: Option<RevisionOrTime>,
     /// Keep this many of the newest revisions
     #[arg(long, value_name = "COUNT")]
     pub(in crate::cli) keep_revisions: Option<u64>,
-    /// Keep what is younger than this
+    /// Keep the history of this most recent period, such as 24h
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) keep: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Hash {
-    /// Fail unless the member is at exactly this revision; a member that is behind is waited for. Older revisions have no
+    /// Fail unless the member is at exactly this revision, waiting for it if it is behind. Older revisions have no
     /// hash: to compare members, leave out --rev and compare the rows that have the same APPLIED
     #[arg(long, value_name = "REVISION")]
     pub(in crate::cli) rev: Option<i64>,
@@ -155,16 +155,17 @@ pub(in crate::cli) struct Hash {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Dev {
-    /// How many members
+    /// Number of members to start
     #[arg(short = 'n', long, default_value = "3", value_name = "COUNT", value_parser = member_count_parser())]
     pub(in crate::cli) members: usize,
-    /// Keep data and logs here; without it they are deleted at the end
+    /// Keep data and logs in this directory; otherwise they are deleted on exit
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) data_dir: Option<PathBuf>,
-    /// Of n1; each further member has one that is 100 higher
+    /// Client port of the first member; each further member's port is 100 higher
     #[arg(long, default_value = "2379", value_name = "PORT")]
     pub(in crate::cli) client_port: u16,
-    /// Likewise; the next one is used, too
+    /// Peer port of the first member; each further member's port is 100 higher. Each member also uses the port after
+    /// its peer port
     #[arg(long, default_value = "2380", value_name = "PORT")]
     pub(in crate::cli) peer_port: u16,
 }
@@ -183,6 +184,7 @@ pub(in crate::cli) enum ConfigCommand {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ConfigCheck {
+    /// Configuration file to check, in TOML format
     pub(in crate::cli) file: PathBuf,
     /// Fail on warnings too
     #[arg(long)]
@@ -191,7 +193,8 @@ pub(in crate::cli) struct ConfigCheck {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ConfigShow {
-    /// Ask the running member instead of reading flags, environment and file here; so does --endpoints
+    /// Show a running member's settings instead of those from the local flags, environment and file; implied by
+    /// --endpoints
     #[arg(long)]
     pub(in crate::cli) running: bool,
     #[command(flatten)]

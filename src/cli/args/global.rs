@@ -13,7 +13,7 @@ pub(super) const CLIENT_OPTIONS: &str = "Client options";
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = CLIENT_OPTIONS)]
 pub(in crate::cli) struct Global {
-    /// Members to talk to, in this order, separated by commas [default: 127.0.0.1:2379]
+    /// Members to connect to, tried in order and separated by commas [default: 127.0.0.1:2379]
     #[arg(
         long,
         global = true,
@@ -23,13 +23,13 @@ pub(in crate::cli) struct Global {
         value_delimiter = ','
     )]
     pub(in crate::cli) endpoints: Option<Vec<String>>,
-    /// How long a member may take to answer [default: 5s]
+    /// How long to wait for a member's response [default: 5s]
     #[arg(long, global = true, value_name = "DURATION", env = "TENURE_TIMEOUT", hide_env_values = true, value_parser = parse::duration)]
     pub(in crate::cli) timeout: Option<Duration>,
-    /// Which `[contexts.NAME]` of ~/.config/tenure/config.toml to use
+    /// Use the settings in the `[contexts.NAME]` section of ~/.config/tenure/config.toml
     #[arg(long, global = true, value_name = "NAME", env = "TENURE_CONTEXT", hide_env_values = true)]
     pub(in crate::cli) context: Option<String>,
-    /// The namespace to work in [default: the token's own, or `default`]
+    /// The namespace to work in [default: the token's namespace, or `default`]
     #[arg(
         long = "ns",
         global = true,
@@ -39,13 +39,13 @@ pub(in crate::cli) struct Global {
         hide_env_values = true
     )]
     pub(in crate::cli) namespace: Option<String>,
-    /// Who asks; without a password it comes from --password-file, or is asked for at the terminal
+    /// User to log in as. Without PASSWORD, it is read from --password-file or you are prompted for it
     #[arg(long, global = true, value_name = "NAME[:PASSWORD]", env = "TENURE_USER", hide_env_values = true)]
     pub(in crate::cli) user: Option<Secret>,
-    /// A file with nothing but the user's password
+    /// Read the password for --user from this file
     #[arg(long, global = true, value_name = "FILE", env = "TENURE_PASSWORD_FILE", hide_env_values = true)]
     pub(in crate::cli) password_file: Option<PathBuf>,
-    /// A token, instead of a user; without either, that of `tenure login`
+    /// Authenticate with this token instead of --user [default: the token saved by `tenure login`]
     #[arg(
         long,
         global = true,
@@ -56,19 +56,19 @@ pub(in crate::cli) struct Global {
         allow_hyphen_values = true
     )]
     pub(in crate::cli) token: Option<Secret>,
-    /// Authorities to trust over TLS, as PEM [default: those of this system]
+    /// CA certificates to trust, in PEM format [default: the system's CA certificates]
     #[arg(long, global = true, alias = "cacert", value_name = "FILE", env = "TENURE_CA", hide_env_values = true)]
     pub(in crate::cli) ca: Option<PathBuf>,
-    /// Certificate to show members that ask for one
+    /// Client certificate to present to members that require one
     #[arg(long = "cert", global = true, value_name = "FILE", env = "TENURE_CERT", hide_env_values = true)]
     pub(in crate::cli) client_cert: Option<PathBuf>,
-    /// Its private key [default: in the same file]
+    /// Private key for --cert [default: read from the --cert file]
     #[arg(long = "key", global = true, value_name = "FILE", env = "TENURE_KEY_FILE", hide_env_values = true)]
     pub(in crate::cli) client_key: Option<PathBuf>,
-    /// How to write results [default: human]
+    /// Output format [default: human]
     #[arg(short, long, global = true, value_name = "MODE", env = "TENURE_OUTPUT", hide_env_values = true)]
     pub(in crate::cli) output: Option<Mode>,
-    /// When to use colours; NO_COLOR is honoured
+    /// When to use colours; `auto` respects NO_COLOR
     #[arg(
         long,
         global = true,
@@ -78,10 +78,10 @@ pub(in crate::cli) struct Global {
         hide_env_values = true
     )]
     pub(in crate::cli) color: Colour,
-    /// Print the equivalent curl line instead of running the command
+    /// Print the equivalent curl command instead of sending the request
     #[arg(long, global = true)]
     pub(in crate::cli) curl: bool,
-    /// Also tell the request id and the endpoints tried
+    /// Also print the request id and the endpoints that were tried
     #[arg(short, long, global = true)]
     pub(in crate::cli) verbose: bool,
 }

@@ -11,13 +11,13 @@ use std::time::Duration;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Ttl {
-    /// The key, byte for byte
+    /// The key, exactly as typed
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
     pub(in crate::cli) key: RawBytes,
-    /// Give it this long from now on; no new revision, no watcher wakes
+    /// Expire the key this long from now; this creates no revision and notifies no watchers
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) set: Option<Duration>,
-    /// Make it stay
+    /// Remove the TTL, so that the key never expires
     #[arg(long, conflicts_with = "set")]
     pub(in crate::cli) clear: bool,
     #[command(flatten)]
@@ -32,28 +32,28 @@ pub(in crate::cli) enum LeaseCommand {
     Grant(LeaseGrant),
     /// List leases
     Ls(LeaseLs),
-    /// Show a lease
+    /// Show a lease and its remaining time
     Get(LeaseGet),
-    /// Give a lease its whole TTL again
+    /// Renew a lease once, resetting it to its full TTL
     Keepalive(LeaseId),
-    /// Keep a lease alive until this command ends, or while another runs; then revoke it
+    /// Keep renewing a lease until interrupted, or while a command runs; then revoke it
     Hold(Box<LeaseHold>),
-    /// End a lease and delete its keys
+    /// Revoke a lease and delete its keys
     Revoke(LeaseRevoke),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct LeaseGrant {
-    /// Its time to live, such as 15s
+    /// How long the lease lasts unless it is renewed, such as 15s
     #[arg(value_name = "TTL", value_parser = parse::duration)]
     pub(in crate::cli) ttl: Duration,
-    /// What people call it
+    /// Human-readable name for the lease
     #[arg(long)]
     pub(in crate::cli) name: Option<String>,
-    /// Its id, 1 to 16 hexadecimal digits; a random one by default
+    /// Id for the lease, 1 to 16 hexadecimal digits [default: random]
     #[arg(long)]
     pub(in crate::cli) id: Option<String>,
-    /// A JSON object to note with it
+    /// JSON object to store with the lease
     #[arg(long, value_name = "JSON")]
     pub(in crate::cli) metadata: Option<String>,
     #[command(flatten)]
@@ -64,7 +64,7 @@ pub(in crate::cli) struct LeaseGrant {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct LeaseLs {
-    /// Only leases whose name begins with this
+    /// List only leases whose name has this prefix
     #[arg(value_name = "PREFIX")]
     pub(in crate::cli) prefix: Option<String>,
 }
@@ -73,14 +73,14 @@ pub(in crate::cli) struct LeaseLs {
 pub(in crate::cli) struct LeaseGet {
     #[command(flatten)]
     pub(in crate::cli) lease: LeaseId,
-    /// Also list its keys
+    /// Also list the keys attached to the lease
     #[arg(long)]
     pub(in crate::cli) keys: bool,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct LeaseId {
-    /// The lease's id
+    /// Id of the lease
     #[arg(value_name = "ID")]
     pub(in crate::cli) id: String,
 }
@@ -94,38 +94,38 @@ pub(in crate::cli) struct LeaseRevoke {
 }
 
 const HOLD_HELP: &str = "\
-With COMMAND the lease lives while that runs. Without an ID it is a new one; TENURE_LEASE tells COMMAND which, and `tenure put --lease` \
-hangs keys on it. If members could not be reached for longer than its TTL, it is granted again with its --put keys. \
-If this command is killed, COMMAND is stopped.
+With COMMAND, the lease is renewed while COMMAND runs. Without ID, a new lease is granted. COMMAND gets the lease \
+id in TENURE_LEASE and can attach keys with `tenure put --lease`. If the cluster is unreachable for longer than the \
+TTL, the lease is granted again with its --put keys. If tenure is killed, COMMAND is stopped.
 
   tenure lease hold --put workers/7=busy -- ./worker
 
-Exit codes: that of COMMAND; 125 if the lease cannot be had, 126 and 127 if COMMAND cannot be run.";
+Exit codes: that of COMMAND; 125 if the lease cannot be obtained; 126 or 127 if COMMAND cannot be run.";
 
 #[derive(Debug, Args)]
 #[command(after_help = HOLD_HELP)]
 pub(in crate::cli) struct LeaseHold {
-    /// The lease's id
+    /// Id of the lease to renew; leave it out to grant a new lease for COMMAND
     #[arg(value_name = "ID", required_unless_present = "command")]
     pub(in crate::cli) id: Option<String>,
-    /// Do not revoke it at the end: it runs out by itself
+    /// Let the lease expire instead of revoking it on exit
     #[arg(long)]
     pub(in crate::cli) keep: bool,
-    /// Time between renewals; a third of the TTL by default
+    /// Time between renewals [default: a third of the TTL]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) every: Option<Duration>,
-    /// Of a new lease: how long it lives while no member can be reached [default: 15s]
+    /// TTL of a new lease: how long it lasts while no member is reachable [default: 15s]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration, requires = "command", conflicts_with = "id")]
     pub(in crate::cli) ttl: Option<Duration>,
-    /// Store this with the lease; may be given again
+    /// Store this key and attach it to the lease; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value_parser(), requires = "command")]
     pub(in crate::cli) put: Vec<KeyValueArg>,
-    /// Between SIGTERM and SIGKILL for COMMAND if this command is killed
+    /// Time between SIGTERM and SIGKILL for COMMAND if tenure is killed
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration, requires = "command")]
     pub(in crate::cli) grace: Duration,
     #[command(flatten)]
     pub(in crate::cli) fence: Fence,
-    /// Run this, without a shell
+    /// Command to run while the lease is held, without a shell
     #[arg(last = true, value_name = "COMMAND")]
     pub(in crate::cli) command: Vec<OsString>,
 }

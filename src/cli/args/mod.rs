@@ -92,133 +92,133 @@ fn detach_env_vars(command: clap::Command, is_selected: fn(&clap::Arg) -> bool) 
 }
 
 const EXIT_CODES_HELP: &str = "\
-Exit codes: 0 done, 1 other error, 2 usage, 3 not found, 4 condition failed, 5 held or out of range,
+Exit codes: 0 success, 1 other error, 2 usage, 3 not found, 4 condition failed, 5 held or out of range,
   6 denied, 7 unavailable (nothing happened), 8 outcome unknown, 9 compacted, 10 unhealthy
-Completion for your shell: `tenure completion bash`. Manual pages: `tenure man DIR`.";
+Shell completion: `tenure completion bash`. Manual pages: `tenure man DIR`.";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Run a member
+    /// Run a Tenure server, alone or as a member of a cluster
     Serve(ServerFlags),
-    /// Run a throw-away cluster on this machine, with a prompt that breaks and mends it
+    /// Run a temporary local cluster, with a prompt for simulating failures
     Dev(Dev),
     /// Print a key's value, or everything under a prefix
     Get(Get),
-    /// Store a value
+    /// Store a value under a key
     #[command(visible_alias = "set")]
     Put(Put),
     /// Delete a key, or everything under a prefix
     #[command(visible_aliases = ["rm", "delete"])]
     Del(Del),
-    /// Copy a key or a tree, in one transaction
+    /// Copy a key or a prefix in one transaction
     Cp(CopyArgs),
-    /// Rename a key or a tree, in one transaction
+    /// Rename a key or a prefix in one transaction
     Mv(CopyArgs),
     /// List keys, one level at a time
     #[command(visible_alias = "list")]
     Ls(Ls),
-    /// Follow changes, and run a command on them
+    /// Print changes to keys as they happen, or run a command on each change
     Watch(Box<Watch>),
-    /// Run a command with a prefix as its environment, and restart it on changes
+    /// Run a command with the keys under a prefix as environment variables
     Run(RunArgs),
-    /// Show the former versions of a key
+    /// Show the previous versions of a key
     History(History),
-    /// List what has changed, newest first
+    /// List recent changes to keys, newest first
     Log(Log),
-    /// Show how keys differ from what they were, or from another namespace
+    /// Compare keys with an earlier revision or with another namespace
     Diff(Diff),
-    /// Make keys what they were, after showing what that changes
+    /// Revert keys to an earlier revision or time, after showing the changes
     Revert(Revert),
-    /// Bring a deleted key back as it was
+    /// Restore a deleted key with its last value
     Undelete(Undelete),
-    /// Change a value in $EDITOR; saved only if nobody else changed it meanwhile
+    /// Edit a value in $EDITOR, and save it unless someone else has changed it
     Edit(Edit),
-    /// Compare and write several keys atomically
+    /// Run a transaction: check conditions, then read and write keys atomically
     Txn(Txn),
     /// Add to a counter and print its new value
     Incr(Incr),
-    /// Show, set or clear the time that a key has left
+    /// Show, set or clear a key's time to live (TTL)
     Ttl(Ttl),
-    /// Grant leases, which end with their keys unless they are kept alive
+    /// Manage leases, which delete their keys when they are no longer renewed
     #[command(subcommand)]
     Lease(LeaseCommand),
-    /// Take permits of a rate limit: exit code 5 if there are not enough
+    /// Take permits from a rate limit; exit with code 5 if too few are left
     Ratelimit(Ratelimit),
-    /// Hold a lock, alone or while a command runs
+    /// Acquire a lock and hold it, optionally while a command runs
     Lock(Lock),
-    /// Hold permits of a semaphore, alone or while a command runs
+    /// Acquire semaphore permits and hold them, optionally while a command runs
     Sem(Sem),
-    /// Stand for an election, follow one, or run a command only while leading
+    /// Join or observe a leader election, or run a command only while leading
     Elect(Box<Elect>),
-    /// Make a prefix accept only writes that carry the fence of a lock, or list such prefixes
+    /// Allow writes to a prefix only from the holder of a lock, or list such guards
     Guard(GuardArgs),
     /// Show the state of each endpoint
     Status(Status),
-    /// Check that each endpoint can serve: exit code 0, or 10
+    /// Check that each endpoint can serve requests; exit with code 10 if not
     Health,
-    /// Look at the cluster as an expert would, and say what to do, in order
+    /// Check the cluster for problems and list what to do, most urgent first
     Doctor(Doctor),
-    /// Show what is going on now: requests, hot keys, large prefixes, slow watchers
+    /// Show current activity: requests, hot keys, large prefixes, slow watchers
     Top(Top),
-    /// Register a service for as long as it runs and is healthy
+    /// Register a service instance for as long as it runs and is healthy
     Register(Box<Register>),
-    /// List or follow who offers a service, fill a template and signal a program
+    /// List or watch the instances of a service, or render them into a template
     Discover(Discover),
     /// Show and change the members of the cluster
     #[command(subcommand)]
     Member(MemberCommand),
-    /// Show or move leadership
+    /// Show the cluster's leader, or transfer leadership
     Leader(Leader),
-    /// Forget old history
+    /// Discard old versions of keys to free space
     Compact(Compact),
-    /// Show each endpoint's hash of its data
+    /// Show a hash of each endpoint's data, to compare members
     Hash(Hash),
-    /// Back up and restore
+    /// Save, inspect and restore snapshot files
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Look at the backups that members keep with --backup-to
+    /// Inspect the continuous backups that members write with --backup-to
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// Restore what members keep with --backup-to, as it was at any time
+    /// Restore a continuous backup (--backup-to) to a point in time
     Restore(Box<Restore>),
-    /// Begin a new cluster with what a member of one that lost its quorum holds
+    /// Start a new cluster from a surviving member's data after losing quorum
     Recover(Recover),
-    /// Write entries as NDJSON, all read at one revision
+    /// Export keys and values as NDJSON, all read at the same revision
     Export(Export),
-    /// Store entries from a file: NDJSON, YAML, JSON, TOML, .env and others
+    /// Import keys from a file (NDJSON, YAML, JSON, TOML, .env and others) or from etcd
     Import(Import),
-    /// Measure a running member
+    /// Benchmark a running member or cluster
     #[command(subcommand)]
     Bench(BenchCommand),
     /// Check or show the server's settings
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Manage namespaces: stores of their own for teams and environments
+    /// Manage namespaces: separate stores for teams and environments
     #[command(subcommand, visible_alias = "ns")]
     Namespace(NamespaceCommand),
-    /// Turn authentication on or off; set a forgotten password of root's anew
+    /// Turn authentication on or off, or reset a forgotten root password
     #[command(subcommand)]
     Auth(AuthCommand),
     /// Manage users
     #[command(subcommand)]
     User(UserCommand),
-    /// Manage roles: what their users may do
+    /// Manage roles and their permissions
     #[command(subcommand)]
     Role(RoleCommand),
-    /// Manage tokens for programs
+    /// Manage access tokens for programs
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Keep a token for the commands that follow
+    /// Log in and save a token for later commands
     Login(Login),
-    /// End the token of `tenure login`
+    /// Log out: revoke the token that `tenure login` saved
     Logout,
     /// Change your own password
     Passwd(Passwd),
-    /// Show which user you are logged in as, and your rights
+    /// Show which user you are logged in as, and your permissions
     Whoami,
     /// Check whether a user may perform an operation, or list who may
     Can(Can),
-    /// Make and show certificates: for who has no authority
+    /// Create, revoke and show TLS certificates, if you have no CA of your own
     #[command(subcommand)]
     Cert(CertCommand),
     /// Print a shell's completion script
@@ -233,11 +233,13 @@ pub(super) enum Command {
 
 #[derive(Debug, Args)]
 pub(super) struct Completion {
+    /// The shell to print the script for
     pub(super) shell: clap_complete::Shell,
 }
 
 #[derive(Debug, Args)]
 pub(super) struct Man {
+    /// Directory to write the manual pages to
     pub(super) dir: PathBuf,
 }
 

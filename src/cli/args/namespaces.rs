@@ -6,23 +6,23 @@ use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum NamespaceCommand {
-    /// List namespaces, with what they have
+    /// List namespaces and their usage
     #[command(visible_alias = "ls")]
     List,
-    /// Make a namespace: a store of its own
+    /// Create a namespace, which is a separate store within the cluster
     Create(NamespaceSet),
-    /// Show what a namespace has, and what it may have
+    /// Show a namespace's usage and limits
     Show(NamespaceName),
-    /// Change what a namespace may have; what is not named stays
+    /// Change a namespace's limits or host names; settings that you leave out are kept
     Set(NamespaceSet),
-    /// Delete a namespace, with all that is in it
+    /// Delete a namespace and everything in it
     #[command(visible_alias = "rm")]
     Delete(NamespaceDelete),
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct NamespaceName {
-    /// Its name: lower-case letters, digits and hyphens
+    /// Name of the namespace: lower-case letters, digits and hyphens
     #[arg(value_name = "NAME")]
     pub(in crate::cli) name: String,
 }
@@ -31,25 +31,25 @@ pub(in crate::cli) struct NamespaceName {
 pub(in crate::cli) struct NamespaceSet {
     #[command(flatten)]
     pub(in crate::cli) of: NamespaceName,
-    /// How many keys, or `none` for no limit
+    /// Maximum number of keys, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_keys: Option<Limit<u64>>,
-    /// How many bytes, such as 64MiB [default: as the default namespace]
+    /// Storage quota, such as 64MiB [default: the same as the default namespace]
     #[arg(long, value_name = "BYTES", value_parser = parse::bytes)]
     pub(in crate::cli) max_bytes: Option<u64>,
-    /// How many leases, or `none` for no limit
+    /// Maximum number of leases, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_leases: Option<Limit<u64>>,
-    /// How long former versions are kept, or `none`: as the members are set to
+    /// How long to keep previous versions of keys, or `none` to use the members' setting
     #[arg(long, value_name = "DURATION", value_parser = limit_parser(parse::duration))]
     pub(in crate::cli) max_history: Option<Limit<Duration>>,
-    /// How many requests a second each member takes, or `none`
+    /// Maximum requests per second on each member, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_requests: Option<Limit<u64>>,
-    /// How many watches may be open on each member, or `none`
+    /// Maximum number of open watches on each member, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_watches: Option<Limit<u64>>,
-    /// Host names by which its clients reach it, separated by commas; an empty one takes them away
+    /// Host names that select this namespace, separated by commas; an empty value removes them all
     #[arg(long = "host", value_name = "HOST,…", value_delimiter = ',')]
     pub(in crate::cli) hosts: Option<Vec<String>>,
 }
@@ -58,7 +58,7 @@ pub(in crate::cli) struct NamespaceSet {
 pub(in crate::cli) struct NamespaceDelete {
     #[command(flatten)]
     pub(in crate::cli) of: NamespaceName,
-    /// Its name again: without it, nothing is deleted, and what would be is told
+    /// Repeat the namespace's name to confirm. Without this, the command only shows what would be deleted
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) confirm: Option<String>,
 }

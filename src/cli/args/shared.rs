@@ -31,24 +31,24 @@ pub(in crate::cli) fn raw_bytes_parser() -> ValueParser {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ReadFrom {
-    /// Read the state as it was: at a revision, or at a time such as 2h (ago) or 'yesterday 9:00'
+    /// Read the data as of a revision, or a time such as 2h (ago) or 'yesterday 9:00'
     #[arg(long, visible_alias = "at", value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
     pub(in crate::cli) rev: Option<RevisionOrTime>,
-    /// Take any member's state, even if it lags
+    /// Read the member's local data, which may be out of date
     #[arg(long)]
     pub(in crate::cli) stale: bool,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Trial {
-    /// Only say what would happen: whether it would succeed, to which keys, and who watches them
+    /// Change nothing; show whether the command would succeed, which keys it affects, and who watches them
     #[arg(long)]
     pub(in crate::cli) dry_run: bool,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Retry {
-    /// Makes it safe to repeat the command: the same key is applied once
+    /// A unique string that makes retries safe: commands with the same string are applied only once
     #[arg(long, value_name = "KEY")]
     pub(in crate::cli) idempotency_key: Option<String>,
 }
@@ -66,5 +66,7 @@ pub(in crate::cli) fn parse_signal_name(name: &str) -> Result<Signal, String> {
     ];
     let plain = name.strip_prefix("SIG").unwrap_or(name);
     let signal = signals.iter().find(|(known, _)| *known == plain).map(|(_, signal)| *signal);
-    signal.ok_or_else(|| format!("signal {name:?} is none of {}", signals.map(|(known, _)| known).join(", ")))
+    signal.ok_or_else(|| {
+        format!("unsupported signal {name:?}; expected one of {}", signals.map(|(known, _)| known).join(", "))
+    })
 }

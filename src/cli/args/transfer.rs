@@ -9,11 +9,11 @@ use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Export {
-    /// Only what begins with this
+    /// Export only the keys with this prefix
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
     pub(in crate::cli) prefix: Option<RawBytes>,
-    /// Write here instead of standard output; appears only when complete. A new file is its owner's to read, one that
-    /// exists keeps its mode
+    /// Write to this file instead of standard output; it appears only when complete. A new file is readable only by
+    /// you, and an existing file keeps its permissions
     #[arg(short, long, value_name = "FILE")]
     pub(in crate::cli) file: Option<PathBuf>,
     #[command(flatten)]
@@ -22,17 +22,16 @@ pub(in crate::cli) struct Export {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Import {
-    /// What `export` writes, or another form; `-` is standard input
+    /// File to import, in any format that --from lists; `-` reads standard input
     #[arg(value_name = "FILE|-", default_value = "-")]
     pub(in crate::cli) file: PathBuf,
-    /// Which form it has [default: by its name and its shape]
+    /// Format of the file [default: detected from its name and contents]
     #[arg(long, value_name = "FORM")]
     pub(in crate::cli) from: Option<Form>,
-    /// What stands in a key between the names of a tree
+    /// Separator that joins nested names into a key
     #[arg(long, value_name = "TEXT", default_value = "/")]
     pub(in crate::cli) separator: String,
-    /// For YAML with several documents: the Spring profiles whose documents you want [default: those that the file
-    /// makes active]
+    /// For YAML with several documents: the Spring profiles to import [default: the profiles that the file activates]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     pub(in crate::cli) profile: Vec<String>,
     /// For YAML with several documents: how to combine them [default: by their profiles, or merged if they agree]
@@ -41,39 +40,39 @@ pub(in crate::cli) struct Import {
     /// Only show which keys would be created or changed
     #[arg(long)]
     pub(in crate::cli) dry_run: bool,
-    /// What to do with a key that exists
+    /// What to do if a key already exists
     #[arg(long, value_name = "WHAT", default_value = "overwrite")]
     pub(in crate::cli) on_conflict: OnConflict,
-    /// Put before every key
+    /// Add this prefix to every imported key
     #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX")]
     pub(in crate::cli) prefix: Option<RawBytes>,
     #[command(flatten)]
     pub(in crate::cli) fence: Fence,
-    /// Copy a running etcd, and follow its changes until Ctrl-C or SIGTERM cuts over
+    /// Copy the data of a running etcd, and keep copying its changes until you cut over with Ctrl-C or SIGTERM
     #[arg(long, value_name = "URL,…", value_delimiter = ',', conflicts_with_all = ["file", "from", "separator", "profile", "documents", "dry_run", "on_conflict", "prefix"])]
     pub(in crate::cli) from_etcd: Option<Vec<String>>,
-    /// With --from-etcd: end as soon as the copy has caught up
+    /// With --from-etcd: exit as soon as the copy has caught up
     #[arg(long, requires = "from_etcd")]
     pub(in crate::cli) until_synced: bool,
-    /// With --from-etcd: who reads there, by the role root; the password may also be asked for, or stand in the URL
+    /// With --from-etcd: an etcd user with the root role. You can also give the password in the URL or at a prompt
     #[arg(long, value_name = "NAME[:PASSWORD]", env = "TENURE_ETCD_USER", hide_env_values = true)]
     pub(in crate::cli) etcd_user: Option<Secret>,
-    /// A file with nothing but that user's password
+    /// Read the password for --etcd-user from this file
     #[arg(long, value_name = "FILE", requires = "from_etcd")]
     pub(in crate::cli) etcd_password_file: Option<PathBuf>,
-    /// Authorities to trust for its https://, as PEM [default: those of this system]
+    /// CA certificates to trust for etcd, in PEM format [default: the system's CA certificates]
     #[arg(long, value_name = "FILE", requires = "from_etcd")]
     pub(in crate::cli) etcd_ca: Option<PathBuf>,
-    /// Certificate to show there
+    /// Client certificate to present to etcd
     #[arg(long, value_name = "FILE", requires = "from_etcd")]
     pub(in crate::cli) etcd_cert: Option<PathBuf>,
-    /// Its private key [default: in the same file]
+    /// Private key for --etcd-cert [default: read from the --etcd-cert file]
     #[arg(long, value_name = "FILE", requires = "from_etcd")]
     pub(in crate::cli) etcd_key: Option<PathBuf>,
-    /// With --from-etcd: leave users and roles out
+    /// With --from-etcd: do not copy users and roles
     #[arg(long, requires = "from_etcd")]
     pub(in crate::cli) without_users: bool,
-    /// With --from-etcd: delete what is here and not in the etcd
+    /// With --from-etcd: delete data in Tenure that does not exist in etcd
     #[arg(long, requires = "from_etcd")]
     pub(in crate::cli) replace: bool,
 }

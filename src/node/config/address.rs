@@ -117,7 +117,7 @@ pub(super) fn find_unusable_urls(checked: &Checked) -> Vec<String> {
             Ok(address) => format!("write the host as {}", address.host()),
             Err(problem) => problem,
         };
-        Some(format!("{name}: nobody can connect to {url}: {fix}"))
+        Some(format!("{name}: {url} is not a usable address: {fix}"))
     };
     urls.into_iter().filter(|(_, url)| !url.is_empty()).filter_map(describe).collect()
 }
@@ -163,7 +163,7 @@ mod tests {
             ("", "expected"),
             ("http://", "expected"),
             ("a b", "expected"),
-            ("http://ann:canary@db:1/x", "no user"),
+            ("http://ann:canary@db:1/x", "cannot contain a user"),
         ] {
             let problem = Address::parse(text).unwrap_err();
             assert!(problem.contains(fix) && !problem.contains("canary"), "{text}: {problem}");

@@ -25,13 +25,13 @@ enum FlagHandling {
 
 use FlagHandling::{Combined, Ignored, Rejected, Setting};
 
-const NO_ADDRESS_CHECK: &str = "a member's address is not compared with its certificate when it calls";
-const HANDLED_AUTOMATICALLY: &str = "Tenure does this by itself";
-const NO_TRACES: &str = "there are no traces yet";
-const NO_DISCOVERY: &str = "it says something only with --discovery, which there is not";
-const NO_PROXY: &str = "Tenure is no proxy; let clients name several members";
+const NO_ADDRESS_CHECK: &str = "the source address of a peer connection is not checked against its certificate";
+const HANDLED_AUTOMATICALLY: &str = "Tenure manages this automatically";
+const NO_TRACES: &str = "Tenure does not support tracing";
+const NO_DISCOVERY: &str = "it applies only to --discovery, which Tenure does not support";
+const NO_PROXY: &str = "Tenure has no proxy mode; give clients several endpoints instead";
 const USE_JOIN: &str = "use --join and --bootstrap-expect instead";
-const ONE_CERTIFICATE: &str = "a member shows the same certificate to those it calls";
+const ONE_CERTIFICATE: &str = "a member uses the same certificate for outgoing connections";
 
 /// The etcd flags that we have no setting of the same name for. Each also exists as an `ETCD_` variable.
 const FLAGS: &[(&str, FlagHandling)] = &[
@@ -49,33 +49,33 @@ const FLAGS: &[(&str, FlagHandling)] = &[
     ("client-crl-file", Setting("tls-client-crl", keep_value)),
     ("client-cert-allowed-hostname", Setting("tls-client-hosts", keep_value)),
     ("auto-tls", Setting("tls-auto", keep_value)),
-    ("self-signed-cert-validity", Ignored("a certificate that a member makes is renewed by itself")),
+    ("self-signed-cert-validity", Ignored("self-signed certificates are renewed automatically")),
     ("cipher-suites", Setting("tls-cipher-suites", keep_value)),
     ("initial-cluster-state", Combined),
     ("auto-compaction-mode", Combined),
     ("auto-compaction-retention", Combined),
-    ("initial-cluster-token", Ignored("a cluster's id is random here, so that two are never taken for one")),
-    ("snapshot-count", Ignored("--snapshot-bytes says how much log there may be")),
+    ("initial-cluster-token", Ignored("every cluster gets a random id, so two cannot be confused")),
+    ("snapshot-count", Ignored("use --snapshot-bytes to limit the size of the log")),
     ("max-txn-ops", Ignored("a transaction has at most 128 operations")),
     ("max-snapshots", Ignored(HANDLED_AUTOMATICALLY)),
     ("max-wals", Ignored(HANDLED_AUTOMATICALLY)),
-    ("pre-vote", Ignored("members always ask before they stand for election")),
-    ("strict-reconfig-check", Ignored("changes of the membership are always checked")),
-    ("enable-grpc-gateway", Ignored("the gateway is always there")),
-    ("enable-v2", Ignored("etcd's first API is not offered")),
-    ("enable-pprof", Ignored("there are no profiles")),
-    ("metrics", Ignored("/metrics tells everything")),
+    ("pre-vote", Ignored("pre-vote is always on")),
+    ("strict-reconfig-check", Ignored("membership changes are always checked")),
+    ("enable-grpc-gateway", Ignored("the gateway is always on")),
+    ("enable-v2", Ignored("etcd's v2 API is not supported")),
+    ("enable-pprof", Ignored("Tenure has no pprof endpoint")),
+    ("metrics", Ignored("/metrics always includes all metrics")),
     ("listen-metrics-urls", Setting("listen-metrics", first_url)),
-    ("logger", Ignored("--log-format chooses")),
+    ("logger", Ignored("use --log-format instead")),
     ("log-outputs", Ignored("the log goes to standard error")),
     ("backend-batch-limit", Ignored(HANDLED_AUTOMATICALLY)),
     ("backend-batch-interval", Ignored(HANDLED_AUTOMATICALLY)),
-    ("bcrypt-cost", Ignored("passwords are hashed by argon2id")),
+    ("bcrypt-cost", Ignored("passwords are hashed with argon2id")),
     ("grpc-keepalive-min-time", Ignored("clients may ping as often as they like")),
     ("grpc-keepalive-interval", Ignored("idle connections are closed after five minutes")),
     ("grpc-keepalive-timeout", Ignored("idle connections are closed after five minutes")),
-    ("wal-dir", Rejected("the log is below --data-dir; mount its `wal` directory where it should be")),
-    ("config-file", Rejected("write the settings into a TOML file, and give it as --config")),
+    ("wal-dir", Rejected("the log is always in --data-dir; mount the other disk on its `wal` directory")),
+    ("config-file", Rejected("put the settings in a TOML file and pass it with --config")),
     ("force-new-cluster", Rejected("restore a snapshot into an empty data directory instead")),
     ("discovery", Rejected(USE_JOIN)),
     ("discovery-srv", Rejected(USE_JOIN)),
@@ -97,7 +97,7 @@ const FLAGS: &[(&str, FlagHandling)] = &[
     ("discovery-user", Ignored(NO_DISCOVERY)),
     ("cors", Combined),
     ("host-whitelist", Combined),
-    ("listen-client-http-urls", Rejected("REST, gRPC and its gateway are all at --listen-client-urls")),
+    ("listen-client-http-urls", Rejected("REST, gRPC and the gateway are all served at --listen-client-urls")),
     ("client-cert-file", Ignored(ONE_CERTIFICATE)),
     ("client-key-file", Ignored(ONE_CERTIFICATE)),
     ("peer-client-cert-file", Ignored(ONE_CERTIFICATE)),
@@ -108,42 +108,42 @@ const FLAGS: &[(&str, FlagHandling)] = &[
     ("proxy-read-timeout", Ignored(NO_PROXY)),
     ("proxy-refresh-interval", Ignored(NO_PROXY)),
     ("proxy-write-timeout", Ignored(NO_PROXY)),
-    ("unsafe-no-fsync", Ignored("what is answered has always been flushed")),
-    ("feature-gates", Ignored("there are no gates: what a release has is on")),
-    ("initial-election-tick-advance", Ignored("members do not wait for a whole election timeout at their start")),
-    ("max-learners", Ignored("there may be as many learners as members")),
+    ("unsafe-no-fsync", Ignored("writes are always flushed to disk before they are acknowledged")),
+    ("feature-gates", Ignored("Tenure has no feature gates; all features are on")),
+    ("initial-election-tick-advance", Ignored("members do not wait for a full election timeout at startup")),
+    ("max-learners", Ignored("there is no separate limit on learners")),
     ("compaction-batch-limit", Ignored(HANDLED_AUTOMATICALLY)),
     ("compaction-sleep-interval", Ignored(HANDLED_AUTOMATICALLY)),
-    ("backend-bbolt-freelist-type", Ignored("the store has no such list")),
-    ("bootstrap-defrag-threshold-megabytes", Ignored("there is nothing to defragment")),
-    ("stop-grpc-service-on-defrag", Ignored("there is nothing to defragment")),
-    ("memory-mlock", Ignored("a host of a member should have no swap")),
-    ("snapshot-catchup-entries", Ignored("--snapshot-bytes says how much log there may be")),
-    ("downgrade-check-time", Ignored("the way back to a former release is a backup")),
+    ("backend-bbolt-freelist-type", Ignored("Tenure does not use bbolt")),
+    ("bootstrap-defrag-threshold-megabytes", Ignored("Tenure needs no defragmentation")),
+    ("stop-grpc-service-on-defrag", Ignored("Tenure needs no defragmentation")),
+    ("memory-mlock", Ignored("turn off swap on the host instead")),
+    ("snapshot-catchup-entries", Ignored("use --snapshot-bytes to limit the size of the log")),
+    ("downgrade-check-time", Ignored("to downgrade, restore a backup")),
     ("enable-lease-checkpoint", Ignored("leases always keep their remaining time")),
     ("enable-lease-checkpoint-persist", Ignored("leases always keep their remaining time")),
-    ("enable-v2v3", Ignored("etcd's first API is not offered")),
-    ("v2-deprecation", Ignored("etcd's first API is not offered")),
+    ("enable-v2v3", Ignored("etcd's v2 API is not supported")),
+    ("v2-deprecation", Ignored("etcd's v2 API is not supported")),
     ("txn-mode-write-with-shared-buffer", Ignored(HANDLED_AUTOMATICALLY)),
-    ("wait-cluster-ready-timeout", Ignored("a member waits for as long as it takes, and says so")),
-    ("warning-apply-duration", Ignored("slow requests are in the metrics")),
-    ("warning-unary-request-duration", Ignored("slow requests are in the metrics")),
-    ("raft-read-timeout", Ignored("it follows from --election-timeout")),
-    ("raft-write-timeout", Ignored("it follows from --election-timeout")),
-    ("socket-reuse-address", Ignored("a restarted member takes its port back at once")),
+    ("wait-cluster-ready-timeout", Ignored("a member waits indefinitely, and logs that it is waiting")),
+    ("warning-apply-duration", Ignored("slow requests are reported in the metrics")),
+    ("warning-unary-request-duration", Ignored("slow requests are reported in the metrics")),
+    ("raft-read-timeout", Ignored("it is derived from --election-timeout")),
+    ("raft-write-timeout", Ignored("it is derived from --election-timeout")),
+    ("socket-reuse-address", Ignored("a restarted member can reuse its port immediately")),
     ("socket-reuse-port", Ignored("two members cannot share a port")),
     ("set-member-localaddr", Ignored(NO_ADDRESS_CHECK)),
-    ("initial-corrupt-check", Ignored("snapshots and log are always checked at the start")),
-    ("corrupt-check-time", Ignored("members compare their states by themselves")),
-    ("compact-hash-check-enabled", Ignored("members compare their states by themselves")),
-    ("compact-hash-check-time", Ignored("members compare their states by themselves")),
+    ("initial-corrupt-check", Ignored("snapshots and the log are always checked at startup")),
+    ("corrupt-check-time", Ignored("members compare their data automatically")),
+    ("compact-hash-check-enabled", Ignored("members compare their data automatically")),
+    ("compact-hash-check-time", Ignored("members compare their data automatically")),
     ("enable-distributed-tracing", Ignored(NO_TRACES)),
     ("distributed-tracing-address", Ignored(NO_TRACES)),
     ("distributed-tracing-instance-id", Ignored(NO_TRACES)),
     ("distributed-tracing-sampling-rate", Ignored(NO_TRACES)),
     ("distributed-tracing-service-name", Ignored(NO_TRACES)),
-    ("debug", Ignored("--log-level debug does this")),
-    ("log-package-levels", Ignored("--log-level takes targets: `info,tenure::raft=debug`")),
+    ("debug", Ignored("use --log-level debug instead")),
+    ("log-package-levels", Ignored("use --log-level with targets, such as `info,tenure::raft=debug`")),
     ("enable-log-rotation", Ignored("the log goes to standard error")),
     ("log-rotation-config-json", Ignored("the log goes to standard error")),
     ("peer-cert-file", Setting("peer-tls-cert", keep_value)),
@@ -152,8 +152,8 @@ const FLAGS: &[(&str, FlagHandling)] = &[
     ("peer-crl-file", Setting("peer-tls-crl", keep_value)),
     ("peer-cert-allowed-cn", Setting("peer-tls-names", keep_value)),
     ("peer-cert-allowed-hostname", Setting("peer-tls-hosts", keep_value)),
-    ("peer-client-cert-auth", Ignored("members always show each other who they are")),
-    ("peer-auto-tls", Ignored("members always encrypt what they say to each other")),
+    ("peer-client-cert-auth", Ignored("members always authenticate each other")),
+    ("peer-auto-tls", Ignored("traffic between members is always encrypted")),
     ("peer-skip-client-san-verification", Ignored(NO_ADDRESS_CHECK)),
 ];
 
@@ -245,7 +245,7 @@ pub(super) fn translate(flags: &BTreeMap<String, String>, env: &BTreeMap<String,
         } else if is_flag(&name) {
             found.translate_flag(&name, text, variable, Source::Env);
         } else if !IGNORED_VARIABLES.iter().any(|other| rest.starts_with(other)) {
-            found.warnings.push(format!("{variable} is no variable of etcd's that is known here, and is ignored"));
+            found.warnings.push(format!("{variable} is not a known etcd variable and is ignored"));
         }
     }
     for (name, text) in flags {
@@ -300,7 +300,9 @@ impl TranslatedFlags {
             ("periodic", Ok(hours)) => format!("{hours}h"),
             ("periodic", Err(_)) => retention,
             _ => {
-                self.problems.push(format!("--auto-compaction-retention = {retention:?}: not for mode {mode:?}"));
+                self.problems.push(format!(
+                    "--auto-compaction-retention = {retention:?}: not valid for --auto-compaction-mode {mode:?}"
+                ));
                 return;
             }
         };
@@ -313,15 +315,15 @@ impl TranslatedFlags {
         let (pages, hosts, proxy) = (given("cors"), given("host-whitelist"), given("proxy"));
         match pages {
             Some((text, _)) if text == "*" => {
-                let hint = "name those that may: http://HOST[:PORT]";
-                self.warnings.push(format!("--cors '*' has no effect: not every web page may use this store; {hint}"));
+                let hint = "list each allowed origin as http://HOST[:PORT]";
+                self.warnings.push(format!("--cors '*' has no effect: wildcards are not supported; {hint}"));
             }
             Some((text, Source::Flag)) => self.flags.push(("cors-origin", text)),
             Some((text, _)) => self.env.push(("cors-origin", text)),
             None => {}
         }
         if hosts.is_some_and(|(text, _)| text != "*") {
-            let why = "a request counts by who it is from, not by the name it was sent to";
+            let why = "Tenure does not filter requests by host name; use authentication to restrict access";
             self.problems.push(format!("--host-whitelist is not supported: {why}"));
         }
         if proxy.is_some_and(|(text, _)| text != "off") {
@@ -386,7 +388,9 @@ fn merge_listen_urls(text: &str, default_port: u16) -> Result<String, String> {
 fn convert_single_listen_url(text: &str) -> Result<String, String> {
     let addresses = merge_listen_urls(text, PEER_PORT)?;
     if addresses.contains(',') {
-        return Err("members meet at one address; give one URL, or http://0.0.0.0:PORT for all".to_owned());
+        return Err(
+            "only one peer address is supported; give one URL, or http://0.0.0.0:PORT for all interfaces".to_owned()
+        );
     }
     Ok(addresses)
 }
@@ -462,7 +466,10 @@ mod tests {
         let env = [("ETCD_QUOTA", "1"), ("ETCD_PORT", "tcp://10.0.0.1:2379"), ("ETCD_SERVICE_HOST", "10.0.0.1")];
         let env = env.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
         let warnings = translate(&BTreeMap::new(), &env).warnings;
-        assert!(matches!(&warnings[..], [one] if one.starts_with("ETCD_QUOTA is no variable")), "{warnings:?}");
+        assert!(
+            matches!(&warnings[..], [one] if one.starts_with("ETCD_QUOTA is not a known etcd variable")),
+            "{warnings:?}"
+        );
     }
 
     #[test]

@@ -20,7 +20,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         return Ok(Duration::from_secs(seconds));
     }
     if text.ends_with('M') {
-        return Err(format!("is {text} minutes or months? Minutes are {}", text.to_lowercase()));
+        return Err(format!("{text} could mean minutes or months; for minutes, write {}", text.to_lowercase()));
     }
     humantime::parse_duration(text).map_err(|_| "expected a duration such as 500ms, 30s, 5m or 24h".to_owned())
 }
@@ -43,7 +43,7 @@ pub fn bytes(text: &str) -> Result<u64, String> {
         _ => return Err(invalid_size_message()),
     };
     let number: u64 = number.parse().map_err(|_| invalid_size_message())?;
-    number.checked_mul(factor).ok_or_else(|| "the size does not fit 64 bits".to_owned())
+    number.checked_mul(factor).ok_or_else(|| "the size is too large for 64 bits".to_owned())
 }
 
 fn invalid_size_message() -> String {
@@ -71,7 +71,7 @@ pub fn initial_cluster(text: &str) -> Result<Vec<(String, String)>, String> {
         let (member_name, member_url) = member.split_once('=').ok_or_else(expected)?;
         let found = (name(member_name)?, peer_url(member_url).map_err(|why| format!("{member_name}: {why}"))?);
         if members.iter().any(|(name, url)| *name == found.0 || *url == found.1) {
-            return Err(format!("{member:?} has a name or a URL that another one has too"));
+            return Err(format!("{member:?} has the same name or URL as another member"));
         }
         members.push(found);
     }
@@ -94,7 +94,7 @@ pub(super) fn namespace_addresses(text: &str) -> Result<Vec<(String, SocketAddr)
     let one = |text: &str| {
         let (name, at) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=HOST:PORT"))?;
         let name = name.trim();
-        check_name(name).map_err(|wrong| format!("{name:?} names no namespace: {wrong}"))?;
+        check_name(name).map_err(|wrong| format!("{name:?} is not a valid namespace name: {wrong}"))?;
         Ok((name.to_owned(), address::resolve(&Address::parse(at)?, None)?))
     };
     text.split(',').map(str::trim).filter(|text| !text.is_empty()).map(one).collect()
@@ -117,7 +117,7 @@ pub(super) fn join_token(text: &str) -> Result<Option<(String, Invitation)>, Str
 pub(super) fn path(text: &str) -> Result<PathBuf, String> {
     let text = text.trim_end_matches('\r');
     if text.starts_with(['~', '$']) {
-        return Err(format!("{text:?} is written for a shell, which has not seen it; write the whole path"));
+        return Err(format!("{text:?} starts with ~ or $, which only a shell expands; write the full path"));
     }
     if text.is_empty() { Err("expected a path".to_owned()) } else { Ok(PathBuf::from(text)) }
 }
@@ -137,7 +137,7 @@ pub(super) fn auto_compact(text: &str) -> Result<AutoCompact, String> {
     };
     match parsed {
         AutoCompact::Revisions(0) | AutoCompact::Age(Duration::ZERO) => {
-            Err("0 would keep no history; to switch compaction off write off".to_owned())
+            Err("0 would keep no history; to turn compaction off, write off".to_owned())
         }
         kept => Ok(kept),
     }
@@ -149,7 +149,7 @@ pub(super) fn election_timeout(text: &str) -> Result<ElectionTimeout, String> {
     let min = duration(min).map_err(|_| expected())?;
     let max = duration(max).map_err(|_| expected())?;
     if min >= max {
-        return Err("the lower bound must be below the upper one, or elections would collide for ever".to_owned());
+        return Err("MIN must be less than MAX, so that members start elections at different times".to_owned());
     }
     Ok(ElectionTimeout { min, max })
 }

@@ -38,22 +38,22 @@ pub(super) fn parse_auth_token(text: &str) -> Result<Option<OwnTokenFiles>, Stri
     let (mut method, mut public, mut private, mut ttl) = (None, None, None, DEFAULT_JWT_TTL);
     for option in options {
         let Some((name, value)) = option.trim().split_once('=').filter(|(_, value)| !value.is_empty()) else {
-            return Err(format!("{option:?} is no NAME=VALUE"));
+            return Err(format!("{option:?} is not NAME=VALUE"));
         };
         match name {
             "sign-method" => method = Some(value.parse()?),
             "pub-key" => public = Some(parse::path(value)?),
             "priv-key" => private = Some(parse::path(value)?),
             "ttl" => ttl = parse::duration(value).map_err(|problem| format!("ttl: {problem}"))?,
-            _ => return Err(format!("{name:?} is none of sign-method, pub-key, priv-key and ttl")),
+            _ => return Err(format!("unknown option {name:?}; expected sign-method, pub-key, priv-key or ttl")),
         }
     }
-    let method = method.ok_or("jwt takes a sign-method, such as sign-method=RS256")?;
+    let method = method.ok_or("jwt needs sign-method, such as sign-method=RS256")?;
     if public.is_none() && private.is_none() {
-        return Err("jwt takes a priv-key, or a pub-key to take tokens of others only".to_owned());
+        return Err("jwt needs priv-key, or pub-key to only verify tokens that are issued elsewhere".to_owned());
     }
     if ttl.is_zero() {
-        return Err("ttl: tokens that never count are none".to_owned());
+        return Err("ttl: must be greater than 0, or tokens would never be valid".to_owned());
     }
     Ok(Some(OwnTokenFiles { method, public, private, ttl }))
 }
@@ -71,8 +71,8 @@ fn parse_issuer_url(text: &str) -> Result<String, String> {
     match text.split_once("://") {
         Some(("https", rest)) if !rest.is_empty() => Ok(text.to_owned()),
         Some(("http", rest)) if is_here(rest) => Ok(text.to_owned()),
-        Some(("http", _)) => Err("use https://: whoever answers in its place decides who may come in".to_owned()),
-        _ => Err("expected the provider's URL, https://…, as its tokens have it in `iss`".to_owned()),
+        Some(("http", _)) => Err("use https://; over plain HTTP, anyone could impersonate the provider".to_owned()),
+        _ => Err("expected the provider's URL, https://…, exactly as in the `iss` claim of its tokens".to_owned()),
     }
 }
 
@@ -91,13 +91,13 @@ impl SettingsParser<'_> {
         let ids = self.setting_text("oidc-client-id").split(',').map(str::trim).filter(|id| !id.is_empty());
         let client_ids: Vec<String> = ids.map(str::to_owned).collect();
         if client_ids.is_empty() {
-            let problem = "whom are the tokens for? Without this, one for any other program would count here, too";
+            let problem = "required with oidc-issuer, so that tokens issued for other applications are rejected";
             self.record_if_invalid("oidc-client-id", Err(problem.to_owned()));
         }
         let rules = |text: &str| text.parse::<Rules>().map_err(|error| error.to_string());
         let rules = self.parse_setting("oidc-roles", rules, Rules::default());
         if self.setting_text("oidc-roles").is_empty() {
-            let problem = "who may do what? For example: groups=platform:root; sub=*:reader";
+            let problem = "required with oidc-issuer, to assign roles. For example: groups=platform:root; sub=*:reader";
             self.record_if_invalid("oidc-roles", Err(problem.to_owned()));
         }
         let (user_claim, user_prefix) =

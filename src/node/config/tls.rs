@@ -66,27 +66,27 @@ impl SettingsParser<'_> {
             suites: split_list(self.setting_text("tls-cipher-suites")),
         };
         if versions.min > versions.max {
-            self.record_if_invalid("tls-min-version", Err("is above tls-max-version".to_owned()));
+            self.record_if_invalid("tls-min-version", Err("must not be higher than tls-max-version".to_owned()));
         }
         if certificate.is_none() && !makes_own {
             let needless =
                 ["tls-key", "tls-mode", "tls-client-ca", "tls-client-auth", "tls-client-crl", "tls-client-hosts"];
             let given: Vec<_> = needless.into_iter().filter(|name| !self.setting_text(name).is_empty()).collect();
             for name in given {
-                self.record_if_invalid(name, Err("needs tls-cert, or tls-auto".to_owned()));
+                self.record_if_invalid(name, Err("needs tls-cert or tls-auto".to_owned()));
             }
             return None;
         }
         let asks_clients = files.client_auth != ClientAuth::None;
         if asks_clients && files.client_authorities.is_none() {
-            let problem = "needs tls-client-ca: whose certificates may clients show?".to_owned();
+            let problem = "needs tls-client-ca, to verify client certificates".to_owned();
             self.record_if_invalid("tls-client-auth", Err(problem));
         }
         for name in ["tls-client-crl", "tls-client-hosts"] {
             if !asks_clients && !self.setting_text(name).is_empty() {
                 self.record_if_invalid(
                     name,
-                    Err("needs tls-client-ca: without it clients show no certificate".to_owned()),
+                    Err("needs tls-client-ca: without it, clients are not asked for a certificate".to_owned()),
                 );
             }
         }
@@ -105,7 +105,7 @@ impl SettingsParser<'_> {
                 ["peer-tls-cert", "peer-tls-key", "peer-tls-ca", "peer-tls-crl", "peer-tls-hosts", "peer-tls-names"];
             if let Some(name) = of_both.into_iter().find(|name| !self.setting_text(name).is_empty()) {
                 let problem =
-                    "needs both peer-tls-cert and peer-tls-ca; without any of them members know each other by keys";
+                    "needs both peer-tls-cert and peer-tls-ca; remove all peer-tls settings to use member keys";
                 self.record_if_invalid(name, Err(problem.to_owned()));
             }
             return None;
@@ -113,7 +113,7 @@ impl SettingsParser<'_> {
         if !self.setting_text("cluster-secret-file").is_empty() {
             self.record_if_invalid(
                 "cluster-secret-file",
-                Err("is needless with peer-tls-ca: members have certificates".to_owned()),
+                Err("cannot be combined with peer-tls-ca, because certificates already identify members".to_owned()),
             );
         }
         Some(ServerFiles {

@@ -18,7 +18,7 @@ impl TranslatedFlags {
             let without = |(name, _): &(&'static str, String)| !TLS_ONLY_SETTINGS.contains(name);
             self.flags.retain(without);
             self.env.retain(without);
-            self.warnings.push("certificates have no effect: --listen-client-urls says http://".to_owned());
+            self.warnings.push("certificates have no effect: --listen-client-urls has only http:// URLs".to_owned());
             return;
         }
         if secure && !has_certificate {
