@@ -7449,7 +7449,7 @@ components:
                 code: unauthenticated
                 title: 'Not authenticated'
                 status: 401
-                detail: 'the token is unknown or has run out'
+                detail: 'the token is unknown or has expired'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7479,7 +7479,7 @@ components:
                 code: forbidden
                 title: Forbidden
                 status: 403
-                detail: 'permission denied: it takes the right to write app/db/host'
+                detail: 'permission denied: you need the right to write app/db/host'
                 action: write
                 key: app/db/host
                 applied: 'no'
@@ -7492,7 +7492,7 @@ components:
                 code: cross-site
                 title: 'Refused for a browser'
                 status: 403
-                detail: 'a page of another origin may not change this store'
+                detail: 'a page from another origin may not change this store'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7563,7 +7563,7 @@ components:
                 code: member-not-found
                 title: 'Member not found'
                 status: 404
-                detail: 'there is no member n9'
+                detail: 'member n9 does not exist'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7628,7 +7628,7 @@ components:
                 code: user-not-found
                 title: 'User not found'
                 status: 404
-                detail: 'there is no user "ann"'
+                detail: 'user ann does not exist'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7658,7 +7658,7 @@ components:
                 code: role-not-found
                 title: 'Role not found'
                 status: 404
-                detail: 'there is no role "app"'
+                detail: 'role app does not exist'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7688,7 +7688,7 @@ components:
                 code: user-not-found
                 title: 'User not found'
                 status: 404
-                detail: 'there is no user "ann"'
+                detail: 'user ann does not exist'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7718,7 +7718,7 @@ components:
                 code: token-not-found
                 title: 'Token not found'
                 status: 404
-                detail: 'there is no token 3f9a5b0c1d2e4f60'
+                detail: 'token 3f9a5b0c1d2e4f60 does not exist'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7748,8 +7748,8 @@ components:
                 code: namespace-not-found
                 title: 'Namespace not found'
                 status: 404
-                detail: 'there is no namespace team-b'
-                hint: 'GET /v1/namespaces shows which there are'
+                detail: 'namespace team-b does not exist'
+                hint: 'list the namespaces with GET /v1/namespaces'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7779,8 +7779,8 @@ components:
                 code: namespace-exists
                 title: 'Namespace exists'
                 status: 409
-                detail: 'there is a namespace team-a already'
-                hint: 'PATCH changes its limits'
+                detail: 'namespace team-a already exists'
+                hint: 'use PATCH to change its limits'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7810,7 +7810,7 @@ components:
                 code: user-exists
                 title: 'User exists'
                 status: 409
-                detail: 'user "ann" exists already'
+                detail: 'user ann already exists'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7840,7 +7840,7 @@ components:
                 code: root-needed
                 title: 'Root needed'
                 status: 409
-                detail: 'there is no user root'
+                detail: 'user root does not exist'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7961,7 +7961,7 @@ components:
                 code: lease-exists
                 title: 'Lease exists'
                 status: 409
-                detail: 'lease a1 exists already'
+                detail: 'lease a1 already exists'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -7992,7 +7992,7 @@ components:
                 code: shared-lease
                 title: 'Shared lease'
                 status: 409
-                detail: 'the key is attached to lease a1, which is not its own'
+                detail: 'the key is attached to lease a1, which was granted separately'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -8278,7 +8278,7 @@ components:
                 title: 'Lock held'
                 status: 409
                 detail: 'lock "deploy" is held by ci-42 (token 19, 12 s left); 2 waiting'
-                hint: 'give `wait` to wait for it'
+                hint: 'use `wait` to wait for it'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -8312,7 +8312,7 @@ components:
                 title: 'Limit mismatch'
                 status: 409
                 detail: 'the limit of semaphore "builders" is 3'
-                hint: 'the first caller set the limit: leave `limit` out, or give the same'
+                hint: 'the first caller set the limit: omit `limit`, or give the same value'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -8347,7 +8347,7 @@ components:
                 title: 'Leader exists'
                 status: 409
                 detail: 'election "scheduler" is held by lease 3f9a5b0c1d2e4f60 (token 19, 12 s left); 0 waiting'
-                hint: 'give `wait` to wait for the office'
+                hint: 'use `wait` to wait until you are elected'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -8380,7 +8380,7 @@ components:
                 code: not-leader
                 title: 'Not the leader'
                 status: 409
-                detail: 'the claim does not lead election "scheduler"'
+                detail: 'the claim is not the leader of election "scheduler"'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -8474,7 +8474,7 @@ components:
                 title: 'Claim lost'
                 status: 409
                 detail: 'the claim with token 19 no longer holds lock "deploy"'
-                hint: 'another client may have held it meanwhile: stop the work, then ask again without `token`'
+                hint: 'another client may have held it in the meantime: stop the work, then acquire it again without `token`'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -8508,7 +8508,7 @@ components:
                 title: 'Claim lost'
                 status: 409
                 detail: 'the claim with token 19 no longer holds semaphore "builders"'
-                hint: 'another client may have held it meanwhile: stop the work, then ask again without `token`'
+                hint: 'another client may have held it in the meantime: stop the work, then acquire it again without `token`'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -8675,7 +8675,7 @@ components:
                 title: 'Fence required'
                 status: 428
                 detail: 'Tenure-Fence: keys below "schema/" accept only writes that carry the fence of lock "migrate"'
-                hint: 'hold the claim, and send its `fence` as Tenure-Fence; `tenure guard` lists the guarded prefixes'
+                hint: 'acquire the claim and send its `fence` in the Tenure-Fence header; `tenure guard` lists the guarded prefixes'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -8833,7 +8833,7 @@ components:
                 code: throttled
                 title: Throttled
                 status: 429
-                detail: 'too many bytes of requests and answers are in flight on this member'
+                detail: 'too many bytes of requests and responses are in flight on this member'
                 applied: 'no'
                 retryable: true
                 revision: 21
@@ -8961,7 +8961,7 @@ components:
                 code: timeout
                 title: 'Deadline passed'
                 status: 504
-                detail: 'the deadline passed'
+                detail: 'the request timed out'
                 applied: 'no'
                 retryable: true
                 revision: 21
@@ -8993,7 +8993,7 @@ components:
                 title: 'Outcome unknown'
                 status: 504
                 detail: 'the deadline passed before the outcome was known'
-                hint: 'the write may have happened: repeat it only with the same Idempotency-Key'
+                hint: 'the write may have been applied: retry it only with the same Idempotency-Key'
                 applied: unknown
                 retryable: false
                 revision: 21
@@ -9024,7 +9024,7 @@ components:
                 code: storage-full
                 title: 'Storage full'
                 status: 507
-                detail: 'the store''s quota of 2147483648 bytes has no room for this: 2147483600 are used, 0 of them by history'
+                detail: 'this write would exceed the store''s quota of 2147483648 bytes: 2147483600 are used, 0 of them by history'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -9036,7 +9036,7 @@ components:
                 title: 'Limit reached'
                 status: 507
                 detail: 'namespace team-a: the limit of 1000 for keys is reached: there are 1000, and this request adds more'
-                hint: 'remove keys, or raise the limit with `tenure namespace set team-a --max-keys N`; reads and deletes go on'
+                hint: 'remove keys, or raise the limit with `tenure namespace set team-a --max-keys N`; reads and deletes still work'
                 applied: 'no'
                 retryable: false
                 revision: 21

@@ -192,7 +192,7 @@ class Cluster:
             self.await_ready(name)
 
     def add_others(self) -> None:
-        wait_until("n1 has its key", lambda: "by its key from now on" in Path("n1/log").read_text())
+        wait_until("n1 has its key", lambda: "now identify this member by its key" in Path("n1/log").read_text())
         wait_until("n1 has its address", lambda: f"{HOSTS['n1']}:2380" in self.tenure("member ls"))
         for name in ("n2", "n3"):
             self.start(name, self.tenure(f"member add {name} http://{HOSTS[name]}:2380"))

@@ -128,12 +128,12 @@ impl CliError {
             Self::WithHint { hint, .. } => Some(hint.clone()),
             Self::Client(error) => match (error, error.kind()) {
                 (client::Error::Refused(problem), _) => advice::hint_for_problem(problem),
-                (client::Error::Insecure { message, .. }, _) if message.contains("the certificate ended") => Some(
+                (client::Error::Insecure { message, .. }, _) if message.contains("the certificate expired") => Some(
                     "renew the member's certificate with `tenure cert issue --server NAME --san HOST` or at your \
                      CA, and replace its files; no restart is needed"
                         .to_owned(),
                 ),
-                (client::Error::Insecure { message, .. }, _) if message.contains("shown to it has ended") => {
+                (client::Error::Insecure { message, .. }, _) if message.contains("shown to it has expired") => {
                     Some("renew your certificate with `tenure cert issue --client USER` or at your CA".to_owned())
                 }
                 (client::Error::Insecure { .. }, _) => Some(

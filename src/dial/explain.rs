@@ -83,7 +83,11 @@ fn describe_certificate_error(error: &CertificateError) -> String {
     let at = |seconds: u64| format_unix_seconds(i64::try_from(seconds).unwrap_or(i64::MAX));
     match error {
         CertificateError::ExpiredContext { time, not_after } => {
-            format!("the certificate ended on {}; the clock here says {}", at(not_after.as_secs()), at(time.as_secs()))
+            format!(
+                "the certificate expired on {}; the clock here says {}",
+                at(not_after.as_secs()),
+                at(time.as_secs())
+            )
         }
         CertificateError::NotValidYetContext { time, not_before } => format!(
             "the certificate is not valid before {}; the clock here says {}; check that it is correct",
@@ -142,7 +146,7 @@ fn describe_alert(alert: AlertDescription) -> String {
         AlertDescription::UnknownCA => "it does not trust the authority of this side's certificate".to_owned(),
         AlertDescription::CertificateRequired => "it requires a certificate".to_owned(),
         AlertDescription::CertificateExpired => {
-            "the certificate shown to it has ended, or its clock is wrong".to_owned()
+            "the certificate shown to it has expired, or its clock is wrong".to_owned()
         }
         AlertDescription::CertificateRevoked => "this side's certificate was revoked".to_owned(),
         AlertDescription::BadCertificate => "it does not accept this side's certificate".to_owned(),

@@ -276,13 +276,13 @@ impl Need {
 /// Why authentication or a change of users and roles was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, Error)]
 pub enum AuthRefusal {
-    #[error("this needs a user: authenticate")]
+    #[error("you must log in")]
     NobodyGiven,
-    #[error("the token is unknown or has run out")]
+    #[error("the token is unknown or has expired")]
     InvalidToken,
     #[error("the user's password, or the user, was changed after this request was authenticated")]
     OldRevision,
-    #[error("authentication failed: there is no such user and password")]
+    #[error("authentication failed: wrong user name or password")]
     Failed,
     #[error("authentication is not enabled")]
     NotEnabled,
@@ -312,7 +312,7 @@ pub enum AuthRefusal {
     BadPermission,
     #[error("{what} has more than {limit} {of}")]
     TooMany { what: String, of: String, limit: u64 },
-    #[error("there is no user {0:?}, whom the client's certificate names")]
+    #[error("the client certificate names the user {0:?}, who does not exist")]
     NobodyCertified(String),
     #[error("token {0:016x} does not exist")]
     KeyNotFound(NamedTokenId),

@@ -126,7 +126,7 @@ pub enum Rejection {
     IdempotencyKeyReused,
     #[error("the table of idempotency keys is full")]
     IdempotencyTableFull,
-    #[error("permission denied: it takes {0}")]
+    #[error("permission denied: you need {0}")]
     PermissionDenied(Need),
     #[error("{field}: {problem}")]
     Invalid { field: String, problem: String },

@@ -170,7 +170,7 @@ fn upgrade_from(released: PathBuf) {
     });
     if is_before_namespaces {
         eventually("all are known by their keys, and speak TLS", RECOVERY_TIMEOUT, || {
-            (fleet.count_in_logs("the others know this member by its key from now on") == 3).then_some(())
+            (fleet.count_in_logs("the other members now identify this member by its key") == 3).then_some(())
         });
     }
     assert_writes_continue(&load, "with all replaced");

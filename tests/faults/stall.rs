@@ -79,7 +79,9 @@ fn stalled_disk_rejects_requests_at_once_and_recovers() {
     });
     drop(injection);
     assert_eq!(read_alarms(&mut client), [""; 0]);
-    eventually("the end is noted", Duration::from_secs(5), || setup.output().contains("answers again").then_some(()));
+    eventually("the end is noted", Duration::from_secs(5), || {
+        setup.output().contains("is responding again").then_some(())
+    });
     assert!((read_metric(&mut client, "tenure_wal_stalls_total") - 1.0).abs() < f64::EPSILON);
     let output = setup.output();
     assert_eq!(output.matches("the log's disk is stalled").count(), 1, "said once:\n{output}");
@@ -154,7 +156,7 @@ fn a_stalled_member_can_be_stopped() {
     wait_for_stall(&mut setup.client());
     server.send_sigterm();
     eventually("it stops without the disk", Duration::from_secs(6), || {
-        setup.output().contains("stopped with work left").then_some(())
+        setup.output().contains("stopped with unfinished work").then_some(())
     });
     drop(injection);
     server.wait_for_exit(Duration::from_secs(20));

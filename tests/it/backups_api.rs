@@ -183,7 +183,7 @@ async fn refusals_say_what_to_do_and_leave_no_files() {
         assert!(!scratch.exists());
     };
     std::fs::write(&key, "another passphrase").unwrap();
-    assert_refused("not the passphrase").await;
+    assert_refused("wrong passphrase").await;
     std::fs::write(&key, PASSWORD).unwrap();
     resize_images(&location, |size| size - 1);
     assert_refused("damaged").await;

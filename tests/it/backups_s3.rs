@@ -177,7 +177,7 @@ async fn backups_survive_s3_faults_and_catch_up_after_an_outage() {
     let data = TempDataDir::new();
     let dir = data.path().display().to_string();
     let missing = store.run_cli(&["restore", "--at", &meanwhile, "--data-dir", &dir]).assert_exit_code(1);
-    assert!(missing.stderr.contains("a part of the log is missing"), "{}", missing.stderr);
+    assert!(missing.stderr.contains("part of the log is missing"), "{}", missing.stderr);
     store.run_cli(&["restore", "--data-dir", &dir]).assert_exit_code(0);
     let restored = Node::start_with(&data, &[]).await;
     let restored = Client::new(&restored.url());

@@ -640,7 +640,7 @@ fn error_messages_name_the_typed_keys_and_flags() {
     let shell = Shell::new(&server.url());
     shell.run(&["set", "app/a", "1"]).assert_success();
     for (typed, code, said) in [
-        (&["put", "app/a", "2", "--create"][..], 4, "error: app/a exists already, at revision 2\n"),
+        (&["put", "app/a", "2", "--create"][..], 4, "error: app/a already exists, at revision 2\n"),
         (&["rm", "app/a", "--cas", "9"], 4, "error: app/a is at revision 2, not at 9\n"),
         (&["get", "app/"], 3, "`tenure get --prefix app/`"),
         (&["put", "k", "v", "--ttl", "1ms"], 1, "error: --ttl is 1 ms\n"),
@@ -963,7 +963,7 @@ fn unsupported_output_format_is_a_usage_error() {
     let shell = Shell::new("127.0.0.1:1");
     for args in [&["put", "k", "v", "-o", "yaml"][..], &["ls", "-o", "env"], &["status", "-o", "properties"]] {
         let refused = shell.run(args).assert_exit_code(2);
-        assert!(refused.stderr.contains("this command has no output"), "{}", refused.stderr);
+        assert!(refused.stderr.contains("does not support the output format"), "{}", refused.stderr);
     }
     shell.run(&["frobnicate"]).assert_exit_code(2);
     shell.run(&["get"]).assert_exit_code(2);

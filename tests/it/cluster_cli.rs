@@ -84,9 +84,9 @@ async fn members_are_added_promoted_replaced_and_removed() {
     assert!(added.stdout.contains("tenure serve --name n2") && added.stdout.contains(&command), "{}", added.stdout);
     assert!(added.stderr.contains("tenure member promote n2"), "{}", added.stderr);
     let again = run_cli(&cluster, &[0], &["member", "add", "n2", "http://127.0.0.1:9"]);
-    assert!(again.code != 0 && again.stderr.contains("n2 exists already"), "{} {}", again.code, again.stderr);
+    assert!(again.code != 0 && again.stderr.contains("n2 already exists"), "{} {}", again.code, again.stderr);
     let absent = run_cli(&cluster, &[0], &["member", "promote", "n2", "--wait", "60s"]);
-    assert!(absent.code != 0 && absent.stderr.contains("cannot be reached"), "{} {}", absent.code, absent.stderr);
+    assert!(absent.code != 0 && absent.stderr.contains("is unreachable"), "{} {}", absent.code, absent.stderr);
 
     // The announced member starts and joins.
     assert_eq!(cluster.join_new_member().await, 1);

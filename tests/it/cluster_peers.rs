@@ -37,7 +37,7 @@ async fn foreign_and_misdirected_peers_are_rejected_and_logged_once() {
         eventually(text, TIMEOUT, async || !find_log_lines(&cluster.log(0), text).is_empty()).await;
     };
     said(&there, "cluster id differs").await;
-    said(&there, "is one of the addresses a client port").await;
+    said(&there, "--listen-peer address, not a client port").await;
     said(&here, "a member was refused at the peer port: cluster id differs").await;
     // Simulate a browser or a misconfigured client that keeps calling the peer port.
     let http = reqwest::Client::new();
@@ -48,9 +48,9 @@ async fn foreign_and_misdirected_peers_are_rejected_and_logged_once() {
     }
     for (log, text) in [
         (here.log(0), "a member was refused at the peer port"),
-        (here.log(0), "a client came to the peer port"),
+        (here.log(0), "a client connected to the peer port"),
         (there.log(0), "cluster id differs"),
-        (there.log(0), "is one of the addresses a client port"),
+        (there.log(0), "--listen-peer address, not a client port"),
     ] {
         assert_eq!(find_log_lines(&log, text).len(), 1, "{text:?} is said once: {log}");
     }
@@ -76,7 +76,7 @@ async fn promoting_an_unreachable_learner_fails_fast() {
         let (status, problem) = send_request(&client, "POST", &target).await;
         assert_eq!((status, &problem["code"]), (StatusCode::CONFLICT, &"learner-behind".into()), "{problem}");
         assert!(problem["lag_entries"].is_u64(), "{problem}");
-        assert!(problem["detail"].as_str().unwrap().contains("cannot be reached"), "{problem}");
+        assert!(problem["detail"].as_str().unwrap().contains("is unreachable"), "{problem}");
         assert!(began.elapsed() < Duration::from_secs(20), "it was waited for: {:?}", began.elapsed());
     }
     cluster.restart(learner).await;

@@ -129,7 +129,7 @@ async fn source_changes_are_replicated_until_cutover() {
     put_sample_keys(&from).await;
     let import = {
         let mut import = ImportProcess::start(&source.url(), &target.url());
-        import.wait_for_stderr_line("synced at revision").await;
+        import.wait_for_stderr_line("synced at etcd revision").await;
         import
     };
     let short = from.grant_lease(2).await;
@@ -157,7 +157,7 @@ async fn lease_renewed_on_the_source_stays_alive_on_the_target() {
     let lease = from.grant_lease(3).await;
     from.txn(etcd::TxnRequest { success: vec![put_op("kept", "1", lease)], ..Default::default() }).await.unwrap();
     let mut import = ImportProcess::start(&source.url(), &target.url());
-    import.wait_for_stderr_line("synced at revision").await;
+    import.wait_for_stderr_line("synced at etcd revision").await;
     for _ in 0..12 {
         let request = futures_util::stream::iter([etcd::LeaseKeepAliveRequest { id: lease }]);
         let mut renewed = from.lease().lease_keep_alive(request).await.unwrap().into_inner();
@@ -173,7 +173,7 @@ async fn import_catches_up_after_the_target_was_paused() {
     let (source, from, target, to) = start_source_and_target().await;
     put_sample_keys(&from).await;
     let mut import = ImportProcess::start(&source.url(), &target.url());
-    import.wait_for_stderr_line("synced at revision").await;
+    import.wait_for_stderr_line("synced at etcd revision").await;
     // The target is paused during these changes, and must catch up afterwards.
     target.pause();
     for n in 0..50 {
@@ -192,7 +192,7 @@ async fn import_into_non_empty_target_requires_replace() {
     put_sample_keys(&from).await;
     to.put("mine", "1").await;
     let (code, _, err) = run_import(&source.url(), &target.url(), &["--until-synced"]).await;
-    assert!(code == 4 && err.contains("there are 1 keys here already") && err.contains("--replace"), "{code} {err}");
+    assert!(code == 4 && err.contains("this cluster already has 1 keys") && err.contains("--replace"), "{code} {err}");
     assert_eq!(read_all_keys(&to).await.len(), 1);
     let (code, _, err) = run_import(&source.url(), &target.url(), &["--until-synced", "--replace"]).await;
     assert_eq!(code, 0, "{err}");
@@ -205,7 +205,7 @@ async fn invalid_sources_fail_with_specific_errors() {
     let (code, _, err) = run_import("http://127.0.0.1:1", &target.url(), &[]).await;
     assert!(code == 7 && err.contains("cannot reach http://127.0.0.1:1"), "{code} {err}");
     let (code, _, err) = run_import(&target.url(), &target.url(), &[]).await;
-    assert!(code == 2 && err.contains("that is to be imported into"), "{code} {err}");
+    assert!(code == 2 && err.contains("points to the destination cluster"), "{code} {err}");
     let (code, _, err) = run_import("ftp://x/y", &target.url(), &[]).await;
     assert!(code == 2 && err.contains("expected http://HOST:PORT"), "{code} {err}");
     let (code, _, err) = run_import("http://127.0.0.1:1", &target.url(), &["--on-conflict", "fail"]).await;
@@ -222,7 +222,7 @@ async fn invalid_sources_fail_with_specific_errors() {
     });
     let (code, _, err) = run_import(&web, &target.url(), &[]).await;
     serving.abort();
-    assert!(code == 1 && err.contains("does not answer as an etcd does"), "{code} {err}");
+    assert!(code == 1 && err.contains("does not respond like an etcd server"), "{code} {err}");
 }
 
 #[tokio::test]
@@ -232,7 +232,7 @@ async fn import_copies_and_follows_a_real_etcd() {
     let (from, to) = (EtcdClient::connect(&address).await, EtcdClient::connect(target.address()).await);
     put_sample_keys(&from).await;
     let mut import = ImportProcess::start(&address, &target.url());
-    import.wait_for_stderr_line("synced at revision").await;
+    import.wait_for_stderr_line("synced at etcd revision").await;
     for n in 0..20 {
         from.put(&format!("later/{n}"), "1").await;
     }

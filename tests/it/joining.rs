@@ -53,12 +53,12 @@ async fn joining_with_auth_enabled_requires_a_single_use_token() {
 
     let url = cluster.peer_url(0);
     let stranger = cluster.launch_new_member(&["--join", &url]);
-    wait_for_log(&cluster, stranger, "this cluster takes nobody in unasked").await;
+    wait_for_log(&cluster, stranger, "this cluster requires credentials to join").await;
     let token = add_member_for_join_token(&cluster, "n3").await;
     let invited = cluster.launch_new_member(&["--join", &url, "--join-token", &token]);
     cluster.wait_until_ready(&[invited]).await;
     let late = cluster.launch_new_member(&["--join", &url, "--join-token", &token]);
-    wait_for_log(&cluster, late, "the token was used: n3 has joined by it").await;
+    wait_for_log(&cluster, late, "the token was already used by n3").await;
     let names: Vec<Value> = list_members(&cluster).await.into_iter().map(|member| member["name"].clone()).collect();
     assert_eq!(names.len(), 2, "{names:?}");
     assert!(data_dir_contains(&cluster, invited, "CANARY"));
@@ -85,8 +85,8 @@ async fn joining_requires_the_same_cluster_secret() {
         cluster.launch_new_member(&["--join", &url]),
         cluster.launch_new_member(&["--join", &url, "--cluster-secret-file", &theirs]),
     );
-    wait_for_log(&cluster, none, "this cluster takes nobody in unasked").await;
-    wait_for_log(&cluster, other, "this cluster takes nobody in unasked").await;
+    wait_for_log(&cluster, none, "this cluster requires credentials to join").await;
+    wait_for_log(&cluster, other, "this cluster requires credentials to join").await;
     let same = cluster.launch_new_member(&["--join", &url, "--cluster-secret-file", &ours]);
     cluster.wait_until_ready(&[same]).await;
     cluster.stop().await;
@@ -118,7 +118,7 @@ async fn joining_with_peer_tls_requires_a_certificate_from_the_cluster_ca() {
     );
     cluster.launch(foreign);
     for refused in [without, foreign] {
-        wait_for_log(&cluster, refused, "are --peer-tls-cert and --peer-tls-ca those of its cluster").await;
+        wait_for_log(&cluster, refused, "--peer-tls-cert and --peer-tls-ca belong to its cluster").await;
     }
     cluster.set_common_arguments(&settings);
     let same = cluster.launch_new_member(&["--join", &url]);
@@ -126,7 +126,7 @@ async fn joining_with_peer_tls_requires_a_certificate_from_the_cluster_ca() {
     assert_eq!(list_members(&cluster).await.len(), 4);
     // New certificates are loaded while the cluster is running.
     issue(&ours, "member");
-    wait_for_log(&cluster, 0, "certificates read again").await;
+    wait_for_log(&cluster, 0, "certificates reloaded").await;
     cluster.terminate(1).await;
     cluster.restart(1).await;
     assert_eq!(cluster.client(1).put("k", "w").await, Outcome::Done);
@@ -188,7 +188,7 @@ async fn copy_of_a_running_members_data_dir_fails_to_start() {
         .output()
         .unwrap();
     let said = String::from_utf8_lossy(&copy.stderr);
-    assert!(said.contains("another process runs with a copy of this data directory"), "{said}");
+    assert!(said.contains("another process is running with a copy of this data directory"), "{said}");
     assert_eq!(cluster.client(2).put("k", "v").await, Outcome::Done);
     cluster.stop().await;
 }

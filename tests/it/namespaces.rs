@@ -217,7 +217,7 @@ async fn etcd_clients_select_a_namespace_by_host_name() {
         .range(prefix_range_request("a"))
         .await
         .unwrap_err();
-    assert_eq!((missing.code(), missing.message()), (Code::Unavailable, "etcdserver: there is no namespace left"));
+    assert_eq!((missing.code(), missing.message()), (Code::Unavailable, "etcdserver: namespace left does not exist"));
     neighbours.client.send_expecting_success("POST", "/v1/namespaces", r#"{"name":"left"}"#).await;
     let [left, right] =
         ["left.etcd.test:2379", "right.etcd.test"].map(|host| EtcdClient::connect_with_host(address, host));
@@ -277,7 +277,7 @@ async fn unknown_namespace_never_falls_back_to_another() {
         let refused = code(store.send_request("GET", "/v1/kv/m/key", "").await).await;
         assert_eq!(refused.0.as_deref(), Some("namespace-not-found"), "{host}");
         let refused = code(store.send_request("POST", "/v3/kv/range", &range).await).await;
-        assert_eq!(refused.1, Some(format!("etcdserver: there is no namespace {name}")));
+        assert_eq!(refused.1, Some(format!("etcdserver: namespace {name} does not exist")));
     }
     store.host = Some("ETCD.left.example.:1".to_owned());
     let own = code(store.send_request("GET", "/v1/kv/m/key", "").await).await;
@@ -475,7 +475,7 @@ fn cli_manages_and_selects_namespaces() {
     assert_eq!(ran("get color --ns team-b").0, 3);
     assert_eq!(ran("token add ci").0, 2, "for whom?");
     let (code, text) = ran("ns delete team-a");
-    assert!(code == 4 && text.contains("with its 3 keys") && text.contains("--confirm team-a"), "{code} {text}");
+    assert!(code == 4 && text.contains("and its 3 keys") && text.contains("--confirm team-a"), "{code} {text}");
     does("ns delete team-a --confirm team-a", "team-a is gone");
     assert_eq!(ran("get color --ns team-a").0, 3);
 }

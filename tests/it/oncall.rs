@@ -325,7 +325,7 @@ async fn top_requires_the_root_role() {
     }
     run_cli_as_user(&node, "root:rootpw", &["top", "--for", "50ms"]).assert_exit_code(0);
     let long = run_cli_as_user(&node, "root:rootpw", &["top", "--for", "2m"]).assert_exit_code(1);
-    assert!(long.stderr.contains("--for is between 10ms and 60s"), "{}", long.stderr);
+    assert!(long.stderr.contains("--for must be between 10ms and 60s"), "{}", long.stderr);
     let curl = run_tenure(&node.url(), &["--curl", "top", "--for", "3s"]).assert_exit_code(0).stdout;
     assert!(curl.contains("/v1/top?for=3s&sizes"), "{curl}");
 }

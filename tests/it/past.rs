@@ -126,7 +126,7 @@ async fn history_commands_show_and_restore_past_values() {
     put("app/a", "one\n2\n");
     run(&["del", "app/ab"]).assert_exit_code(0);
     let old = run(&["get", "app/a", "--at", &ago()]).assert_exit_code(0);
-    assert_eq!((old.stdout.as_str(), old.stderr.trim_end()), ("one\ntwo\n", &*format!("as at revision {}", first + 1)));
+    assert_eq!((old.stdout.as_str(), old.stderr.trim_end()), ("one\ntwo\n", &*format!("as of revision {}", first + 1)));
     assert!(
         run(&["get", "app/a", "--at", "2020-01-01"]).assert_exit_code(3).stderr.contains("did not exist at revision 1")
     );
@@ -156,14 +156,14 @@ async fn history_commands_show_and_restore_past_values() {
 
     let shown = run(&["revert", "app/", "--to", &ago(), "--dry-run"]).assert_exit_code(0).stdout;
     assert!(shown.contains("would write 2 and delete 0 keys"), "{shown}");
-    assert!(run(&["revert", "--to", &ago()]).assert_exit_code(2).stderr.contains("give a key"));
+    assert!(run(&["revert", "--to", &ago()]).assert_exit_code(2).stderr.contains("specify a key"));
     run(&["undelete", "app/ab"]).assert_exit_code(0);
     assert_eq!(run(&["get", "app/ab"]).assert_exit_code(0).stdout, "other");
     assert!(run(&["undelete", "app/ab"]).assert_exit_code(1).stderr.contains("exists"));
     run(&["undelete", "app/none"]).assert_exit_code(3);
     run(&["revert", "app/a", "--to", &first.to_string(), "-y"]).assert_exit_code(0);
     assert!(
-        run(&["revert", "app/a", "--to", &first.to_string()]).assert_exit_code(0).stderr.contains("it is as it was")
+        run(&["revert", "app/a", "--to", &first.to_string()]).assert_exit_code(0).stderr.contains("nothing to revert")
     );
 
     let tried = run(&["del", "--prefix", "app/", "--dry-run"]).assert_exit_code(0).stdout;

@@ -80,7 +80,7 @@ async fn sighup_applies_live_settings_and_logs_those_needing_a_restart() {
     let level: Value = level.send().await.unwrap().json().await.unwrap();
     assert_eq!(level["previous"], "debug,openraft=error");
 
-    member.wait_for_log_line(&["only a restart applies it", "snapshot-bytes", "64MiB", "32MiB"]).await;
+    member.wait_for_log_line(&["only after a restart", "snapshot-bytes", "64MiB", "32MiB"]).await;
     assert_eq!(settings["snapshot-bytes"], ("64MiB".to_owned(), "default".to_owned()), "it is not in effect");
     assert_eq!(settings["heartbeat"], ("100ms".to_owned(), "file".to_owned()), "the same, from elsewhere");
 

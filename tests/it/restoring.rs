@@ -108,7 +108,7 @@ async fn etcd_style_restore_forms_one_cluster_once_a_quorum_matches() {
     cluster.delete_data_dir(2);
     restore_data_dir(&cluster, 2, "new", &etcdutl_flags(&cluster, 2)).assert_exit_code(0);
     cluster.launch(2);
-    assert!(cluster.wait_for_exit_and_read_log(2).await.contains("has a member called n3 already"));
+    assert!(cluster.wait_for_exit_and_read_log(2).await.contains("already has a member named n3"));
 }
 
 #[tokio::test]
@@ -161,7 +161,7 @@ async fn empty_member_needs_the_secret_to_join_a_restored_cluster_with_auth() {
         restore_data_dir(&cluster, member, "closed", &etcdutl_flags(&cluster, member)).assert_exit_code(0);
     }
     ALL_MEMBERS.into_iter().for_each(|member| cluster.launch(member));
-    wait_for_log(&cluster, 2, "this cluster takes nobody in unasked").await;
+    wait_for_log(&cluster, 2, "this cluster requires credentials to join").await;
 
     let secret = path_beside_data_dir(&cluster, "secret");
     std::fs::write(&secret, "0123456789abcdef").unwrap();
@@ -263,7 +263,7 @@ async fn restore_defaults_to_the_running_clusters_own_backups() {
 #[test]
 fn conflicting_restore_flags_are_rejected() {
     for (flags, why) in [
-        ("--data-dir d --initial-cluster a=https://a:1", "say with --name"),
+        ("--data-dir d --initial-cluster a=https://a:1", "use --name to specify"),
         ("--data-dir d --initial-cluster n1", "is not NAME=URL"),
         ("--data-dir d --initial-cluster n1=https://a:1 --initial-advertise-peer-urls https://b:1", "n1 has the URL"),
         ("--confirm tenure --initial-cluster n1=https://a:1", "cannot be used with"),

@@ -197,14 +197,14 @@ async fn instance_name_is_reusable_only_after_its_holder_is_gone() {
     let ran = run_tenure(bench.node.address(), &["register", "web/1", "10.0.0.8:80", "--", "echo", "never"])
         .assert_exit_code(5);
     assert!(
-        ran.stdout.is_empty() && ran.stderr.contains("web/1 is registered already"),
+        ran.stdout.is_empty() && ran.stderr.contains("web/1 is already registered"),
         "{}{}",
         ran.stdout,
         ran.stderr
     );
     // An instance started with `--wait` registers once the first one has gone.
     let next = bench.spawn_register(&["web/1", "10.0.0.8:80", "--wait", "1m"]);
-    next.wait_for_output("waiting until that ends").await;
+    next.wait_for_output("for that registration to end").await;
     first.send_signal(Signal::INT);
     let has_changed = async || bench.client.get("services/web/1").await.is_some_and(|value| value.contains("0.0.8:80"));
     eventually("the next one has the name", TIMEOUT, has_changed).await;
@@ -224,7 +224,11 @@ async fn instance_name_is_reusable_only_after_its_holder_is_gone() {
     bench.put("services/web/1?lease=b1", "10.0.0.9:80").await;
     run_tenure(bench.node.address(), &["register", "web/1", "--try", "--", "echo", "never"]).assert_exit_code(5);
     let ran = run_tenure(bench.node.address(), &["register", "web/1", "--", "echo", "runs"]).assert_exit_code(0);
-    assert!(ran.stdout == "runs\n" && ran.stderr.contains("waiting until that ends, at most 18 s"), "{}", ran.stderr);
+    assert!(
+        ran.stdout == "runs\n" && ran.stderr.contains("waiting up to 18 s for that registration"),
+        "{}",
+        ran.stderr
+    );
     // `register` does not wait for a key that was written without a lease.
     bench.put("services/web/1", "10.0.0.9:80").await;
     let ran = run_tenure(bench.node.address(), &["register", "web/1", "--wait", "1m"]).assert_exit_code(5);
@@ -239,7 +243,7 @@ async fn instance_is_registered_only_while_its_health_check_passes() {
     // The short lease must keep being renewed during checks that take longer than its TTL.
     let times = ["--ttl", "2s", "--every", "100ms", "--check-timeout", "3s"];
     let running = bench.spawn_command(&[&["register", "web/1", &url, "--check", &check], &times[..]].concat());
-    running.wait_for_output("is not registered, its check fails: status 503").await;
+    running.wait_for_output("is not registered because its check fails: status 503").await;
     assert_eq!(bench.client.get("services/web/1").await, None);
     for failing in [500, 302, 0] {
         status.store(204, Ordering::SeqCst);
@@ -247,7 +251,7 @@ async fn instance_is_registered_only_while_its_health_check_passes() {
         status.store(failing, Ordering::SeqCst);
         bench.wait_until_deleted("services/web/1").await;
     }
-    running.wait_for_output("no answer within 3s").await;
+    running.wait_for_output("no response within 3s").await;
     // A TCP check needs only a connection, and this one must fail three times before it counts.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = format!("tcp://{}", listener.local_addr().unwrap());
@@ -363,7 +367,7 @@ async fn discover_lists_instances_in_every_output_format() {
     let run =
         |arguments: &[&str]| run_tenure(bench.node.address(), &[&["discover"], arguments].concat()).assert_exit_code(0);
     let listed = run(&["web/"]);
-    assert!(listed.stderr.contains("services/web/odd is left out"), "{}", listed.stderr);
+    assert!(listed.stderr.contains("skipping services/web/odd"), "{}", listed.stderr);
     let rows: Vec<Vec<&str>> = listed.stdout.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(
         rows,
@@ -456,7 +460,7 @@ async fn rendered_file_tracks_instances_and_survives_errors_and_outages() {
     std::fs::write(&template, text.replace("| quote", "")).unwrap();
     bench.put("services/web/2", r#"{"address":"b:2","meta":{"note":"2"}}"#).await;
     running.wait_for_output("template:2: ").await;
-    running.wait_for_output("is no plain word: write `| quote` behind it").await;
+    running.wait_for_output("needs quoting: add `| quote`").await;
     assert_eq!(std::fs::read_to_string(&file).unwrap(), first);
     assert_eq!(std::fs::metadata(&file).unwrap().ino(), inode);
     std::fs::write(&template, text).unwrap();
@@ -466,10 +470,10 @@ async fn rendered_file_tracks_instances_and_survives_errors_and_outages() {
     is_told(3).await;
     // An outage must not be treated as an empty list.
     bench.node.kill();
-    running.wait_for_output("no member answers, what is known stays").await;
+    running.wait_for_output("no member is responding; keeping the last known instances").await;
     assert_eq!(std::fs::read_to_string(&file).unwrap(), both);
     bench.node = serve().await;
-    running.wait_for_output("the members answer again").await;
+    running.wait_for_output("the members are responding again").await;
     assert_eq!(std::fs::read_to_string(&file).unwrap(), both);
     bench.client.request("DELETE", "/v1/kv/services/web/2", "").await;
     has(first).await;
@@ -489,7 +493,7 @@ async fn discover_signals_a_process_and_keeps_the_file_if_too_few_instances() {
     let arguments = ["discover", "web", "--template", paths[0], "--to", paths[1], "--debounce", "50ms", "--at-least"];
     let running = bench.spawn_command(&[&arguments[..], &["1", "--signal", "HUP", "--pid-file", paths[2]]].concat());
     // The process to signal does not exist yet.
-    running.wait_for_output("trying again").await;
+    running.wait_for_output("; retrying").await;
     let script = format!(
         "trap 'echo told >>{0}' HUP; echo $$ >{1}.new; mv {1}.new {1}; while :; do sleep 0.02; done",
         told.display(),
@@ -498,7 +502,7 @@ async fn discover_signals_a_process_and_keeps_the_file_if_too_few_instances() {
     let mut proxy = Command::new("sh").args(["-c", &script]).spawn().unwrap();
     eventually("it is told", TIMEOUT, async || told.exists()).await;
     bench.client.request("DELETE", "/v1/kv/services/web/1", "").await;
-    running.wait_for_output("web has 0 of at least 1 instances").await;
+    running.wait_for_output("web has 0 instances, but needs at least 1").await;
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "1");
     proxy.kill().unwrap();
     proxy.wait().unwrap();

@@ -320,6 +320,8 @@ async fn proxy_protocol_header_is_required_and_sets_the_client_address() {
     eventually("the log names the client", TIMEOUT, async || told(["handshake failed", "10.9.8.7"]).await).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     say(b"").await;
-    eventually("who says nothing is refused", TIMEOUT, async || told(["load balancer is refused", "PROXY"]).await)
-        .await;
+    eventually("who says nothing is refused", TIMEOUT, async || {
+        told(["refused a connection from a load balancer", "PROXY"]).await
+    })
+    .await;
 }

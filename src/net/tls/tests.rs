@@ -164,7 +164,7 @@ async fn missing_foreign_expired_and_revoked_certificates_are_rejected() {
     let refused = [
         (ours.anonymous_client_files(), "requires a certificate"),
         (ours.issue_client_files(&theirs, "ann", DAY), "does not trust the authority"),
-        (ours.issue_client_files(&ours, "late", Duration::ZERO), "has ended"),
+        (ours.issue_client_files(&ours, "late", Duration::ZERO), "has expired"),
         (bob, "was revoked"),
     ];
     for (files, why) in refused {

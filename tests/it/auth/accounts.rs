@@ -25,7 +25,7 @@ async fn three_cli_commands_create_a_read_only_user() {
         ("can read app/x", 0, "yes: by the role app"),
         ("can write app/x", EXIT_DENIED, "no: it takes"),
         ("auth can-i lock deploy", EXIT_DENIED, "no: it takes"),
-        ("can read", 2, "say of what"),
+        ("can read", 2, "specify what to check"),
         ("whoami", 0, "ann, with the roles app, by password"),
         ("user ls", EXIT_DENIED, "permission denied"),
     ];

@@ -14,8 +14,8 @@ async fn on_call_role_cannot_escalate_and_granting_operator_warns() {
     let (_node, _door, shell) = start_node_with_auth(&[]).await;
     shell
         .assert_commands(&[
-            ("user add olga:o --role operator", 0, "amounts to root"),
-            ("token add bot --role operator", 0, "amounts to root"),
+            ("user add olga:o --role operator", 0, "as powerful as root"),
+            ("token add bot --role operator", 0, "as powerful as root"),
             ("user add otto:o --role on-call", 0, ""),
             ("--user otto:o doctor", 0, "given to bot and olga"),
             ("--user otto:o member add b http://127.0.0.1:1", EXIT_DENIED, "operator"),
@@ -23,7 +23,7 @@ async fn on_call_role_cannot_escalate_and_granting_operator_warns() {
             ("--user otto:o user passwd root:mine", EXIT_DENIED, ""),
             ("--user otto:o token add t --as otto", EXIT_DENIED, ""),
             ("--user otto:o can --who payroll/", EXIT_DENIED, ""),
-            ("role set on-call --read *", 1, "always there"),
+            ("role set on-call --read *", 1, "built-in role"),
         ])
         .await;
     // No output that `on-call` may see contains the join token of a pending member.
@@ -55,7 +55,7 @@ async fn empty_password_never_authenticates() {
             ("auth enable --user root:rootpw", 0, ""),
             ("auth enable --user root:new", 0, "password has not changed"),
             ("user passwd root:", 1, "empty"),
-            ("user add ann:", 0, "has none"),
+            ("user add ann:", 0, "has no password"),
             ("user show ann", 0, "password: no"),
             ("--user ann: whoami", EXIT_DENIED, ""),
             ("user passwd ann:a", 0, ""),
@@ -142,7 +142,7 @@ async fn printed_undo_command_restores_removed_permissions() {
     for line in ["role set app", "user roles ann"] {
         let (_, output) = shell.run(&[], &split_args(line)).await;
         assert_ne!(look().await, before);
-        let arguments = output.lines().find_map(|line| line.strip_prefix("to put that back: tenure ")).unwrap();
+        let arguments = output.lines().find_map(|line| line.strip_prefix("to undo this: tenure ")).unwrap();
         let split =
             std::process::Command::new("sh").arg("-c").arg(format!("printf '%s\\n' {arguments}")).output().unwrap();
         shell.run(&[], &String::from_utf8(split.stdout).unwrap().lines().collect::<Vec<_>>()).await;
@@ -152,7 +152,7 @@ async fn printed_undo_command_restores_removed_permissions() {
         .assert_commands(&[
             ("role revoke app --write a/b", 1, "no rule to write a/b"),
             ("role revoke app --take-semaphore s", 0, "removed: take semaphores s"),
-            ("role rename app root", 1, "always there"),
+            ("role rename app root", 1, "built-in role"),
             ("role rename app web", 0, ""),
             ("role show web", 0, "with the users ann"),
             ("can write a1 --of ann", 0, "by the role web"),
@@ -228,7 +228,7 @@ async fn cli_works_with_namespace_local_users() {
             ("--ns team --user ann:team can --who k", 0, "(hidden)"),
             ("--ns team --user ann:cluster put k 1", 0, ""),
             ("--ns team --user ann:team put k 2", 0, ""),
-            ("--ns team history k", 0, "not of this namespace: revision 2\n"),
+            ("--ns team history k", 0, "not a user of this namespace: revision 2\n"),
             ("--ns team history k -o json", 0, r#""by_namespace":"default""#),
         ])
         .await;

@@ -134,7 +134,7 @@ async fn recreated_user_does_not_inherit_the_deleted_users_leases() {
             ("user rm ann --all", 0, "ended: lease 00000000000000a1"),
             ("get app/x", 3, ""),
             ("lock d --try -- true", 0, ""),
-            ("user rm ann --all", 3, "no user ann"),
+            ("user rm ann --all", 3, "user ann does not exist"),
         ])
         .await;
 }

@@ -125,7 +125,7 @@ async fn every_command_sends_credentials() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     let (_, said) = shell.run(&[], &["ls"]).await;
-    assert!(said.contains("--user or TENURE_USER"), "{said}");
+    assert!(said.contains("--user (TENURE_USER)"), "{said}");
     // Commands that run until they are stopped.
     for line in ["watch --prefix --initial", "ls --watch", "lease hold b1"] {
         if line.starts_with("lease") {
@@ -185,13 +185,13 @@ async fn credentials_work_from_flags_env_and_context_and_conflicts_fail() {
         (&[], &["ls", "--user", ":canary"], 2, "NAME or NAME:PASSWORD"),
         (&[], &["ls", "--user", "root"], 2, "--password-file"),
         (&[], &["ls", "--password-file", &file], 2, "--user"),
-        (&[], &["ls", "--user", "root:canary", "--token", "canary"], 2, "say one of them"),
-        (&[("TENURE_USER", "root:canary"), ("TENURE_TOKEN", "canary")], &["ls"], 2, "say one of them"),
-        (&[("TENURE_USER", "root:canary"), ("TENURE_PASSWORD_FILE", &file)], &["ls"], 2, "say one of them"),
-        (&[], &["ls", "--token", "canary", "--password-file", &file], 2, "say one of them"),
-        (&[], &["ls", "--user", "root:canary", "--password-file", &file], 2, "say one of them"),
+        (&[], &["ls", "--user", "root:canary", "--token", "canary"], 2, "use only one"),
+        (&[("TENURE_USER", "root:canary"), ("TENURE_TOKEN", "canary")], &["ls"], 2, "use only one"),
+        (&[("TENURE_USER", "root:canary"), ("TENURE_PASSWORD_FILE", &file)], &["ls"], 2, "use only one"),
+        (&[], &["ls", "--token", "canary", "--password-file", &file], 2, "use only one"),
+        (&[], &["ls", "--user", "root:canary", "--password-file", &file], 2, "use only one"),
         (&[], &["ls", "--endpoints", "http://root:canary@127.0.0.1:1"], 2, "--user"),
-        (&[], &["ls"], EXIT_DENIED, "this needs a user"),
+        (&[], &["ls"], EXIT_DENIED, "you must log in"),
     ];
     for (env, args, code, text) in wrong {
         for mode in ["human", "json"] {

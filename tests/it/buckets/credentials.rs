@@ -104,7 +104,7 @@ async fn google_workload_identity_works() {
     rig.set_env_to_file("WORKLOAD_TOKEN", "expired");
     assert_contains(
         &fetch_backup_status_error(&rig).await,
-        &format!("the token service at {} answered 401", rig.server.address),
+        &format!("the token service at {} returned 401", rig.server.address),
     );
 }
 
@@ -140,8 +140,8 @@ async fn ca_bundle_certificate_is_trusted_only_for_its_host_and_until_expiry() {
     for (shown, trusted, words) in [
         (&right, &right, "has no backups"),
         (&right, &foreign, "set AWS_CA_BUNDLE"),
-        (&foreign, &foreign, "is not for"),
-        (&old, &old, "the certificate ended on"),
+        (&foreign, &foreign, "is not valid for"),
+        (&old, &old, "the certificate expired on"),
     ] {
         rig.set_env(&[("AWS_ENDPOINT_URL", &start_tls_server(shown))]);
         rig.set_env_to_file("AWS_CA_BUNDLE", &trusted.certificate);

@@ -43,7 +43,7 @@ async fn upload_conflict_counts_as_success_only_if_stored_entries_match() {
         })
     });
     rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
-    assert!(!node.log().concat().contains("other entries"));
+    assert!(!node.log().concat().contains("its entries differ"));
 
     let foreign = rig.server.find_keys("/log/").remove(0);
     rig.server.set_rule(move |call, objects| {
@@ -53,8 +53,10 @@ async fn upload_conflict_counts_as_success_only_if_stored_entries_match() {
         None
     });
     write_key(&node).await;
-    eventually("the difference is noticed", BACKUP_DEADLINE, async || node.log().concat().contains("other entries"))
-        .await;
+    eventually("the difference is noticed", BACKUP_DEADLINE, async || {
+        node.log().concat().contains("its entries differ")
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -117,7 +119,7 @@ async fn retention_locked_objects_raise_no_alarm_and_are_deleted_later() {
     eventually("a delete is tried", BACKUP_DEADLINE, async || count_deletes() > 0).await;
     rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
     assert!(count_deletes() < 100, "refusals end the attempt");
-    assert!(!node.log().concat().contains("does not go on") && read_backup_alarm(&node).await.is_none());
+    assert!(!node.log().concat().contains("backup is failing") && read_backup_alarm(&node).await.is_none());
     node.kill();
     rig.server.set_rule(|_, _| None);
     let node = rig.start_node().await;
@@ -135,7 +137,7 @@ async fn missing_log_part_is_reported_and_repaired_by_a_new_image() {
     rig.write_and_verify_backup(&node, BACKUP_DEADLINE).await;
     node.kill();
     rig.server.lock_state().objects.remove(&lost);
-    assert_contains(&rig.run_restore().await.assert_exit_code(0).stderr, "a part of the log is missing");
+    assert_contains(&rig.run_restore().await.assert_exit_code(0).stderr, "part of the log is missing");
     rig.write_and_verify_backup(&rig.start_node().await, BACKUP_DEADLINE).await;
 }
 

@@ -26,9 +26,9 @@ fn command_suggested_by_a_namespace_limit_error_raises_the_limit() {
             "bytes",
             100_000,
             "head -c 200000 /dev/zero | $TENURE put a",
-            "quota of 100000 bytes has no room for this: 0 are used",
+            "would exceed the store's quota of 100000 bytes: 0 are used",
         ),
-        ("requests", 1, "for i in $(seq 10); do $TENURE ls || exit; done", "limit of 1 requests a second"),
+        ("requests", 1, "for i in $(seq 10); do $TENURE ls || exit; done", "limit of 1 requests per second"),
     ] {
         shell.run_script(&format!("$TENURE namespace create {name} --max-{name} {limit}")).assert_success();
         let script = format!("export TENURE_NAMESPACE={name}; {script}");

@@ -68,7 +68,7 @@ fn dry_run_of_an_import_shows_the_changes_and_writes_nothing() {
     let yaml = "host: db1\nport: 1\n---\nspring.profiles: prod\nport: 2\nuser: app\n";
     std::fs::write(shell.file_path("app.yml"), yaml).unwrap();
     let import = |options: &[&str]| shell.run(&[&["import", "app.yml", "--prefix", "a/"][..], options].concat());
-    assert!(import(&[]).assert_success().stderr.contains("line 3: the document is left out"));
+    assert!(import(&[]).assert_success().stderr.contains("line 3: the document is skipped"));
     let before = export_key_values(&shell, "");
     import(&["--dry-run", "--profile", "prod"])
         .assert_success()

@@ -162,10 +162,10 @@ async fn source_and_target_credentials_come_from_flags_env_or_url() {
         assert!(!said.contains("canary"), "{said}");
     }
     let usage = run(&source.url(), &[], &["--etcd-user", "root:canary", "--etcd-password-file", &file]).await;
-    assert!(usage.0 == 2 && usage.1.contains("say one of them") && !usage.1.contains("canary"), "{usage:?}");
+    assert!(usage.0 == 2 && usage.1.contains("use only one") && !usage.1.contains("canary"), "{usage:?}");
     let several = format!("{},{}", url("a:canary"), url("b:canary"));
     let usage = run(&several, &[], &[]).await;
-    assert!(usage.0 == 2 && usage.1.contains("several users") && !usage.1.contains("canary"), "{usage:?}");
+    assert!(usage.0 == 2 && usage.1.contains("different users") && !usage.1.contains("canary"), "{usage:?}");
     for (source, env, args) in [
         (url("root:p%3Aw"), &[here][..], &["--replace"][..]),
         (source.url(), &[here, ("TENURE_ETCD_USER", "root:p:w")], &["--replace"]),
@@ -184,7 +184,7 @@ async fn source_and_target_credentials_come_from_flags_env_or_url() {
     assert_eq!(own.user_roles("bob").await.unwrap(), Some(vec![]));
     // A user other than root can read the keys, but not the users.
     let (code, said) = run(&source.url(), &[here], &["--replace", "--etcd-user", "reader:reader-canary"]).await;
-    assert!(code == 0 && said.contains("users and roles are not copied"), "{said}");
+    assert!(code == 0 && said.contains("users and roles were not copied"), "{said}");
     let fresh = Node::start().await;
     let (code, _, err) = run_import(&url("root:p%3Aw"), &fresh.url(), &["--until-synced", "--without-users"]).await;
     assert_eq!(code, 0, "{err}");
@@ -199,7 +199,7 @@ async fn check_relogin_and_permission_sync(source: &str) {
     let target = Node::start().await;
     let here = Etcd::connect(vec![Endpoint::parse(target.address()).unwrap()], Login::Nobody).await.unwrap().0;
     let mut following = ImportProcess::start_with_args(source, &target.url(), &["--etcd-user", "root:root-canary"]);
-    following.wait_for_stderr_line("synced at revision").await;
+    following.wait_for_stderr_line("synced at etcd revision").await;
     // Setting root's password invalidates all of root's tokens, including the import's.
     let mut changing = connect_password_client(source).await;
     changing.set_password("root", "root-canary").await;

@@ -94,8 +94,8 @@ async fn check_compaction_during_copy(address: &str) {
     gate.wait_until_stalled().await;
     write_delete_and_compact(&from, "1", 20).await;
     gate.resume.send_replace(true);
-    import.wait_for_stderr_line("compacted what was to be read next: copying again").await;
-    import.wait_for_stderr_line("synced at revision").await;
+    import.wait_for_stderr_line("compacted the next revision to be read: copying again").await;
+    import.wait_for_stderr_line("synced at etcd revision").await;
     from.put("after", "1").await;
     wait_until_contents_match(&from, &to).await;
     let out = import.cut_over().await;
@@ -107,13 +107,13 @@ async fn check_compaction_during_follow(address: &str) {
     let (from, to) = (EtcdClient::connect(address).await, EtcdClient::connect(target.address()).await);
     put_many_keys(&from).await;
     let mut import = ImportProcess::start(address, &target.url());
-    import.wait_for_stderr_line("synced at revision").await;
+    import.wait_for_stderr_line("synced at etcd revision").await;
     let id = Pid::from_raw(i32::try_from(import.child.id().unwrap()).unwrap()).unwrap();
     kill_process(id, Signal::STOP).unwrap();
     write_delete_and_compact(&from, &"x".repeat(MISSED_VALUE_BYTES), MISSED_WRITES).await;
     kill_process(id, Signal::CONT).unwrap();
-    import.wait_for_stderr_line("compacted what was to be read next: copying again").await;
-    import.wait_for_stderr_line("synced at revision").await;
+    import.wait_for_stderr_line("compacted the next revision to be read: copying again").await;
+    import.wait_for_stderr_line("synced at etcd revision").await;
     from.put("after", "1").await;
     wait_until_contents_match(&from, &to).await;
     let out = import.cut_over().await;

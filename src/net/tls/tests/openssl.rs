@@ -192,7 +192,7 @@ fn trusted_certificate_still_needs_its_name_purpose_and_validity() {
     let trusted = TrustStore::load(&files.path("own.crt")).unwrap();
     let verifier = LoadedTls::load(&files.server("own", Some("own"))).unwrap().verifier.unwrap();
     let own = &trusted.certificates()[0];
-    for (seconds, why) in [(1 << 30, "not valid before"), (1 << 34, "the certificate ended")] {
+    for (seconds, why) in [(1 << 30, "not valid before"), (1 << 34, "the certificate expired")] {
         let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
         let as_server = trusted.verify_server_cert(own, &[], &"localhost".try_into().unwrap(), &[], now);
         assert_refused(as_server.map_err(|error| explain(&error).unwrap()), why);

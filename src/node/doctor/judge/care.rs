@@ -81,12 +81,12 @@ pub(super) fn check_tls_handshakes(examined: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn advice_for_tls_failure(failure: &str) -> Option<&'static str> {
     const REMEDIES: &[(&str, &str)] = &[
         (
-            "the certificate ended",
+            "the certificate expired",
             "renew the member's certificate (`tenure cert issue --server NAME --san HOST`) and replace its tls-cert and \
              tls-key files; it reads them within a second, without a restart",
         ),
         (
-            "shown to it has ended",
+            "shown to it has expired",
             "renew your client certificate (`tenure cert issue --client USER`), and pass it with --cert and --key",
         ),
         (

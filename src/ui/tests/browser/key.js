@@ -233,5 +233,5 @@ test("a namespace's user with rules for single keys reads one, writes another, a
   await see("by tina");
   assert.equal(await suite.api("GET", "/v1/kv/app/own?ns=team"), "mine");
   await page.evaluate(() => (location.hash = "#/keys/app%2Fsecret"));
-  await see(/(right|permission) to read app\/secret/);
+  await see(/right to read app\/secret/);
 });

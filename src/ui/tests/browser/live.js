@@ -85,7 +85,7 @@ describe("one member", () => {
     assert.deepEqual(await listKeys(page), ["app/b", "motd", "app/a"]);
     await page.getByLabel("Prefix").fill("secret");
     await page.keyboard.press("Enter");
-    await page.getByText(/(right|permission) to read every key that begins with secret/).waitFor();
+    await page.getByText(/right to read every key that begins with secret/).waitFor();
     assert.doesNotMatch(await page.locator("main").innerText(), /No changes/);
   });
 });

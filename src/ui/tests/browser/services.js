@@ -99,5 +99,5 @@ test("a namespace's user sees the one service that she may read, and which right
   await row(page, "Services", "one:80").waitFor();
   assert.doesNotMatch(await page.locator("main").innerText(), /secret|not have permission/);
   await page.evaluate(() => (location.hash = "#/services/secret"));
-  await page.getByText(/(right|permission) to read every key that begins with services\/secret\//).waitFor();
+  await page.getByText(/right to read every key that begins with services\/secret\//).waitFor();
 });

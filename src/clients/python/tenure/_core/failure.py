@@ -53,8 +53,8 @@ class Failure(Exception):
     @staticmethod
     def from_silence(endpoint: str, is_read: bool, why: str) -> Failure:
         if is_read:
-            return Failure(Kind.UNAVAILABLE, f"no answer from {endpoint}: {why}")
-        return Failure(Kind.OUTCOME_UNKNOWN, f"no answer from {endpoint}: {why}; the write may have happened")
+            return Failure(Kind.UNAVAILABLE, f"no response from {endpoint}: {why}")
+        return Failure(Kind.OUTCOME_UNKNOWN, f"no response from {endpoint}: {why}; the write may have happened")
 
     @staticmethod
     def from_problem(problem: Json, is_read: bool) -> Failure:

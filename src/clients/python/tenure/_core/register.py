@@ -137,7 +137,7 @@ class Registrar:
         left = RETRY_DELAY_MAX if lives is False else began + patience - now()
         if left <= 0:
             node = (parse_object(decode_field("value", entry)) or {}).get("node")
-            raise Held(f"{self._name} is registered already" + (f" by {node}" if node else ""), node)
+            raise Held(f"{self._name} is already registered" + (f" by {node}" if node else ""), node)
         await race(self._wait_for_key_change(entry["mod_revision"]), asyncio.sleep(left))
 
     async def _check_name_holder(self, entry: Json) -> tuple[float, bool | None]:

@@ -66,7 +66,7 @@ export class Failure extends Error {
   }
 
   static fromNoAnswer(endpoint: string, isRead: boolean, why: string): Failure {
-    const message = `no answer from ${endpoint}: ${why}`;
+    const message = `no response from ${endpoint}: ${why}`;
     return isRead
       ? new Failure('unavailable', message)
       : new Failure('unknown', `${message}; the write may have happened`);

@@ -154,7 +154,7 @@ export class Registrar {
     const limit = began + (this.#wait ?? (holder.isAlive ? 0 : holder.ttl + DEAD_HOST_MS));
     if (holder.isAlive !== false && now() >= limit) {
       const node = readNode(entry);
-      throw new Held(`${this.name} is registered already${node ? ` by ${node}` : ''}`, node);
+      throw new Held(`${this.name} is already registered${node ? ` by ${node}` : ''}`, node);
     }
     const until = holder.isAlive === false ? now() + RETRY_DELAY_MAX_MS : limit;
     await runTask([signal], until, (task) => this.#waitForChange(entry.mod_revision, task)).catch(ignore);
