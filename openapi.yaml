@@ -8311,7 +8311,7 @@ components:
                 code: limit-mismatch
                 title: 'Limit mismatch'
                 status: 409
-                detail: 'the limit of semaphore "builders" is 3'
+                detail: 'semaphore "builders" was created with a limit of 3; omit the limit, or give the same one'
                 hint: 'the first caller set the limit: omit `limit`, or give the same value'
                 applied: 'no'
                 retryable: false
@@ -8411,7 +8411,7 @@ components:
                 code: claim-not-found
                 title: 'Claim not found'
                 status: 404
-                detail: 'lease 7f has no claim on lock "deploy"'
+                detail: 'lock "deploy" has no such claim'
                 applied: 'no'
                 retryable: false
                 revision: 21

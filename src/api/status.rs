@@ -133,7 +133,7 @@ impl Code {
             Self::EmptyKey => new_code_info(400, "empty-key", "Empty key")
                 .with_hint("a key must be at least one byte long; to list keys, use GET /v1/kv"),
             Self::RangeRequired => new_code_info(400, "range-required", "Range required")
-                .with_hint("give exactly one of a non-empty `prefix`, `start` and `end`, or `all=true`"),
+                .with_hint("give exactly one of these: a non-empty `prefix`; `start` with `end`; `all=true`"),
             Self::BadCursor => new_code_info(400, "bad-cursor", "Bad cursor")
                 .with_hint("a cursor is valid only for the query that returned it; start again without one"),
             Self::RevisionInFuture => new_code_info(400, "revision-in-future", "Revision in the future")
@@ -166,7 +166,8 @@ impl Code {
             Self::NotJson => {
                 new_code_info(409, "not-json", "Not JSON").with_hint("a merge patch needs a stored value that is JSON")
             }
-            Self::LeaseExists => new_code_info(409, "lease-exists", "Lease exists"),
+            Self::LeaseExists => new_code_info(409, "lease-exists", "Lease exists")
+.with_hint("choose another `id`, or omit it to get an unused one"),
             Self::SharedLease => new_code_info(409, "shared-lease", "Shared lease")
                 .with_hint("the key is attached to a lease that was granted separately: renew that lease instead"),
             Self::KeyExists => new_code_info(409, "key-exists", "Key exists")
@@ -232,7 +233,8 @@ impl Code {
             Self::StorageFull => new_code_info(507, "storage-full", "Storage full"),
             Self::CostOverBurst => new_code_info(400, "cost-over-burst", "Cost over burst")
                 .with_hint("a request cannot acquire more than `burst` permits at once: raise `burst` or lower `cost`"),
-            Self::ClaimNotFound => new_code_info(404, "claim-not-found", "Claim not found"),
+            Self::ClaimNotFound => new_code_info(404, "claim-not-found", "Claim not found")
+.with_hint("the claim was released, has expired or never existed; GET the lock, semaphore or election to list its claims"),
             Self::LockHeld => new_code_info(409, "lock-held", "Lock held").with_hint("use `wait` to wait for it"),
             Self::LeaderExists => new_code_info(409, "leader-exists", "Leader exists")
                 .with_hint("use `wait` to wait until you are elected"),

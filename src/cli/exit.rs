@@ -141,6 +141,9 @@ impl CliError {
                      (TENURE_CERT) and --key (TENURE_KEY_FILE)"
                         .to_owned(),
                 ),
+                (client::Error::Unreachable { message, .. }, _) if message.contains("not TLS") => {
+                    Some("if the member runs without TLS, write its endpoint with http://".to_owned())
+                }
                 (client::Error::Unreachable { .. }, _) => Some(
                     "is a member running there? Start one with `tenure serve`, or choose another with --endpoints \
                      or TENURE_ENDPOINTS"

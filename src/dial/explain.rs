@@ -64,7 +64,7 @@ pub(crate) fn describe_tls_error(error: &Error) -> String {
         Error::InvalidCertificate(why) => describe_certificate_error(why),
         Error::AlertReceived(alert) => format!("the other end refused the connection: {}", describe_alert(*alert)),
         Error::NoCertificatesPresented => "no certificate was presented, and one is required".to_owned(),
-        Error::InvalidMessage(_) => "this is not TLS".to_owned(),
+        Error::InvalidMessage(_) => "the other end sent something that is not TLS".to_owned(),
         Error::InvalidCertRevocationList(CertRevocationListError::UnsupportedSignatureAlgorithmContext {
             signature_algorithm_id,
             ..

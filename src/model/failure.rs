@@ -92,7 +92,7 @@ pub enum Why {
 pub enum Rejection {
     #[error("revision {requested} has been compacted, the oldest readable one is {compacted}")]
     Compacted { requested: Revision, compacted: Revision, current: Revision },
-    #[error("revision {requested} is in the future, the store is at {current}")]
+    #[error("revision {requested} is in the future; the current revision is {current}")]
     FutureRevision { requested: Revision, current: Revision },
     #[error("the key is empty")]
     EmptyKey,
@@ -136,11 +136,11 @@ pub enum Rejection {
     StaleTerm { proposed: u64, current: u64 },
     #[error("the claim with token {token} does not hold {of}")]
     Fenced { of: ClaimName, token: Revision, holder: Option<Holder> },
-    #[error("lease {lease:x} has no claim on {of}")]
+    #[error("{of} has no such claim")]
     ClaimNotFound { of: ClaimName, lease: LeaseId },
     #[error("the claim is not the leader of {of}")]
     NotLeader { of: ClaimName },
-    #[error("the limit of {of} is {limit}")]
+    #[error("{of} was created with a limit of {limit}; omit the limit, or give the same one")]
     LimitMismatch { of: ClaimName, limit: u64 },
     #[error("member {0} does not exist")]
     MemberNotFound(String),

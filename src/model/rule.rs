@@ -154,19 +154,19 @@ impl fmt::Display for Need {
             Self::Read(keys) => describe_right(f, "read", keys),
             Self::Write(keys) => describe_right(f, "write", keys),
             Self::Lease(id) => {
-                write!(f, "the lease {id:x} to be one's own, or the right to write every key that is attached to it")
+                write!(f, "ownership of lease {id:x}, or the right to write every key that is attached to it")
             }
             Self::LeaseKeys(id) => write!(f, "the right to read every key that is attached to lease {id:x}"),
             Self::Session(id) => {
-                write!(f, "the lease {id:x} to be one's own, or the right to read every key that is attached to it")
+                write!(f, "ownership of lease {id:x}, or the right to read every key that is attached to it")
             }
-            Self::Grant => f.write_str("a user"),
+            Self::Grant => f.write_str("a login"),
             Self::Administer => f.write_str("the role root"),
             Self::Operate => f.write_str("the role root or operator"),
             Self::Backup => f.write_str("the role root or backup"),
             Self::User(name) => write!(f, "the role root, or to be user {name}"),
             Self::Role(name) => write!(f, "the role root, or the role {name}"),
-            Self::Namespace(_) => f.write_str("a user of that namespace, or the cluster's role root"),
+            Self::Namespace(_) => f.write_str("an account in that namespace, or the cluster's role root"),
         }
     }
 }

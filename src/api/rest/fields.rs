@@ -21,7 +21,7 @@ pub(crate) fn strip_byte_order_mark(text: &[u8]) -> &[u8] {
 
 pub(crate) fn parse_json_body(body: &[u8]) -> Result<Node<'_>, Problem> {
     parse(strip_byte_order_mark(body))
-        .map_err(|error| Problem::invalid_body(format!("the body is not valid JSON: {error}")))
+        .map_err(|error| Problem::invalid_body(format!("cannot parse the body as JSON: {error}")))
 }
 
 pub(crate) fn is_null(node: &Node<'_>) -> bool {

@@ -218,7 +218,7 @@ impl Import {
         if !reply.succeeded {
             let at = reply.failed_if.first().and_then(|at| usize::try_from(*at).ok()).unwrap_or(0);
             let (line, key) = (lines.get(at).copied().unwrap_or(0), keys.get(at).cloned().unwrap_or_default());
-            let detail = format!("{} on line {line} already exists", String::from_utf8_lossy(&key));
+            let detail = format!("{} of line {line} already exists", String::from_utf8_lossy(&key));
             return Err(Problem::new(Code::KeyExists, detail).with_u64_field("line", line).with_store_key(&key));
         }
         let skipped = reply.results.iter().filter(|result| was_skipped(result)).count() as u64;

@@ -233,7 +233,7 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let write = ConditionalWrite::prepare(call, &query, key.clone())?;
     let patch = receive::read_whole_body(call).await?;
     let patch = patch.slice_ref(strip_byte_order_mark(&patch));
-    parse(&patch).map_err(|error| Problem::invalid_body(format!("the patch is not valid JSON: {error}")))?;
+    parse(&patch).map_err(|error| Problem::invalid_body(format!("cannot parse the patch as JSON: {error}")))?;
     let idempotency = idempotency::from_request(call, &query, &patch, &write.context.caller)?;
     let op = Op::MergePatch { key, patch, prev_kv: write.prev_kv, lease: lease_choice_from_query(call, &query)? };
     write.run(call, op, idempotency).await

@@ -200,7 +200,7 @@ pub(crate) fn parse_choice<T: Copy>(name: &str, text: &str, choices: &[(&str, T)
 /// Builds the error for an unknown name, and suggests a known name if one is close.
 pub(crate) fn unknown_name_error<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Problem {
     if name == "ns" {
-        let problem = "`ns` is not known here: only requests for keys, leases or claims accept it, in the query";
+        let problem = "`ns` is not known here: requests that work in a namespace accept it once, in the query";
         return Problem::invalid_parameter(name, problem);
     }
     let problem = Problem::invalid_parameter(name, format!("`{name}` is not known here"));

@@ -83,8 +83,8 @@ fn parse_revert_range(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<KeyRang
         (None, None, (Some(start), Some(end)), false) if !end.is_empty() => Ok(KeyRange { start, end: Some(end) }),
         (None, None, (None, None), true) => Ok(KeyRange::all()),
         _ => {
-            let detail = "the request must specify the keys to revert in exactly one way";
-            let hint = "give `key`, `prefix`, `start` and `end`, or `all`";
+            let detail = "the request selects no keys to revert, or selects them in more than one way";
+            let hint = "give exactly one of these: `key`; `prefix`; `start` with `end`; `all=true`";
             Err(Problem::new(Code::RangeRequired, detail).with_hint(hint))
         }
     }

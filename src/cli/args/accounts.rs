@@ -176,14 +176,16 @@ pub(in crate::cli) struct RoleSet {
     /// Permission to write a key, or all keys under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
     pub(in crate::cli) write: Vec<String>,
-    /// Permission to acquire and view a lock (or `PREFIX*`), and release only the user's own claims; may be repeated
+    /// Permission to view, acquire and release this lock, but not to release it for others. `PREFIX*` means all
+    /// locks whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) take_lock: Vec<String>,
-    /// Permission to acquire and view a semaphore (or `PREFIX*`), and release only the user's own claims; may be
-    /// repeated
+    /// Permission to view, acquire and release permits of this semaphore, but not to release those of others.
+    /// `PREFIX*` means all semaphores whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) take_semaphore: Vec<String>,
-    /// Permission to join and view an election (or `PREFIX*`), and resign only the user's own claims; may be repeated
+    /// Permission to view, join and leave this election, but not to remove other candidates. `PREFIX*` means all
+    /// elections whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) take_election: Vec<String>,
     /// Like --take-lock, plus permission to break other users' claims, as a watchdog needs

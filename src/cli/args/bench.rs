@@ -190,8 +190,8 @@ pub(in crate::cli) struct BenchRead {
 
 #[derive(Debug, Clone, Args)]
 pub(in crate::cli) struct BenchLoad {
-    /// Number of connections [default: 64, each with one request at a time; with --grpc, 2 per endpoint, shared by the
-    /// clients]
+    /// Number of connections to open. Over REST, each sends one request at a time; with --grpc, requests share them
+    /// [default: 64; with --grpc, 2 per endpoint]
     #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) connections: Option<u64>,
     /// With --grpc: number of clients, each with one request at a time, spread evenly across the connections [default:

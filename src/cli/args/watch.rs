@@ -31,7 +31,7 @@ pub(in crate::cli) struct Watch {
     /// Include the key's previous value with each change
     #[arg(long)]
     pub(in crate::cli) prev: bool,
-    /// Save the last revision seen in this file, and resume from it on the next run
+    /// Save the last revision seen in this file, and resume after it on the next run
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) checkpoint: Option<PathBuf>,
     /// How to run COMMAND on changes: each, latest, restart or signal=NAME (see Modes below)

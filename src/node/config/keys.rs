@@ -251,7 +251,8 @@ pub const KEYS: &[KeyDef] = &[
         "oidc-roles",
         "RULES",
         "",
-        "Rules that map OIDC token claims to roles: CLAIM=VALUE:ROLE; … where * matches any text, also in ROLE",
+        "Give roles to OIDC users by their token's claims. Each rule is CLAIM=VALUE:ROLE, such as groups=ops:root; \
+         separate rules with semicolons. A * in VALUE matches any text, and a * in ROLE inserts that text",
     ),
     key("oidc-user-claim", "CLAIM", "sub", "OIDC token claim to use as the user name"),
     key("oidc-user-prefix", "TEXT", "oidc:", "Prefix to add to user names from OIDC tokens"),

@@ -349,7 +349,8 @@ fn limit_mismatch_error(request: &ClaimRequest, stored: Option<u64>) -> Failure 
     match stored {
         Some(limit) => Rejection::LimitMismatch { of: request.of.clone(), limit }.into(),
         None => {
-            let problem = "this semaphore has no limit yet: give one".to_owned();
+            let problem =
+                "a new semaphore needs its number of permits: set `limit` (--limit on the command line)".to_owned();
             Rejection::Invalid { field: "limit".to_owned(), problem }.into()
         }
     }

@@ -21,10 +21,10 @@ use std::sync::Arc;
 use tokio::signal::unix::{SignalKind, signal};
 
 const HELP: &str = "\
-kill N       end member N at once (SIGKILL)        restart N    start it again
-pause N      stop it where it is (SIGSTOP)         resume N     let it go on
-partition N  cut it off from the others            heal N       and put it back
-leader       who leads        status   how all do        quit (or end of input)";
+kill N       kill member N (SIGKILL)               restart N    start it again
+pause N      pause it (SIGSTOP)                    resume N     resume it
+partition N  cut it off from the others            heal N       reconnect it
+leader       show the leader        status   show all members        quit (or Ctrl-D)";
 
 /// A command typed at the prompt.
 #[derive(Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ fn parse_prompt_command(line: &str, members: usize) -> Result<PromptCommand, Str
         let number = number.filter(|number| (1..=members).contains(number));
         number
             .map(|number| number - 1)
-            .ok_or_else(|| format!("there is no member {text}; use a number from 1 to {members}"))
+            .ok_or_else(|| format!("{text} is not a member's number; use a number from 1 to {members}"))
     };
     match words.as_slice() {
         [] => Ok(PromptCommand::Empty),
