@@ -325,7 +325,7 @@ fn load_errors_name_the_file_and_the_cause() {
         (
             ServerFiles { certificate: fine.key.clone(), ..fine.clone() },
             "server.key",
-            "no certificate in it, but: private key",
+            "no certificate in it, only: private key",
         ),
         (ServerFiles { key: fine.certificate.clone(), ..fine.clone() }, "server.crt", "no private key in it"),
         (
@@ -337,7 +337,7 @@ fn load_errors_name_the_file_and_the_cause() {
         (
             ServerFiles { revocations: Some(fine.certificate.clone()), ..office.issue_mutual_tls_files() },
             "server.crt",
-            "no revocation list in it, but: certificate",
+            "no revocation list in it, only: certificate",
         ),
     ];
     for (files, name, why) in cases {

@@ -150,7 +150,7 @@ fn swapped_and_missing_blocks_are_detected_by_their_own_checksums() {
     assert!(verify_and_read_bytes(&swapped).unwrap_err().to_string().contains("checksum of block 0"));
     let mut missing = file.clone();
     missing.drain(second..second + 16);
-    assert!(verify_and_read_bytes(&missing).unwrap_err().to_string().contains("missing"));
+    assert!(verify_and_read_bytes(&missing).unwrap_err().to_string().contains("wrong number of blocks"));
 }
 
 /// etcd's client uses this length to recognise that a backup ends with a digest.
