@@ -6,8 +6,9 @@ use clap::Args;
 
 #[derive(Debug, Clone, Args)]
 pub(super) struct Fence {
-    /// Write only while these claims are held, and exit with code 4 if one is lost. NAME is a lock name, `sem:NAME` or
-    /// `election:NAME`, and TOKEN is its fencing token. An empty value means no fence
+    /// Write only if the lock NAME is still held with the fencing token TOKEN, as in `--fence deploy=42`; otherwise
+    /// exit with code 4. Use `sem:NAME` for a semaphore and `election:NAME` for an election. `tenure lock` gives its
+    /// command the token in TENURE_FENCING_TOKEN. `--fence ''` turns the check off
     #[arg(long, value_name = "NAME=TOKEN,…", env = "TENURE_FENCE", hide_env_values = true)]
     fence: Option<String>,
 }

@@ -29,28 +29,29 @@ pub(in crate::cli) struct ResetRoot {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Login {
-    /// User to log in as. Without PASSWORD, it is read from --password-file or you are prompted for it
+    /// User to log in as. If you leave out PASSWORD, it is read from --password-file or a prompt
     #[arg(value_name = "NAME[:PASSWORD]")]
     pub(in crate::cli) login: Option<Secret>,
     /// Log in through the cluster's identity provider, by confirming a code in a browser on any device
     #[arg(long, conflicts_with_all = ["login", "lasts"])]
     pub(in crate::cli) oidc: bool,
-    /// How long the token stays valid; using it extends this time
+    /// How long the login token stays valid after its last use
     #[arg(long, value_name = "DURATION", default_value = "12h", value_parser = parse::duration)]
     pub(in crate::cli) lasts: Duration,
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Can {
-    /// The operation to check; leave it out to list all permissions
+    /// Operation to check, such as `read` or `write`; leave it out to list all permissions
     pub(in crate::cli) action: Option<Action>,
-    /// What to check: a key, `PREFIX/` or `PREFIX*`; for `take` and `lock`, a lock name or `PREFIX*`
+    /// What to check: a key, `PREFIX/` or `PREFIX*`; for the operations `take` and `lock`, a lock name or `PREFIX*`
     #[arg(value_name = "WHAT")]
     pub(in crate::cli) what: Option<String>,
     /// Check this user's permissions instead of your own
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) of: Option<String>,
-    /// List the roles and users that may perform ACTION on WHAT; the default action is `read`
+    /// List the roles and users that may access WHAT (a key, prefix or lock name) with the operation ACTION, which is
+    /// `read` unless you give one
     #[arg(long, value_name = "WHAT", conflicts_with = "of")]
     pub(in crate::cli) who: Option<Option<String>>,
 }
@@ -103,7 +104,7 @@ pub(in crate::cli) struct Passwd {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UserAdd {
-    /// Name of the new user. Without PASSWORD, it is read from --new-password-file or you are prompted for it
+    /// Name of the new user. If you leave out PASSWORD, it is read from --new-password-file or a prompt
     #[arg(value_name = "NAME[:PASSWORD]")]
     pub(in crate::cli) login: Secret,
     /// Give the user this role; may be repeated
@@ -119,7 +120,7 @@ pub(in crate::cli) struct UserAdd {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UserPasswd {
-    /// The user and the new password. Without PASSWORD, it is read from --new-password-file or you are prompted for it
+    /// The user and the new password. If you leave out PASSWORD, it is read from --new-password-file or a prompt
     #[arg(value_name = "NAME[:PASSWORD]")]
     pub(in crate::cli) login: Secret,
     /// Read the new password from this file instead of prompting for it
@@ -188,13 +189,16 @@ pub(in crate::cli) struct RoleSet {
     /// elections whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) take_election: Vec<String>,
-    /// Like --take-lock, plus permission to break other users' claims, as a watchdog needs
+    /// Permission to view, acquire, release and break this lock, even if another user holds it, as a watchdog needs.
+    /// `PREFIX*` means all locks whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) lock: Vec<String>,
-    /// Like --take-semaphore, plus permission to break other users' claims
+    /// Permission to view, acquire and release permits of this semaphore, including those of other users. `PREFIX*`
+    /// means all semaphores whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) semaphore: Vec<String>,
-    /// Like --take-election, plus permission to end other users' claims
+    /// Permission to view, join and leave this election, and to remove its leader or other candidates. `PREFIX*` means
+    /// all elections whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) election: Vec<String>,
     /// Permission to compact the history of all keys, as a Kubernetes API server needs
@@ -203,7 +207,7 @@ pub(in crate::cli) struct RoleSet {
     /// Permission to use and reset a rate limit, or all under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
     pub(in crate::cli) ratelimit: Vec<String>,
-    /// Any other rule, in the JSON format of the REST API; may be repeated
+    /// A permission that no other option covers, as a rule in the JSON format of the REST API; may be repeated
     #[arg(long, value_name = "JSON", value_parser = |text: &str| serde_json::from_str::<serde_json::Value>(text))]
     pub(in crate::cli) rule: Vec<serde_json::Value>,
 }

@@ -47,7 +47,7 @@ pub(in crate::cli) struct RestoreTarget {
     /// Restore into this new data directory, without a server; it must be empty or not exist
     #[arg(long, value_name = "DIR", required_unless_present = "confirm")]
     pub(in crate::cli) data_dir: Option<PathBuf>,
-    /// Name of the member that will run on the new data directory
+    /// Name of the member that will run on the restored --data-dir
     #[arg(long, default_value = "n1")]
     pub(in crate::cli) name: String,
     /// Replace all data in the running cluster, or only in the namespace given with --ns. Give the cluster's name or id
@@ -68,7 +68,8 @@ pub(in crate::cli) struct RestoreTarget {
 #[derive(Debug, Args)]
 #[group(conflicts_with = "confirm")]
 pub(in crate::cli) struct EtcdutlFlags {
-    /// All voters of the new cluster, which starts serving once a majority is connected. Implies --keep-leases
+    /// Names and peer URLs of all voters of the new cluster, which starts serving once a majority is connected. Implies
+    /// --keep-leases
     #[arg(long, value_name = "NAME=URL,…")]
     pub(in crate::cli) initial_cluster: Option<String>,
     /// Any text that identifies the new cluster; members restored with different tokens never form one cluster
@@ -77,7 +78,7 @@ pub(in crate::cli) struct EtcdutlFlags {
     /// This member's peer URL; must match --initial-cluster
     #[arg(long, value_name = "URL", requires = "initial_cluster")]
     pub(in crate::cli) initial_advertise_peer_urls: Option<String>,
-    /// Increase the revision by N, if N is more than the default increase of 1000000000
+    /// Increase the restored data's revision by N; smaller values than the default have no effect [default: 1000000000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(0..=REVISION_JUMP_MAX))]
     pub(in crate::cli) bump_revision: Option<i64>,
     // Older revisions always count as compacted, the file is always checked, and nothing is mapped into memory.
@@ -110,7 +111,7 @@ pub(in crate::cli) struct SnapshotSave {
     /// File to save to; it appears only when complete and verified. A new file is readable only by you, and an existing
     /// file keeps its permissions
     pub(in crate::cli) file: PathBuf,
-    /// Replace the file if it exists
+    /// Overwrite the snapshot file if it already exists
     #[arg(long)]
     pub(in crate::cli) force: bool,
 }

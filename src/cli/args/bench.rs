@@ -29,7 +29,7 @@ pub(in crate::cli) struct BenchLock {
     /// How long to run the benchmark
     #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
     pub(in crate::cli) duration: Duration,
-    /// Name of the lock
+    /// Name of the lock that the clients compete for
     #[arg(long, value_name = "NAME", default_value = "bench")]
     pub(in crate::cli) name: String,
     /// Use etcd's gRPC lock API (v3lockpb) instead of REST; works with etcd and Tenure
@@ -104,7 +104,7 @@ impl BenchLoop {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct BenchWatch {
-    /// Number of watch streams [default: 1000, each with its own connection; 10 with --grpc]
+    /// Number of watch streams [default: 1000 over REST, each with its own connection; 10 with --grpc]
     #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub(in crate::cli) streams: Option<u64>,
     /// With --grpc: number of watches per stream [default: 100]
@@ -113,7 +113,7 @@ pub(in crate::cli) struct BenchWatch {
     /// With --grpc: number of connections that the streams share [default: 2 per endpoint]
     #[arg(short, long, value_name = "COUNT", requires = "grpc", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) connections: Option<u64>,
-    /// Writes per second
+    /// Number of writes per second to the watched keys
     #[arg(long, value_name = "OPS", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) rate: u64,
     /// How long to keep writing
@@ -183,7 +183,7 @@ pub(in crate::cli) struct BenchRead {
     /// Read each member's local data, which may be out of date
     #[arg(long)]
     pub(in crate::cli) stale: bool,
-    /// Skip writing the keys first, because they already exist
+    /// Do not create the benchmark's keys before reading them; use this if they exist from an earlier run
     #[arg(long)]
     pub(in crate::cli) no_fill: bool,
 }
@@ -191,7 +191,7 @@ pub(in crate::cli) struct BenchRead {
 #[derive(Debug, Clone, Args)]
 pub(in crate::cli) struct BenchLoad {
     /// Number of connections to open. Over REST, each sends one request at a time; with --grpc, requests share them
-    /// [default: 64; with --grpc, 2 per endpoint]
+    /// [default: 64 over REST; 2 per endpoint with --grpc]
     #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(in crate::cli) connections: Option<u64>,
     /// With --grpc: number of clients, each with one request at a time, spread evenly across the connections [default:
@@ -216,7 +216,7 @@ pub(in crate::cli) struct BenchLoad {
     /// Number of distinct keys
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub(in crate::cli) key_space: u64,
-    /// Order in which the keys are used
+    /// Order in which the benchmark uses its keys: `random` or `sequential`
     #[arg(long, value_name = "ORDER", default_value = "random")]
     pub(in crate::cli) keys: KeyOrder,
     /// Total operations per second across all connections [default: as many as possible]
@@ -228,7 +228,7 @@ pub(in crate::cli) struct BenchLoad {
     /// Number of threads that generate load
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=256))]
     pub(in crate::cli) threads: u64,
-    /// Seed for the random key order, to make runs repeatable
+    /// Seed for the random key order, to make runs repeatable [default: a random seed]
     #[arg(long)]
     pub(in crate::cli) seed: Option<u64>,
     /// Use etcd's JSON gateway (/v3) instead of REST; works with etcd and Tenure

@@ -28,7 +28,7 @@ pub(in crate::cli) struct Authority {
 pub(in crate::cli) struct CertInit {
     #[command(flatten)]
     pub(in crate::cli) authority: Authority,
-    /// Name of the CA [default: Tenure CA and a random number]
+    /// Name of the CA [default: `Tenure CA` followed by a random number]
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) name: Option<String>,
     /// How long the CA certificate is valid [default: 10y]
@@ -47,7 +47,8 @@ pub(in crate::cli) struct CertIssue {
     /// Create the CA first if it does not exist
     #[arg(long)]
     pub(in crate::cli) init: bool,
-    /// Issue a certificate for this member. It is valid for localhost, the --san hosts, and NAME if that is a host name
+    /// Issue a server certificate for the member called NAME. It is valid for localhost, the --san hosts, and NAME if
+    /// that is a host name
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) server: Option<String>,
     /// Issue a client certificate for this user

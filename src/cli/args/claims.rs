@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 const HOLD_HELP: &str = "\
+Your hold on the lock, permit or leadership is called a claim. \
 COMMAND and every process that it started are stopped if the claim is lost or cannot be renewed in time, or if \
 tenure is killed. COMMAND gets these environment variables: TENURE_LOCK_NAME, TENURE_SEMAPHORE_NAME or \
 TENURE_ELECTION_NAME; TENURE_FENCING_TOKEN; TENURE_LEASE; and TENURE_FENCE, which makes `tenure` commands write \
@@ -18,8 +19,9 @@ lost or the cluster is unreachable; 126 or 127 if COMMAND cannot be run. Without
 apply.
 
 COMMAND cannot be stopped in time if the host is paused, if the process that supervises it is killed too, or if it \
-runs as another user. In those cases only a fence protects your data. On systems without /proc, the child processes \
-of COMMAND are not stopped. Processes that COMMAND leaves behind when it exits keep running.";
+runs as another user. In those cases your data is safe only if writes check the fencing token. On systems without \
+/proc, the child processes of COMMAND are not stopped. Processes that COMMAND leaves behind when it exits keep \
+running.";
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = HOLD_HELP)]
@@ -35,7 +37,7 @@ pub(in crate::cli) struct Lock {
 pub(in crate::cli) struct Sem {
     #[command(subcommand)]
     pub(in crate::cli) command: Option<ClaimCommand>,
-    /// Total number of permits in the semaphore; the first caller sets it
+    /// Total number of permits in the semaphore; the first client to use the semaphore sets it
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     pub(in crate::cli) limit: Option<u64>,
     /// Number of permits to acquire
@@ -53,10 +55,10 @@ pub(in crate::cli) struct Elect {
     /// Value to publish while you are the leader, such as your address
     #[arg(long, value_name = "VALUE", default_value = "")]
     pub(in crate::cli) value: String,
-    /// Print leader changes instead of becoming a candidate
+    /// Print each change of the election's leader instead of becoming a candidate
     #[arg(long, conflicts_with_all = ["leader", "value"])]
     pub(in crate::cli) observe: bool,
-    /// Print the leader's value; exit with code 3 if there is no leader
+    /// Print the --value that the election's leader published; exit with code 3 if there is no leader
     #[arg(long, conflicts_with = "value")]
     pub(in crate::cli) leader: bool,
     /// Exit after losing leadership instead of becoming a candidate again
@@ -72,27 +74,27 @@ pub(in crate::cli) struct HoldArgs {
     /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME", required = true)]
     pub(in crate::cli) name: Option<String>,
-    /// Fail immediately instead of waiting if another client holds it
+    /// Fail immediately instead of waiting if the lock, permit or leadership is taken
     #[arg(short = 'n', long = "try", conflicts_with = "wait")]
     pub(in crate::cli) once_only: bool,
-    /// Give up after waiting this long [default: wait forever]
+    /// Give up after waiting this long for the lock, permit or leadership [default: wait forever]
     #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) wait: Option<Duration>,
-    /// How long the claim stays held if this process stops renewing it
+    /// How long the lock, permit or leadership stays held if this process stops renewing it
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse::duration)]
     pub(in crate::cli) ttl: Duration,
-    /// Time between SIGTERM and SIGKILL for COMMAND when the claim is about to be lost [default: 5s, at most a third of
-    /// the TTL]
+    /// How long COMMAND has to exit after SIGTERM before it gets SIGKILL, when the lock, permit or leadership is about
+    /// to be lost. Must be at most half of --ttl [default: 5s or a third of --ttl, whichever is less]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) grace: Option<Duration>,
-    /// Owner name that other clients see [default: host:pid]
+    /// Name under which other clients see you as a holder or in the queue [default: host:pid]
     #[arg(long, value_name = "TEXT")]
     pub(in crate::cli) owner: Option<String>,
-    /// Exit code to use if --try or --wait gives up
+    /// Exit code to use if --try or --wait gives up because the lock, permit or leadership is taken
     #[arg(short = 'E', long, value_name = "CODE", default_value_t = HELD)]
     pub(in crate::cli) conflict_exit_code: u8,
-    /// Command to run while the claim is held. It is stopped before another client can acquire the claim, or at the
-    /// next renewal after a `break`
+    /// Command to run while you hold the lock, permit or leadership. The command is stopped before another client can
+    /// take over; after a forced release (`break`), it is stopped at the next renewal
     #[arg(last = true, value_name = "COMMAND")]
     pub(in crate::cli) command_line: Vec<OsString>,
 }
@@ -103,7 +105,7 @@ pub(in crate::cli) enum ClaimCommand {
     Ls(ClaimLs),
     /// Show the holders and the queue of a lock or semaphore
     Status(ClaimNamed),
-    /// Release a claim, or leave the queue
+    /// Release a lock or semaphore permits, or stop waiting for them
     Release(ClaimLeased),
     /// Force the release of a lock or semaphore, whoever holds it
     Break(ClaimNamed),
@@ -140,7 +142,7 @@ pub(in crate::cli) struct ClaimLeased {
     /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME")]
     pub(in crate::cli) name: String,
-    /// Id of the lease that the claim is attached to
+    /// Id of the lease with which you hold, or wait for, the lock, permit or leadership
     #[arg(long, value_name = "ID", env = "TENURE_LEASE")]
     pub(in crate::cli) lease: String,
 }
@@ -157,7 +159,7 @@ pub(in crate::cli) struct Proclaim {
 const GUARD_HELP: &str = "\
 Without an option, this lists the guards that overlap PREFIX, or all guards if you give no PREFIX.
 
-Once a prefix is guarded, write to it from a command that holds the claim:
+Once a prefix is guarded, write to it from a command that holds the lock, permit or leadership:
   tenure lock deploy -- tenure put app/version v2
 Other writes fail with exit code 4. Keys still expire with their lease.";
 
@@ -167,16 +169,16 @@ pub(in crate::cli) struct GuardArgs {
     /// Prefix of the keys to guard, matched exactly as typed
     #[arg(value_parser = raw_bytes_parser(), value_name = "PREFIX")]
     pub(in crate::cli) prefix: Option<RawBytes>,
-    /// Accept only writes with the fencing token of this lock's holder
+    /// Allow writes under PREFIX only from the holder of this lock, who must send its fencing token (--fence)
     #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
     pub(in crate::cli) lock: Option<String>,
-    /// Accept only writes with the fencing token of a holder of this semaphore
+    /// Allow writes under PREFIX only from holders of this semaphore, who must send their fencing token (--fence)
     #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
     pub(in crate::cli) sem: Option<String>,
-    /// Accept only writes with the fencing token of this election's leader
+    /// Allow writes under PREFIX only from this election's leader, who must send its fencing token (--fence)
     #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
     pub(in crate::cli) election: Option<String>,
-    /// Remove the guard of PREFIX
+    /// Remove the guard of PREFIX, so that writes there no longer need its lock, permit or leadership
     #[arg(long, group = "change", requires = "prefix")]
     pub(in crate::cli) remove: bool,
 }

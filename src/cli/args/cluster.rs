@@ -49,7 +49,7 @@ pub(in crate::cli) enum MemberCommand {
     Promote(MemberPromote),
     /// Remove a member from the cluster, even if it is the leader
     Remove(MemberRemove),
-    /// Replace a voter: print the command for the new member, wait for it, and remove the old one
+    /// Replace a voter: print the command that starts the new member, wait for it to catch up, and remove the old one
     Replace(MemberReplace),
 }
 
@@ -74,7 +74,7 @@ pub(in crate::cli) struct MemberPromote {
     /// How long to wait for the learner to catch up
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse::duration)]
     pub(in crate::cli) wait: Duration,
-    /// Number of log entries by which the learner may lag behind the leader
+    /// Promote the learner only once it is at most this many log entries behind the leader [default: 1000]
     #[arg(long, value_name = "ENTRIES")]
     pub(in crate::cli) max_lag: Option<u64>,
 }
@@ -94,13 +94,14 @@ pub(in crate::cli) struct MemberReplace {
     /// Name or id of the voter to replace
     #[arg(value_name = "OLD")]
     pub(in crate::cli) old: String,
-    /// Name of the new member [default: the same name and address, for a host with a new disk]
+    /// Name of the new member [default: the old member's name and address, as for a host with a new disk]
     #[arg(value_name = "NAME", requires = "peer_url")]
     pub(in crate::cli) name: Option<String>,
     /// URL at which other members reach the new member
     #[arg(value_name = "PEER_URL")]
     pub(in crate::cli) peer_url: Option<String>,
-    /// How long to wait for the new member to start and catch up [default: 10m, or 60s with NAME]
+    /// How long to wait for the new member to start and catch up [default: 10m if it reuses the old member's name; 60s
+    /// if you give a name for it]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) wait: Option<Duration>,
 }
@@ -148,7 +149,8 @@ pub(in crate::cli) struct CompactUpTo {
 #[derive(Debug, Args)]
 pub(in crate::cli) struct Hash {
     /// Fail unless the member is at exactly this revision, waiting for it if it is behind. Older revisions have no
-    /// hash: to compare members, leave out --rev and compare the rows that have the same APPLIED
+    /// hash: to compare members, leave out --rev and compare the output rows that have the same value in the APPLIED
+    /// column
     #[arg(long, value_name = "REVISION")]
     pub(in crate::cli) rev: Option<i64>,
 }
@@ -193,8 +195,8 @@ pub(in crate::cli) struct ConfigCheck {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ConfigShow {
-    /// Show a running member's settings instead of those from the local flags, environment and file; implied by
-    /// --endpoints
+    /// Show a running member's settings instead of those from the local flags, environment and configuration file;
+    /// implied by --endpoints
     #[arg(long)]
     pub(in crate::cli) running: bool,
     #[command(flatten)]

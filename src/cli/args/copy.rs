@@ -11,7 +11,7 @@ many bytes as the members' max-request-bytes allows (1536 KiB by default). Value
 History stays with the old names.
 
 Exit codes: 3 if SOURCE does not exist; 4 if DESTINATION exists, if another client changed SOURCE in the meantime, \
-or if a fence is missing or lost.";
+or if a lock, permit or leadership that the write requires is not held.";
 
 #[derive(Debug, Args)]
 #[command(after_help = COPY_HELP)]

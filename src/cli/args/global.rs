@@ -29,7 +29,7 @@ pub(in crate::cli) struct Global {
     /// Use the settings in the `[contexts.NAME]` section of ~/.config/tenure/config.toml
     #[arg(long, global = true, value_name = "NAME", env = "TENURE_CONTEXT", hide_env_values = true)]
     pub(in crate::cli) context: Option<String>,
-    /// The namespace to work in [default: the token's namespace, or `default`]
+    /// The namespace to work in [default: the namespace that your token belongs to, if any; otherwise `default`]
     #[arg(
         long = "ns",
         global = true,
@@ -39,7 +39,7 @@ pub(in crate::cli) struct Global {
         hide_env_values = true
     )]
     pub(in crate::cli) namespace: Option<String>,
-    /// User to log in as. Without PASSWORD, it is read from --password-file or you are prompted for it
+    /// User to log in as. If you leave out PASSWORD, it is read from --password-file or a prompt
     #[arg(long, global = true, value_name = "NAME[:PASSWORD]", env = "TENURE_USER", hide_env_values = true)]
     pub(in crate::cli) user: Option<Secret>,
     /// Read the password for --user from this file
@@ -68,7 +68,7 @@ pub(in crate::cli) struct Global {
     /// Output format [default: human]
     #[arg(short, long, global = true, value_name = "MODE", env = "TENURE_OUTPUT", hide_env_values = true)]
     pub(in crate::cli) output: Option<Mode>,
-    /// When to use colours; `auto` respects NO_COLOR
+    /// When to use colours: `always`, `never`, or `auto` (on a terminal, unless NO_COLOR is set)
     #[arg(
         long,
         global = true,

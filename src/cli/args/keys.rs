@@ -175,10 +175,10 @@ pub(in crate::cli) struct Incr {
     /// Fail if the counter would rise above this value
     #[arg(long, allow_negative_numbers = true)]
     pub(in crate::cli) max: Option<i64>,
-    /// Value to start from if the counter does not exist
+    /// Value to start from if the counter does not exist [default: 0]
     #[arg(long, allow_negative_numbers = true)]
     pub(in crate::cli) initial: Option<i64>,
-    /// Stop at --min or --max instead of failing
+    /// Set the counter to --min or --max instead of failing if it would go past them
     #[arg(long)]
     pub(in crate::cli) clamp: bool,
     /// Delete the counter this long after its last increment
@@ -203,7 +203,7 @@ pub(in crate::cli) struct Ratelimit {
     /// Period over which --limit permits are refilled, such as 1m
     #[arg(long, value_name = "DURATION", value_parser = parse::duration, required_unless_present = "reset")]
     pub(in crate::cli) per: Option<Duration>,
-    /// Maximum number of permits available at once [default: the limit]
+    /// Maximum number of permits available at once [default: the value of --limit]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
     pub(in crate::cli) burst: Option<u64>,
     /// Number of permits to take

@@ -36,7 +36,7 @@ pub(in crate::cli) enum LeaseCommand {
     Get(LeaseGet),
     /// Renew a lease once, resetting it to its full TTL
     Keepalive(LeaseId),
-    /// Keep renewing a lease until interrupted, or while a command runs; then revoke it
+    /// Keep renewing a lease until interrupted, or while a command runs; then revoke the lease
     Hold(Box<LeaseHold>),
     /// Revoke a lease and delete its keys
     Revoke(LeaseRevoke),
@@ -111,7 +111,7 @@ pub(in crate::cli) struct LeaseHold {
     /// Let the lease expire instead of revoking it on exit
     #[arg(long)]
     pub(in crate::cli) keep: bool,
-    /// Time between renewals [default: a third of the TTL]
+    /// Time between renewals of the lease [default: a third of its TTL]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) every: Option<Duration>,
     /// TTL of a new lease: how long it lasts while no member is reachable [default: 15s]
@@ -120,7 +120,7 @@ pub(in crate::cli) struct LeaseHold {
     /// Store this key and attach it to the lease; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value_parser(), requires = "command")]
     pub(in crate::cli) put: Vec<KeyValueArg>,
-    /// Time between SIGTERM and SIGKILL for COMMAND if tenure is killed
+    /// If tenure itself dies, such as by `kill -9`, a helper process sends COMMAND SIGTERM, and SIGKILL after this long
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration, requires = "command")]
     pub(in crate::cli) grace: Duration,
     #[command(flatten)]

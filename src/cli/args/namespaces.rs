@@ -34,13 +34,13 @@ pub(in crate::cli) struct NamespaceSet {
     /// Maximum number of keys, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_keys: Option<Limit<u64>>,
-    /// Storage quota, such as 64MiB [default: the same as the default namespace]
+    /// Storage quota, such as 64MiB [default: the quota of the namespace `default`]
     #[arg(long, value_name = "BYTES", value_parser = parse::bytes)]
     pub(in crate::cli) max_bytes: Option<u64>,
     /// Maximum number of leases, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
     pub(in crate::cli) max_leases: Option<Limit<u64>>,
-    /// How long to keep previous versions of keys, or `none` to use the members' setting
+    /// How long to keep previous versions of keys, or `none` to use the members' --auto-compact setting
     #[arg(long, value_name = "DURATION", value_parser = limit_parser(parse::duration))]
     pub(in crate::cli) max_history: Option<Limit<Duration>>,
     /// Maximum requests per second on each member, or `none` for no limit

@@ -28,10 +28,11 @@ pub(in crate::cli) struct RunArgs {
     /// Restart COMMAND whenever its environment changes
     #[arg(long)]
     pub(in crate::cli) restart: bool,
-    /// Restart after this long without changes, or after ten times as long if changes keep coming
+    /// With --restart: restart COMMAND once the keys have not changed for this long, or after ten times as long if
+    /// changes keep coming
     #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "restart")]
     pub(in crate::cli) debounce: Duration,
-    /// Time between SIGTERM and SIGKILL for COMMAND, on a restart or if tenure is killed
+    /// How long COMMAND has to exit after SIGTERM before it gets SIGKILL, on a restart or if tenure itself dies
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration)]
     pub(in crate::cli) grace: Duration,
     /// Command to run, without a shell

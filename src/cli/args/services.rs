@@ -55,14 +55,14 @@ pub(in crate::cli) struct Register {
     /// Fail immediately if another instance has the same name
     #[arg(short = 'n', long = "try", conflicts_with = "wait")]
     pub(in crate::cli) only_try: bool,
-    /// Wait this long for the name to become free, even if a running instance has it [default: until a crashed instance
-    /// would have expired]
+    /// If another instance is registered under the same name, wait this long for the name to become free [default: only
+    /// as long as a crashed instance takes to expire]
     #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
     pub(in crate::cli) wait: Option<Duration>,
     /// On a termination signal, deregister immediately but wait this long before passing the signal to COMMAND
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse::duration, requires = "command")]
     pub(in crate::cli) drain: Duration,
-    /// Time between SIGTERM and SIGKILL for COMMAND if tenure is killed
+    /// If tenure itself dies, such as by `kill -9`, a helper process sends COMMAND SIGTERM, and SIGKILL after this long
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration, requires = "command")]
     pub(in crate::cli) grace: Duration,
     #[command(flatten)]
@@ -89,7 +89,7 @@ Templates use Jinja syntax. `services` maps each service name to its instances. 
     {% endfor %}
   }
 
-The file is replaced atomically, and only if its contents change. It is left as it is while the cluster is \
+The --to file is replaced atomically, and only if its contents change. It is left as it is while the cluster is \
 unreachable. After each update, COMMAND is run or the signal is sent, with retries until that succeeds.";
 
 #[derive(Debug, Args)]
@@ -101,28 +101,30 @@ pub(in crate::cli) struct Discover {
     /// Keep running and print instances as they are added and removed
     #[arg(long, conflicts_with = "template")]
     pub(in crate::cli) watch: bool,
-    /// Render this Jinja template to standard output, or with --to into a file whenever the instances change
+    /// Render the instances with this Jinja template, print the result and exit. With --to, keep running and update
+    /// that file whenever the instances change
     #[arg(long, value_name = "FILE", requires = "services")]
     pub(in crate::cli) template: Option<PathBuf>,
-    /// Write the rendered template to this file and keep it up to date
+    /// Write the output of --template to this file, and update it whenever the instances change
     #[arg(long, value_name = "FILE", requires = "template")]
     pub(in crate::cli) to: Option<PathBuf>,
-    /// Write the --to file once and exit
+    /// Render --template into the --to file once and exit, instead of keeping it up to date
     #[arg(long, requires = "to")]
     pub(in crate::cli) once: bool,
-    /// Do not update the file while a service has fewer than COUNT instances
+    /// Do not update the --to file (the rendered --template) while a service has fewer than COUNT instances
     #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
     pub(in crate::cli) at_least: usize,
-    /// Update the file after this long without changes, or after ten times as long if changes keep coming
+    /// Update the --to file once the instances have not changed for this long, or after ten times as long if changes
+    /// keep coming
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse::duration, requires = "to")]
     pub(in crate::cli) debounce: Duration,
-    /// Signal to send to the --pid-file process after each update of the file, such as HUP
+    /// Signal, such as HUP, to send to the --pid-file process after each update of the --to file
     #[arg(long, value_name = "NAME", value_parser = parse_signal_name, requires_all = ["pid_file", "to"])]
     pub(in crate::cli) signal: Option<Signal>,
-    /// File that contains the id of the process to signal
+    /// File that contains the id of the process to send --signal to
     #[arg(long, value_name = "FILE", requires = "signal")]
     pub(in crate::cli) pid_file: Option<PathBuf>,
-    /// Command to run after each update of the file, without a shell
+    /// Command to run, without a shell, after each update of the --to file (the rendered --template)
     #[arg(last = true, value_name = "COMMAND", requires = "to", conflicts_with = "signal")]
     pub(in crate::cli) command: Vec<OsString>,
 }

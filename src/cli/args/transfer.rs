@@ -25,22 +25,23 @@ pub(in crate::cli) struct Import {
     /// File to import, in any format that --from lists; `-` reads standard input
     #[arg(value_name = "FILE|-", default_value = "-")]
     pub(in crate::cli) file: PathBuf,
-    /// Format of the file [default: detected from its name and contents]
+    /// Format of the file to import [default: detected from its name and contents]
     #[arg(long, value_name = "FORM")]
     pub(in crate::cli) from: Option<Form>,
-    /// Separator that joins nested names into a key
+    /// Separator that joins nested names in the imported file into a key, such as the slash in db/host
     #[arg(long, value_name = "TEXT", default_value = "/")]
     pub(in crate::cli) separator: String,
     /// For YAML with several documents: the Spring profiles to import [default: the profiles that the file activates]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
     pub(in crate::cli) profile: Vec<String>,
-    /// For YAML with several documents: how to combine them [default: by their profiles, or merged if they agree]
+    /// For YAML with several documents: `merge` combines them, and `separate` gives each its own prefix
+    /// [default: choose by their Spring profiles, or merge them if they do not conflict]
     #[arg(long, value_name = "HOW", conflicts_with = "profile")]
     pub(in crate::cli) documents: Option<Documents>,
     /// Only show which keys would be created or changed
     #[arg(long)]
     pub(in crate::cli) dry_run: bool,
-    /// What to do if a key already exists
+    /// What to do if an imported key already exists: `overwrite`, `skip` or `fail`
     #[arg(long, value_name = "WHAT", default_value = "overwrite")]
     pub(in crate::cli) on_conflict: OnConflict,
     /// Add this prefix to every imported key
@@ -51,7 +52,7 @@ pub(in crate::cli) struct Import {
     /// Copy the data of a running etcd, and keep copying its changes until you cut over with Ctrl-C or SIGTERM
     #[arg(long, value_name = "URL,…", value_delimiter = ',', conflicts_with_all = ["file", "from", "separator", "profile", "documents", "dry_run", "on_conflict", "prefix"])]
     pub(in crate::cli) from_etcd: Option<Vec<String>>,
-    /// With --from-etcd: exit as soon as the copy has caught up
+    /// With --from-etcd: exit as soon as all of etcd's data is copied, instead of continuing to copy its changes
     #[arg(long, requires = "from_etcd")]
     pub(in crate::cli) until_synced: bool,
     /// With --from-etcd: an etcd user with the root role. You can also give the password in the URL or at a prompt

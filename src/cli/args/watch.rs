@@ -25,7 +25,7 @@ pub(in crate::cli) struct Watch {
     /// Report the current keys first, then their changes
     #[arg(long)]
     pub(in crate::cli) initial: bool,
-    /// Report only changes of these types
+    /// Report only changes of these types: `put`, `delete` [default: both]
     #[arg(long, value_name = "TYPE,…", value_delimiter = ',')]
     pub(in crate::cli) types: Vec<ChangeType>,
     /// Include the key's previous value with each change
@@ -34,13 +34,15 @@ pub(in crate::cli) struct Watch {
     /// Save the last revision seen in this file, and resume after it on the next run
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) checkpoint: Option<PathBuf>,
-    /// How to run COMMAND on changes: each, latest, restart or signal=NAME (see Modes below)
+    /// How to run COMMAND: `each` (once per change), `latest` (for the newest change only), `restart` (keep it running
+    /// and restart it on changes), or `signal=HUP` (keep it running and send it that signal on changes)
     #[arg(long, value_name = "MODE", default_value = "each", value_parser = RunMode::parse, requires = "command")]
     pub(in crate::cli) mode: RunMode,
-    /// In the modes latest, restart and signal: wait until nothing has changed for this long
+    /// Unless --mode is `each`: wait until the keys have not changed for this long before running, restarting or
+    /// signalling COMMAND
     #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "command")]
     pub(in crate::cli) debounce: Duration,
-    /// Time between SIGTERM and SIGKILL when COMMAND is stopped
+    /// When tenure stops COMMAND: how long it has to exit after SIGTERM before it gets SIGKILL
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration, requires = "command")]
     pub(in crate::cli) grace: Duration,
     /// Command to run on changes, without a shell

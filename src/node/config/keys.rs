@@ -55,7 +55,7 @@ pub const KEYS: &[KeyDef] = &[
         "advertise-client",
         "URL",
         "",
-        "URL at which clients can reach this member [default: listen-client, with http:// or https://]",
+        "URL at which clients can reach this member [default: the --listen-client address, with http:// or https://]",
     ),
     key(
         "listen-peer",
@@ -67,7 +67,7 @@ pub const KEYS: &[KeyDef] = &[
         "advertise-peer",
         "URL",
         "",
-        "URL at which other members can reach this member [default: listen-peer, with http://]",
+        "URL at which other members can reach this member [default: the --listen-peer address, with http://]",
     ),
     key(
         "proxy-protocol",
@@ -99,26 +99,26 @@ pub const KEYS: &[KeyDef] = &[
         "",
         "Turn on TLS for clients with this server certificate, in PEM format, followed by any intermediates",
     ),
-    key("tls-key", "FILE", "", "Private key for tls-cert [default: read from the tls-cert file]"),
+    key("tls-key", "FILE", "", "Private key for --tls-cert [default: read from the --tls-cert file]"),
     key(
         "tls-auto",
         "true|false",
         "false",
-        "Without tls-cert, use a self-signed certificate, which clients must be told to trust",
+        "Turn on TLS with a self-signed certificate if --tls-cert is not set; clients must be told to trust it",
     ),
     key(
         "tls-mode",
         "allow|prefer|require",
         "",
-        "Whether clients must use TLS; allow and prefer also accept plaintext, and prefer advertises https \
-         [default: require]",
+        "Whether clients must use TLS once it is on: `require` (TLS only), `prefer` (TLS or plaintext; the default \
+         --advertise-client URL is https) or `allow` (TLS or plaintext; that URL is http) [default: require]",
     ),
     key("tls-client-ca", "FILE", "", "CA certificates for verifying client certificates"),
     key(
         "tls-client-auth",
         "none|optional|required",
         "",
-        "Whether clients must present a certificate [default: required with tls-client-ca, otherwise none]",
+        "Whether clients must present a certificate [default: `required` if --tls-client-ca is set, otherwise `none`]",
     ),
     key("tls-client-crl", "FILE", "", "Certificate revocation list (CRL) for client certificates"),
     key("tls-client-hosts", "HOST,…", "", "Accept only client certificates that are issued for one of these hosts"),
@@ -126,7 +126,7 @@ pub const KEYS: &[KeyDef] = &[
         "tls-client-user",
         "cn|dns|uri|none",
         "cn",
-        "Field of a client certificate to use as the user name: common name, DNS name, URI or none",
+        "Field of a client certificate to use as the user name: `cn` (common name), `dns` (DNS name), `uri` or `none`",
     ),
     key("tls-min-version", "1.2|1.3", "1.2", "Lowest TLS version to accept"),
     key("tls-max-version", "1.2|1.3", "1.3", "Highest TLS version to accept"),
@@ -146,7 +146,7 @@ pub const KEYS: &[KeyDef] = &[
         "This member's certificate for peer connections, in PEM format; without it, members encrypt with \
          their own keys",
     ),
-    key("peer-tls-key", "FILE", "", "Private key for peer-tls-cert [default: read from the peer-tls-cert file]"),
+    key("peer-tls-key", "FILE", "", "Private key for --peer-tls-cert [default: read from the --peer-tls-cert file]"),
     key("peer-tls-ca", "FILE", "", "CA certificates for verifying other members' certificates"),
     key("peer-tls-crl", "FILE", "", "Certificate revocation list (CRL) for member certificates"),
     key("peer-tls-hosts", "HOST,…", "", "Accept only member certificates that are issued for one of these hosts"),
@@ -155,7 +155,7 @@ pub const KEYS: &[KeyDef] = &[
         "join-token",
         "TOKEN",
         "",
-        "With join: the token that admits this member to the cluster, as printed by `tenure member add`",
+        "Token that admits this member to the cluster given with --join, as printed by `tenure member add`",
     ),
     key(
         "cluster-secret-file",
@@ -173,14 +173,15 @@ pub const KEYS: &[KeyDef] = &[
         "auto-compact",
         "auto|AGE|COUNT|off",
         "auto",
-        "History to keep: auto (30 days, at most a quarter of the quota), a duration, a number of revisions, \
-         or off (keep everything)",
+        "How much history to keep: `auto` (30 days, but no more than 1GiB or a quarter of --quota-bytes), a duration \
+         such as 24h, a number of revisions, or `off` (keep everything)",
     ),
     key(
         "snapshot-bytes",
         "BYTES",
         "64MiB",
-        "Take a snapshot when the log has grown by this much; each further member waits an eighth longer",
+        "Take a snapshot when the log has grown by this much, or by half the last snapshot's size if that is more. \
+         Members add different margins to this, so that they do not all take one at once",
     ),
     key("value-cache-bytes", "BYTES", "512MiB", "Memory for caching the most recent values"),
     reloadable_key(
@@ -207,7 +208,8 @@ pub const KEYS: &[KeyDef] = &[
         "disk-reserve-bytes",
         "BYTES",
         "256MiB",
-        "Refuse writes that add data when free disk space is below this; the default is at most 5% of the disk",
+        "Refuse writes that add data unless a majority of the voters have this much free disk space. If you do not \
+         set it, the smaller of 256MiB and 5% of the disk applies",
     ),
     reloadable_key(
         "disk-stall-abort",
@@ -225,7 +227,8 @@ pub const KEYS: &[KeyDef] = &[
         "auth-token",
         "simple|jwt,…",
         "simple",
-        "Type of token that etcd clients receive when they log in: random (simple) or JWT, as in etcd",
+        "Type of token that etcd clients receive when they log in: `simple` (a random string), or a JWT with etcd's \
+         options, such as jwt,sign-method=RS256,priv-key=FILE",
     ),
     key("auth-token-ttl", "DURATION", "5m", "How long a login token stays valid after its last use"),
     key("password-min-length", "COUNT", "0", "Minimum number of characters in a new password"),
@@ -251,25 +254,32 @@ pub const KEYS: &[KeyDef] = &[
         "oidc-roles",
         "RULES",
         "",
-        "Give roles to OIDC users by their token's claims. Each rule is CLAIM=VALUE:ROLE, such as groups=ops:root; \
-         separate rules with semicolons. A * in VALUE matches any text, and a * in ROLE inserts that text",
+        "Give roles to OIDC users by the fields (claims) of their token. Each rule is CLAIM=VALUE:ROLE, such as \
+         groups=ops:root; separate rules with semicolons. A * in VALUE matches any text, and a * in ROLE inserts that \
+         text",
     ),
-    key("oidc-user-claim", "CLAIM", "sub", "OIDC token claim to use as the user name"),
+    key("oidc-user-claim", "CLAIM", "sub", "Field (claim) of an OIDC token to use as the user name"),
     key("oidc-user-prefix", "TEXT", "oidc:", "Prefix to add to user names from OIDC tokens"),
     key(
         "oidc-keys",
         "FILE",
         "",
-        "Read the identity provider's public keys (JWKS) from this file instead of fetching them",
+        "Read the OIDC identity provider's public keys (JWKS) from this file instead of fetching them",
     ),
-    key("oidc-ca", "FILE", "", "CA certificates to trust for the identity provider, instead of the system's"),
+    key("oidc-ca", "FILE", "", "CA certificates to trust for the OIDC identity provider, instead of the system's"),
     key("shutdown-timeout", "DURATION", "15s", "Maximum time for a graceful shutdown"),
-    key("log-format", "auto|text|json", "auto", "Format of log lines; auto is text on a terminal and JSON otherwise"),
+    key(
+        "log-format",
+        "auto|text|json",
+        "auto",
+        "Format of log lines; `auto` means text on a terminal and JSON otherwise",
+    ),
     reloadable_key(
         "log-level",
         "LEVEL",
         "info",
-        "How much to log: error, warn, info, debug or trace; also target=level, separated by commas",
+        "How much to log: error, warn, info, debug or trace. To set it for single modules, add MODULE=LEVEL, \
+         separated by commas",
     ),
     key(
         "audit-log",
@@ -281,7 +291,7 @@ pub const KEYS: &[KeyDef] = &[
         "audit-reads",
         "none|all|PREFIX,…",
         "none",
-        "Reads to record in the audit log: none, all, or those of keys with one of these prefixes",
+        "Reads to record in the audit log: `none`, `all`, or those of keys with one of the given prefixes",
     ),
     key("audit-strict", "true|false", "false", "Refuse changes while the audit log cannot be written"),
     key("audit-log-bytes", "SIZE", "100MiB", "Size at which the audit log file is rotated"),
@@ -293,7 +303,12 @@ pub const KEYS: &[KeyDef] = &[
         "Back up continuously to a directory, s3://bucket/path, gs://… or az://…; use the same value on all members",
     ),
     key("backup-key-file", "FILE", "", "Encrypt backups with the key (from age-keygen) or the passphrase in this file"),
-    key("backup-keep", "DURATION", "7d", "How far back a point-in-time restore can go"),
+    key(
+        "backup-keep",
+        "DURATION",
+        "7d",
+        "How long to keep continuous backups (--backup-to), and so how far back a restore can go",
+    ),
     key("backup-images", "COUNT", "2", "Minimum number of images (full backups) to keep"),
     key(
         "backup-every",
