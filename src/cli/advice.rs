@@ -40,15 +40,15 @@ pub(super) fn hint_for_problem(problem: &Problem) -> Option<String> {
         "key-exists" => "use --on-conflict to choose what happens to existing keys",
         "unauthenticated" => "log in with `tenure login`, or pass --user (TENURE_USER) or --token (TENURE_TOKEN)",
         "fenced" => {
-            "the claim is lost: stop the work that it guarded; if the claim belongs to another cluster, unset \
-             TENURE_FENCE"
+            "you no longer hold it, so stop the work that it protected; the token came from --fence or TENURE_FENCE, \
+             and is valid only in the cluster that issued it"
         }
         "outcome-unknown" => {
             "check whether it took effect before you retry; a retry is safe if it reuses the --idempotency-key of \
              the first attempt"
         }
         "fence-required" => {
-            "run the command while holding the claim, as in `tenure lock NAME -- tenure …`, or pass --fence"
+            "hold it while you write, as in `tenure lock NAME -- tenure …`, or pass its token with --fence NAME=TOKEN"
         }
         "idempotency-key-reused" => "use a different --idempotency-key for each new command",
         "would-lose-quorum" => "bring the unreachable voters back first, or add --force to remove the member anyway",
@@ -62,6 +62,7 @@ pub(super) fn hint_for_problem(problem: &Problem) -> Option<String> {
         "token-not-found" => "`tenure token ls` lists the tokens",
         "role-exists" => "choose another name; `tenure role set` can change any role that is not built in",
         "user-exists" | "namespace-exists" => "choose another name, or change the existing one",
+        "out-of-range" => "the counter is unchanged, because the result would be below --min or above --max",
         "cost-over-burst" => "--cost cannot exceed --burst: raise --burst or lower --cost",
         "limit-mismatch" => "the first caller set the limit: omit --limit, or pass the same value",
         "lock-held" | "leader-exists" => "omit --try to wait for it",

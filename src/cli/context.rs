@@ -71,7 +71,11 @@ fn select_context(file: File, name: Option<&str>, shown: &str) -> Result<Context
     let Some(wanted) = name.map(str::to_owned).or(file.current) else { return Ok(Context::default()) };
     let known: Vec<String> = file.contexts.keys().cloned().collect();
     file.contexts.into_iter().find(|(name, _)| *name == wanted).map(|(_, context)| context).ok_or_else(|| {
-        let known = if known.is_empty() { "it has none".to_owned() } else { format!("it has {}", known.join(", ")) };
+        let known = if known.is_empty() {
+            format!("add a section [contexts.{wanted}] to that file")
+        } else {
+            format!("it has {}", known.join(", "))
+        };
         CliError::Usage(format!("there is no context {wanted:?} in {shown}; {known}"))
     })
 }
