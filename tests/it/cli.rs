@@ -1029,6 +1029,12 @@ fn bench_runs_over_rest_etcd_json_and_grpc() {
     let missing = ["--key-prefix", "none/", "--no-fill", "--count", "10", "--warm-up", "0s", "--grpc"];
     shell.run(&[&["bench", "get"], &missing[..]].concat()).assert_exit_code(7);
     shell.run(&["bench", "range", "--limit", "300", "--key-space", "300"]).assert_exit_code(2);
+    for (key, door) in [("swapped/rest", &[][..]), ("swapped/grpc", &["--grpc"])] {
+        let swaps = bench(&[&["cas", "-d", "200ms", "--clients", "3", "--name", key], door].concat());
+        let entry = shell.run(&["get", key, "-o", "json"]).assert_success().stdout_json();
+        assert_eq!(entry["version"], swaps["operations"], "only successful swaps count");
+        assert!(entry["version"].as_u64() > Some(1), "{swaps}");
+    }
     for (door, watches) in [(&["--streams", "12"][..], 12), (&["--grpc", "-s", "4", "-w", "5", "-c", "2"], 20)] {
         let watched = bench(&[&["watch", "-d", "400ms", "--rate", "50", "--key-space", "3"], door].concat());
         assert_eq!((&watched["watches"], &watched["broken"]), (&json!(watches), &json!(0)), "{watched}");

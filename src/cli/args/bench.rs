@@ -10,12 +10,33 @@ pub(in crate::cli) enum BenchCommand {
     Loop(BenchLoop),
     /// Measure how fast writes reach many watchers
     Watch(BenchWatch),
+    /// Measure compare-and-swap on one key that many clients compete for
+    Cas(BenchCas),
     /// Measure how fast one lock passes between competing clients
     Lock(BenchLock),
     /// Measure lease renewals, or many leases expiring at once
     Lease(BenchLease),
     /// Measure how fast one watch stream replays history
     Replay(BenchReplay),
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct BenchCas {
+    /// Number of competing clients, each with its own connection; with --grpc, they share 2 connections per endpoint
+    #[arg(short, long, value_name = "COUNT", default_value_t = 16, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    pub(in crate::cli) clients: u64,
+    /// How long to run the benchmark
+    #[arg(short, long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration)]
+    pub(in crate::cli) duration: Duration,
+    /// Name of the key that the clients overwrite
+    #[arg(long, value_name = "KEY", default_value = "bench-cas")]
+    pub(in crate::cli) name: String,
+    /// Size of each value in bytes
+    #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = clap::value_parser!(u64).range(0..=1_048_576))]
+    pub(in crate::cli) value_size: u64,
+    /// Use etcd's gRPC API instead of REST; works with etcd and Tenure
+    #[arg(long)]
+    pub(in crate::cli) grpc: bool,
 }
 
 #[derive(Debug, Args)]

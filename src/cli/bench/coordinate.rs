@@ -26,13 +26,13 @@ const EXPIRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A connection and the authorization headers to send on it.
 #[derive(Debug)]
-struct AuthConnection {
+pub(super) struct AuthConnection {
     wire: HttpConnection,
     authorization: String,
 }
 
 impl AuthConnection {
-    async fn open(endpoint: &Endpoint, credentials: &Credentials) -> io::Result<Self> {
+    pub(super) async fn open(endpoint: &Endpoint, credentials: &Credentials) -> io::Result<Self> {
         Ok(Self { wire: HttpConnection::open(endpoint).await?, authorization: wire::format_auth_headers(credentials) })
     }
 }
@@ -44,7 +44,7 @@ fn encode_request(method: &str, target: &str, authorization: &str, body: &str) -
     format!("{head}Content-Length: {length}\r\n\r\n{body}").into_bytes()
 }
 
-async fn send_expecting_success(
+pub(super) async fn send_expecting_success(
     line: &mut AuthConnection,
     method: &str,
     target: &str,
@@ -60,7 +60,7 @@ async fn send_expecting_success(
 }
 
 /// Returns `count` endpoints, chosen round-robin.
-fn round_robin_endpoints(session: &Session, count: u64) -> Vec<Endpoint> {
+pub(super) fn round_robin_endpoints(session: &Session, count: u64) -> Vec<Endpoint> {
     let all = session.client.endpoints();
     (0..count).zip(all.iter().cycle()).map(|(_, endpoint)| endpoint.clone()).collect()
 }

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const LEASE_TTL_S: i64 = 600;
 
-async fn open_connections(session: &Session, count: u64) -> Result<Vec<Etcd>, CliError> {
+pub(super) async fn open_connections(session: &Session, count: u64) -> Result<Vec<Etcd>, CliError> {
     let (endpoints, credentials) = (session.client.endpoints(), session.client.credentials());
     door::connect_grpc(endpoints, credentials, count).await.map_err(connection_error)
 }

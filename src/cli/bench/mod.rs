@@ -1,5 +1,5 @@
 //! `bench`: measures running members with a closed loop of clients, with many watch streams (`watch`), or with
-//! coordination (`lock`, `lease`, `replay`), and reports the server's resource use. It speaks REST, or etcd's APIs to a
+//! coordination (`cas`, `lock`, `lease`, `replay`), and reports the server's resource use. It speaks REST, or etcd's APIs to a
 //! member or an etcd.
 //!
 //! The load generator usually shares a machine with the server, so it must be cheap: one task per client with one
@@ -14,6 +14,7 @@ mod keys;
 mod load;
 mod report;
 mod request;
+mod swap;
 mod tally;
 mod watch;
 mod wire;
@@ -37,7 +38,7 @@ pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
     let threads = match command {
         BenchCommand::Loop(command) => command.load_args().threads,
         BenchCommand::Watch(args) => args.threads,
-        BenchCommand::Lock(_) | BenchCommand::Lease(_) | BenchCommand::Replay(_) => 1,
+        BenchCommand::Cas(_) | BenchCommand::Lock(_) | BenchCommand::Lease(_) | BenchCommand::Replay(_) => 1,
     };
     let threads = usize::try_from(threads).unwrap_or(1);
     let runtime = match threads {
@@ -49,6 +50,7 @@ pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
     let outcome = match command {
         BenchCommand::Loop(command) => runtime.block_on(Box::pin(measure_closed_loop(command, &mut session))),
         BenchCommand::Watch(args) => runtime.block_on(Box::pin(watch::measure_delivery(args, &mut session))),
+        BenchCommand::Cas(args) => runtime.block_on(Box::pin(swap::measure_swaps(args, &mut session))),
         BenchCommand::Lock(args) => runtime.block_on(Box::pin(coordinate::measure_lock_handover(args, &mut session))),
         BenchCommand::Lease(args) => runtime.block_on(Box::pin(coordinate::run_lease_bench(args, &mut session))),
         BenchCommand::Replay(args) => runtime.block_on(Box::pin(coordinate::measure_replay(args, &mut session))),

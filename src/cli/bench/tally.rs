@@ -15,7 +15,7 @@ use std::time::Duration;
 pub(super) const LATENCY_US_MAX: u64 = 120_000_000;
 const SIGNIFICANT_DIGITS: u8 = 3;
 
-/// The result of `bench lock`, `lease` or `replay`, in the order of the columns.
+/// The result of `bench cas`, `lock`, `lease` or `replay`, in the order of the columns.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
     operation: &'static str,

@@ -35,10 +35,42 @@ pub struct RangeSummary {
     pub revision: i64,
 }
 
+/// The result of a compare-and-swap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SwapOutcome {
+    Swapped,
+    /// The key has this version instead, or 0 if it does not exist.
+    Conflict {
+        version: i64,
+    },
+}
+
 impl Etcd {
     pub async fn put(&self, key: Bytes, value: Bytes) -> Result<(), EtcdError> {
         let request = etcd::PutRequest { key, value, ..Default::default() };
         self.call_with_timeout(client!(self, kv_client::KvClient).put(request)).await.map(drop)
+    }
+
+    /// Writes `value` if the key has this version, and reads the key otherwise.
+    pub async fn compare_and_swap(&self, key: Bytes, version: i64, value: Bytes) -> Result<SwapOutcome, EtcdError> {
+        use etcd::request_op::Request;
+        use etcd::response_op::Response;
+        let target_union = Some(etcd::compare::TargetUnion::Version(version));
+        // The defaults test the version for equality.
+        let compare = vec![etcd::Compare { key: key.clone(), target_union, ..Default::default() }];
+        let put = Request::RequestPut(etcd::PutRequest { key: key.clone(), value, ..Default::default() });
+        let get = Request::RequestRange(etcd::RangeRequest { key, ..Default::default() });
+        let [success, failure] = [put, get].map(|request| vec![etcd::RequestOp { request: Some(request) }]);
+        let request = etcd::TxnRequest { compare, success, failure };
+        let mut answer = self.call_with_timeout(client!(self, kv_client::KvClient).txn(request)).await?;
+        if answer.succeeded {
+            return Ok(SwapOutcome::Swapped);
+        }
+        let version = match answer.responses.pop().and_then(|op| op.response) {
+            Some(Response::ResponseRange(range)) => range.kvs.first().map_or(0, |kv| kv.version),
+            _ => 0,
+        };
+        Ok(SwapOutcome::Conflict { version })
     }
 
     pub async fn read_range_summary(&self, span: RangeQuery) -> Result<RangeSummary, EtcdError> {

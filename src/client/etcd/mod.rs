@@ -27,7 +27,7 @@ pub mod pb;
 #[doc(hidden)]
 pub use crate::client::compat::client_etcd::*;
 pub use changes::{Change, Changes};
-pub use load::{KeepAliveStream, RangeQuery, RangeSummary, Watches};
+pub use load::{KeepAliveStream, RangeQuery, RangeSummary, SwapOutcome, Watches};
 pub use login::Login;
 
 use super::Endpoint;
