@@ -8,6 +8,7 @@ use super::authority::AuthorityRewriter;
 use super::drain::Drain;
 use super::ping::{ClientProbe, PingWriter, Pings};
 use super::share::Counters;
+use super::upgrade::Takeover;
 use hyper::StatusCode;
 use hyper::body::{Body, Frame, SizeHint};
 use std::io;
@@ -61,6 +62,8 @@ pub(super) struct Activity {
     /// The first byte looked like a TLS handshake, on a port without TLS.
     saw_tls_handshake: AtomicBool,
     pings: Arc<Pings>,
+    /// The work that takes over the connection after an upgrade.
+    pub(super) takeover: Takeover,
 }
 
 impl Activity {

@@ -8,11 +8,12 @@ use super::places::{Slot, Slots};
 use super::proxies::{Proxies, read_proxy_header};
 use super::quiet::LogThrottle;
 use super::tls::ServerTls;
+use super::upgrade::Takeover;
 use crate::env::TaskSet;
 use hyper::body::{Body, Incoming};
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::service::service_fn;
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use socket2::{SockRef, TcpKeepalive};
@@ -374,10 +375,15 @@ async fn serve_connection<H, F, B>(
             if let Some(probe) = answer.extensions().get::<ClientProbe>() {
                 activity.attach_probe(probe);
             }
+            if answer.status() == StatusCode::SWITCHING_PROTOCOLS
+                && let Some(takeover) = answer.extensions().get::<Takeover>()
+            {
+                activity.takeover.take_from(takeover);
+            }
             Ok::<_, Infallible>(answer.map(|inner| InFlightBody { inner, _in_flight: in_flight }))
         }
     });
-    let mut serving = pin!(shared.builder.serve_connection(io, service));
+    let mut serving = pin!(shared.builder.serve_connection_with_upgrades(io, service));
     let patience = TickLimits {
         idle_ticks: duration_to_ticks(shared.limits.idle_timeout),
         stalled_ticks: duration_to_ticks(shared.limits.stall_timeout),
@@ -389,14 +395,16 @@ async fn serve_connection<H, F, B>(
         tick: Box::pin(sleep(TICK)),
     };
     let (mut leaving, mut cut) = (pin!(place.close.cancelled()), pin!(shared.force_close.cancelled()));
-    let (mut farewell, mut linger) = (None, None);
+    let (mut farewell, mut linger, mut upgraded) = (None, None, None);
     poll_fn(|cx| {
         if linger.is_none() && leaving.as_mut().poll(cx).is_ready() {
             activity.mark_closing();
             let farewell = farewell.get_or_insert_with(|| Box::pin(sleep(LAST_REQUEST_WAIT)));
             if !activity.is_idle_http1() || farewell.as_mut().poll(cx).is_ready() {
                 linger = Some(Box::pin(sleep(LINGER)));
-                serving.as_mut().graceful_shutdown();
+                if upgraded.is_none() {
+                    serving.as_mut().graceful_shutdown();
+                }
             }
         }
         if farewell.is_some() && cut.as_mut().poll(cx).is_ready() {
@@ -406,14 +414,21 @@ async fn serve_connection<H, F, B>(
             tracing::warn!(client = %client.0, "connection closed: its certificate was revoked");
             return Poll::Ready(());
         }
-        if let Poll::Ready(ended) = serving.as_mut().poll(cx) {
+        if upgraded.is_none()
+            && let Poll::Ready(ended) = serving.as_mut().poll(cx)
+        {
             if let Err(error) = ended {
                 tracing::debug!(%error, "connection ended");
                 if activity.saw_tls_handshake() && shared.log_throttle.should_log(&client.0.to_string()) {
                     tracing::warn!(client = %client.0, "TLS client on a plaintext port: set --tls-cert or use http://");
                 }
             }
-            return Poll::Ready(());
+            let Some(work) = activity.takeover.take() else { return Poll::Ready(()) };
+            // It counts as one long request, so that the connection is never evicted as idle.
+            upgraded = Some((work, activity.begin_request()));
+        }
+        if let Some((work, _)) = &mut upgraded {
+            return work.as_mut().poll(cx);
         }
         if linger.as_mut().is_some_and(|linger| linger.as_mut().poll(cx).is_ready()) && activity.is_idle() {
             return Poll::Ready(());

@@ -17,6 +17,7 @@ mod proxies;
 mod quiet;
 mod share;
 pub mod tls;
+mod upgrade;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::net::*;
@@ -28,6 +29,7 @@ pub(crate) use ping::ClientProbe;
 pub use proxies::Proxies;
 pub use quiet::LogThrottle;
 pub use tenure_dial::{DialTimeouts, Security, Wire, root_cause};
+pub(crate) use upgrade::{UpgradeReply, Upgraded, accept_upgrade, is_upgrade_request, request_upgrade};
 
 /// A connection wrapped for hyper.
 pub type HyperWire = hyper_util::rt::TokioIo<Wire>;

@@ -34,7 +34,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    const HEADER_BYTES: usize = 16;
+    pub(super) const HEADER_BYTES: usize = 16;
     pub(super) const REQUEST_MAX: usize = limits::PEER_MESSAGE_BYTES_MAX - Self::HEADER_BYTES;
 }
 
@@ -62,7 +62,7 @@ pub(super) struct CallResponse {
 }
 
 impl CallResponse {
-    const HEADER_BYTES: usize = 9;
+    pub(super) const HEADER_BYTES: usize = 9;
     pub(super) const OUTCOME_MAX: usize = limits::PEER_MESSAGE_BYTES_MAX - Self::HEADER_BYTES;
 }
 

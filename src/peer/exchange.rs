@@ -195,10 +195,14 @@ impl ResponseReader {
         let mut answers = pin!(answers.take_until(self.closed.cancelled()));
         while let Some(answer) = answers.next().await {
             match answer {
-                Ok(answer) => self.shared.calls.lock().deliver_response(answer),
+                Ok(answer) => self.deliver_response(answer),
                 Err(status) => return self.fail_all_calls(&why(&status)),
             }
         }
+    }
+
+    pub(super) fn deliver_response(&self, response: CallResponse) {
+        self.shared.calls.lock().deliver_response(response);
     }
 
     pub(super) fn fail_all_calls(&self, why: &str) {

@@ -4,7 +4,7 @@
 //! during the backoff fails at once and is never sent.
 
 use crate::env::{Clock, Entropy};
-use crate::net::{DialTimeouts, HyperWire, Security, root_cause};
+use crate::net::{DialTimeouts, HyperWire, Security, Wire, root_cause};
 use parking_lot::Mutex;
 use std::fmt;
 use std::io;
@@ -52,8 +52,9 @@ struct Backoff {
     not_before: Duration,
 }
 
-#[derive(Clone)]
-struct Dialler {
+/// Dials one lane of a peer. Clones share their backoff.
+#[derive(Debug, Clone)]
+pub(super) struct Dialler {
     authority: Arc<str>,
     options: ConnectOptions,
     clock: Arc<dyn Clock>,
@@ -62,7 +63,29 @@ struct Dialler {
 }
 
 impl Dialler {
-    async fn dial(self) -> Result<HyperWire, NotConnected> {
+    pub(super) fn new(
+        url: &str,
+        options: ConnectOptions,
+        clock: Arc<dyn Clock>,
+        entropy: Arc<dyn Entropy>,
+    ) -> Result<Self, String> {
+        Ok(Self { authority: parse_authority(url)?.into(), options, clock, entropy, backoff: Arc::default() })
+    }
+
+    pub(super) fn authority(&self) -> &str {
+        &self.authority
+    }
+
+    pub(super) fn options(&self) -> &ConnectOptions {
+        &self.options
+    }
+
+    /// Returns a gRPC channel that connects on first use.
+    pub(super) fn build_lazy_channel(&self) -> Result<Channel, String> {
+        Ok(build_endpoint(&self.authority, &self.options)?.connect_with_connector_lazy(self.clone()))
+    }
+
+    pub(super) async fn dial(&self) -> Result<Wire, NotConnected> {
         let now = self.clock.monotonic();
         {
             let attempts = self.backoff.lock();
@@ -74,7 +97,7 @@ impl Dialler {
         match self.options.security.dial(&self.authority, self.options.timeouts).await {
             Ok(wire) => {
                 *self.backoff.lock() = Backoff::default();
-                Ok(HyperWire::new(wire))
+                Ok(wire)
             }
             Err(error) => Err(self.record_failure(&error)),
         }
@@ -101,27 +124,9 @@ impl Service<Uri> for Dialler {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        Box::pin(self.clone().dial())
+        let dialler = self.clone();
+        Box::pin(async move { dialler.dial().await.map(HyperWire::new) })
     }
-}
-
-/// Returns a channel to `url` that connects on first use.
-pub(super) fn build_lazy_channel(
-    url: &str,
-    care: ConnectOptions,
-    clock: Arc<dyn Clock>,
-    entropy: Arc<dyn Entropy>,
-) -> Result<Channel, String> {
-    let authority = parse_authority(url)?;
-    let endpoint = build_endpoint(&authority, &care)?;
-    let authority = authority.into();
-    Ok(endpoint.connect_with_connector_lazy(Dialler {
-        authority,
-        options: care,
-        clock,
-        entropy,
-        backoff: Arc::default(),
-    }))
 }
 
 /// Returns the host and port of a peer URL. The scheme is ignored: whether members use TLS depends on what they know of

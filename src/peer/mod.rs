@@ -1,13 +1,16 @@
-//! The transport between members (rank 5). It carries opaque bytes over gRPC streams, with three connections to each
-//! peer, so that neither a large append nor a snapshot delays a heartbeat.
+//! The transport between members (rank 5). It carries opaque bytes, with three connections to each peer, so that
+//! neither a large append nor a snapshot delays a heartbeat. Appends and calls use `frames` if the peer supports them.
+//! Snapshots, and everything for a peer of an older release, use gRPC streams.
 //!
 //! Invariants: no request is answered until both ends have shown that they belong to one cluster and have the identity
 //! that the other expects; a request reported as "never sent" was never sent; an unreachable peer is retried with
 //! growing, jittered pauses. It must not know what the bytes mean, or what handles them.
 
 mod admission;
+mod answerer;
 mod codec;
 mod exchange;
+mod frames;
 mod hello;
 mod introduction;
 mod link;
@@ -21,8 +24,9 @@ mod tests;
 #[doc(hidden)]
 pub use crate::compat::renamed::peer::*;
 pub use admission::{JoinTimeKeys, KnownMembership};
+pub use answerer::Answerer;
 pub use hello::Identity;
 pub use introduction::Introduction;
 pub use meet_client::MeetClient;
-pub use server::{Answerer, MeetHandler, PeerServer};
+pub use server::{MeetHandler, PeerServer};
 pub use transport::{PeerTransport, Settings};

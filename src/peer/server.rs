@@ -4,15 +4,17 @@
 //! handshake is refused with the reason and never reaches a handler; a snapshot stream ends if its sender goes silent;
 //! a request that is not in the peer protocol gets an explanation, and is logged once.
 
-use super::admission::{Caller, JoinTimeKeys, KnownMembership};
+use super::admission::{Caller, JoinTimeKeys};
+use super::answerer::{Answerer, answer_call};
 use super::codec::{Call, CallResponse as Answered, Message, MessageCodec};
+use super::frames;
 use super::hello::{HandshakeError, Hello, Identity};
 use super::introduction::Introduction;
 use crate::env::Clock;
 use crate::model::limits;
 use crate::net::tls::{Certificate, MemberTls, verify_endorsement};
-use crate::net::{LogThrottle, Unprotected};
-use crate::raft::{Consensus, Lane, MemberId, TransportError};
+use crate::net::{LogThrottle, Unprotected, accept_upgrade, is_upgrade_request};
+use crate::raft::{Lane, TransportError};
 use crate::telemetry::peers::PeerMetrics;
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -31,7 +33,8 @@ use tonic::{Request, Response, Status, Streaming};
 /// The gRPC methods of the peer port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PeerMethod {
-    /// Any number of calls between members of one cluster, multiplexed over one stream.
+    /// Any number of calls between members of one cluster, multiplexed over one stream. A caller may ask for the
+    /// frame protocol here instead.
     Exchange,
     /// Unary requests between members that are not in one cluster yet.
     Meet,
@@ -75,43 +78,6 @@ pub(super) fn lane_path(lane: Lane) -> &'static str {
 pub(super) fn add_endorsement_header(vouched: Option<&str>, metadata: &mut MetadataMap) {
     if let Some(vouched) = vouched.and_then(|text| text.parse().ok()) {
         metadata.insert(KEY_HEADER, vouched);
-    }
-}
-
-/// Handles admitted requests once this member belongs to a cluster.
-pub trait Answerer: Debug + Send + Sync + 'static {
-    fn answer(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, TransportError>>;
-    fn answer_stream(
-        &self,
-        lane: Lane,
-        requests: BoxStream<'static, Bytes>,
-    ) -> BoxStream<'static, Result<Bytes, TransportError>>;
-    fn known(&self) -> KnownMembership;
-    /// Whether this member leads and knows that `id` is not a member.
-    fn has_removed(&self, id: MemberId) -> bool;
-}
-
-impl Answerer for Consensus {
-    fn answer(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, TransportError>> {
-        let consensus = self.clone();
-        Box::pin(async move { consensus.responder().answer(request).await })
-    }
-
-    fn answer_stream(
-        &self,
-        lane: Lane,
-        requests: BoxStream<'static, Bytes>,
-    ) -> BoxStream<'static, Result<Bytes, TransportError>> {
-        self.responder().answer_stream(lane, requests)
-    }
-
-    fn known(&self) -> KnownMembership {
-        let members = self.roster().list().into_iter().map(|(id, member)| (id, member.incarnation)).collect();
-        KnownMembership { members, since: self.roster().committed_index() }
-    }
-
-    fn has_removed(&self, id: MemberId) -> bool {
-        self.roster().contains(id) == Some(false)
     }
 }
 
@@ -170,6 +136,9 @@ impl PeerServer {
     {
         let asked = PEER_METHODS.iter().find(|(path, _)| *path == request.uri().path());
         match asked.map(|(_, entrance)| *entrance) {
+            Some(PeerMethod::Exchange) if is_upgrade_request(request.headers(), frames::PROTOCOL) => {
+                self.upgrade_to_frames(request)
+            }
             Some(PeerMethod::Exchange) => {
                 self.build_grpc_server::<Answered, Call>().streaming(ExchangeService(self), request).await
             }
@@ -179,6 +148,27 @@ impl PeerServer {
             }
             None => self.reject_non_peer_request(&request),
         }
+    }
+
+    /// Switches the connection to the frame protocol. A refusal is the same as in gRPC.
+    fn upgrade_to_frames<B>(self, request: http::Request<B>) -> http::Response<Body> {
+        let metadata = MetadataMap::from_headers(request.headers().clone());
+        let caller = Request::from_parts(metadata, request.extensions().clone(), ());
+        let Admitted { answerer, hello } = match self.admit_caller(&caller) {
+            Ok(admitted) => admitted,
+            Err(refusal) => return refusal.into_http(),
+        };
+        let mut response = accept_upgrade(request, frames::PROTOCOL, move |connection| {
+            Box::pin(async move {
+                let is_admitted = || self.admit_caller(&caller).is_ok();
+                let error = frames::run_responder(connection, answerer, is_admitted, &self.0.metrics).await;
+                tracing::debug!(%error, "a peer's connection ended");
+            })
+        });
+        let mut metadata = MetadataMap::new();
+        Hello::insert_header(&hello.to_header(), &mut metadata);
+        response.headers_mut().extend(metadata.into_headers());
+        response
     }
 
     fn build_grpc_server<E: Message, D: Message>(&self) -> Grpc<MessageCodec<E, D>> {
@@ -295,18 +285,6 @@ impl StreamingService<Call> for ExchangeService {
             Ok(admitted.build_response(answers))
         })
     }
-}
-
-/// Answers one call, and gives up after its timeout, because the caller has stopped waiting by then.
-async fn answer_call(answerer: Arc<dyn Answerer>, Call { number, timeout: within, request }: Call) -> Answered {
-    let outcome = match tokio::time::timeout(within, answerer.answer(request)).await {
-        Ok(Ok(answer)) if answer.len() > Answered::OUTCOME_MAX => {
-            Err(format!("the response of {} bytes is too long", answer.len()))
-        }
-        Ok(outcome) => outcome.map_err(|error| error.to_string()),
-        Err(_) => Err("no response in time".to_owned()),
-    };
-    Answered { number, outcome }
 }
 
 struct MeetService(PeerServer);

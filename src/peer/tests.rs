@@ -14,10 +14,11 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
+use tonic::codegen::http;
 
 const LONG: Duration = Duration::from_secs(20);
 const REMOVED: MemberId = 9;
@@ -30,7 +31,7 @@ pub(super) fn generate_member_key() -> MemberKey {
 
 /// Echoes each request, except that `hang` is never answered and `fail` returns an error.
 #[derive(Debug, Default)]
-struct Echo {
+pub(super) struct Echo {
     known: KnownMembership,
     request_count: AtomicUsize,
     ended: Arc<Notify>,
@@ -85,6 +86,10 @@ struct TestServer {
     url: String,
     echo: Arc<Echo>,
     peer_server: PeerServer,
+    /// If set, the server ignores requests for the frame protocol, as older releases do.
+    is_old_release: Arc<AtomicBool>,
+    /// The number of requests that arrived as gRPC.
+    grpc_requests: Arc<AtomicUsize>,
     closing: CancellationToken,
     tasks: TaskSet,
 }
@@ -117,11 +122,29 @@ impl TestServer {
             stall_timeout: LONG,
         };
         let for_requests = door.clone();
-        let handler = move |request| for_requests.clone().handle(request);
+        let (is_old_release, grpc_requests) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
+        let (is_old, counter) = (is_old_release.clone(), grpc_requests.clone());
+        let handler = move |mut request: http::Request<_>| {
+            if is_old.load(Ordering::SeqCst) {
+                request.headers_mut().remove(http::header::UPGRADE);
+            }
+            counter.fetch_add(usize::from(request.version() == http::Version::HTTP_2), Ordering::SeqCst);
+            for_requests.clone().handle(request)
+        };
         let serving = listener.serve(handler, limits, tasks.clone(), closing.clone(), Duration::ZERO);
         tasks.spawn("door", serving.map(drop));
         let known = KnownMembership { members: [(N1.node_id, N1.incarnation)].into(), since: Some(7) };
-        Self { tls, address, url, echo: Arc::new(Echo { known, ..Echo::default() }), peer_server: door, closing, tasks }
+        Self {
+            tls,
+            address,
+            url,
+            echo: Arc::new(Echo { known, ..Echo::default() }),
+            peer_server: door,
+            is_old_release,
+            grpc_requests,
+            closing,
+            tasks,
+        }
     }
 
     async fn start_admitting() -> Self {
@@ -171,8 +194,20 @@ async fn call_peer(me: Identity, peer: Peer, what: &'static str) -> Result<Bytes
 }
 
 #[tokio::test]
-async fn calls_and_streams_carry_bytes_in_order() {
+async fn calls_and_appends_use_frames_if_the_peer_supports_them() {
+    // The control lane's stream, and the snapshot lane's call and stream.
+    assert_eq!(count_grpc_requests_of_calls_and_streams(false).await, 3);
+}
+
+#[tokio::test]
+async fn peer_of_an_older_release_is_called_over_grpc() {
+    assert_eq!(count_grpc_requests_of_calls_and_streams(true).await, 6);
+}
+
+/// Checks that a call and a stream on each lane carry bytes in order.
+async fn count_grpc_requests_of_calls_and_streams(is_old_release: bool) -> usize {
     let there = TestServer::start_admitting().await;
+    there.is_old_release.store(is_old_release, Ordering::SeqCst);
     let transport = build_transport(N1);
     for lane in [Lane::Append, Lane::Control, Lane::Snapshot] {
         let answer = transport.call(there.as_peer(), lane, Bytes::from_static(b"hello"), LONG).await.unwrap();
@@ -185,7 +220,9 @@ async fn calls_and_streams_carry_bytes_in_order() {
         let answers: Vec<Bytes> = answers.map(Result::unwrap).collect().await;
         assert!(answers == pieces);
     }
+    let count = there.grpc_requests.load(Ordering::SeqCst);
     there.stop().await;
+    count
 }
 
 #[tokio::test]
@@ -378,7 +415,7 @@ async fn meet_requests_work_before_a_cluster_exists() {
 #[tokio::test]
 async fn malformed_or_oversized_message_fails_only_its_own_request() {
     use tonic::body::Body;
-    use tonic::codegen::{Service, http};
+    use tonic::codegen::Service;
     let there = TestServer::start_admitting().await;
     let (send, requests) = mpsc::channel(4);
     let requests = stream::unfold(requests, |mut requests| async move { Some((requests.recv().await?, requests)) });
@@ -386,9 +423,8 @@ async fn malformed_or_oversized_message_fails_only_its_own_request() {
         build_transport(N1).stream(there.as_peer(), Lane::Append, requests.boxed(), LONG).await.unwrap();
     let hello = hello::Hello { from: N1, to: N2 }.to_header();
     let (clock, entropy) = build_clock_and_entropy();
-    let mut raw =
-        link::build_lazy_channel(&there.url, build_settings().connect_options(Security::Plain), clock, entropy)
-            .unwrap();
+    let dialler = link::Dialler::new(&there.url, build_settings().connect_options(Security::Plain), clock, entropy);
+    let mut raw = dialler.unwrap().build_lazy_channel().unwrap();
     let mut refused = async |path: &str, body: &'static str| {
         let request = http::Request::post(format!("{}{path}", there.url)).header("content-type", "application/grpc");
         let request = request.header("tenure-peer", hello.to_str().unwrap()).body(Body::new(body.to_owned())).unwrap();
@@ -430,8 +466,8 @@ async fn calling_a_non_peer_port_gives_a_helpful_error() {
         stall_timeout: LONG,
     };
     let handler = |_| async {
-        let mut answer = tonic::codegen::http::Response::new(tonic::body::Body::empty());
-        *answer.status_mut() = tonic::codegen::http::StatusCode::NOT_FOUND;
+        let mut answer = http::Response::new(tonic::body::Body::empty());
+        *answer.status_mut() = http::StatusCode::NOT_FOUND;
         answer
     };
     let serving = listener.serve(handler, limits, tasks.clone(), closing.clone(), Duration::ZERO);

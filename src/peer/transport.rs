@@ -1,34 +1,36 @@
-//! Implements `raft::Transport` over gRPC. Each Raft stream is an HTTP/2 stream with its own flow control, deadline and
-//! end. The calls of a lane share one more stream (`exchange`).
+//! Implements `raft::Transport`. The append and control connections first ask the peer for the frame protocol. A peer
+//! of an older release ignores that, and is then called over gRPC, as every peer is on the snapshot lane. There each
+//! Raft stream is an HTTP/2 stream, and the calls of a lane share one more.
 //!
 //! Invariants: there is at most one set of connections per peer; a refused handshake is logged once, not on every
 //! attempt; dropping a stream's responses ends its requests too.
 
-use super::codec::{Call, Message, MessageCodec};
-use super::exchange::Exchange;
+use super::codec::{Call, CallResponse, Message, MessageCodec};
+use super::exchange::{Exchange, ResponseReader};
+use super::frames::{self, StreamOpener};
 use super::hello::{HandshakeError, Hello, Identity, check_incarnation};
 use super::introduction::Introduction;
-use super::link::{ConnectOptions, build_lazy_channel, find_connect_error};
+use super::link::{ConnectOptions, Dialler, find_connect_error};
 use super::server::{EXCHANGE, INTRODUCTION_HEADER, NOT_READY_MESSAGE, add_endorsement_header, lane_path};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::model::limits;
 use crate::net::tls::{MemberTls, OutgoingTls};
-use crate::net::{DialTimeouts, Security, root_cause};
+use crate::net::{DialTimeouts, Security, UpgradeReply, Upgraded, request_upgrade, root_cause};
 use crate::raft::{Lane, Member, MemberId, Peer, Transport, TransportError};
 use crate::telemetry::peers::{PeerCalls, PeerMetrics};
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Shared};
 use futures_util::stream::BoxStream;
-use futures_util::{Stream, StreamExt};
+use futures_util::{FutureExt, Stream, StreamExt};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio_util::sync::CancellationToken;
 use tonic::client::Grpc;
-use tonic::codegen::http::uri::PathAndQuery;
+use tonic::codegen::http::{self, uri::PathAndQuery};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
@@ -40,6 +42,9 @@ const OPEN_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 const UNUSED_PEER_TTL: Duration = Duration::from_secs(60);
 /// How long shutdown waits for the tasks that serve calls.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause before dialling a peer that turned the last connection away. Each attempt costs a TLS handshake.
+const REFUSAL_PAUSE: Duration = Duration::from_millis(100);
+const SHUTTING_DOWN: &str = "the connection is being closed";
 
 /// The settings for connections to other members. The timeouts scale with `election_max`.
 #[derive(Debug, Clone)]
@@ -107,9 +112,20 @@ struct Connections {
 /// The connection for one lane.
 #[derive(Debug)]
 struct LaneConnection {
+    dialler: Dialler,
     channel: Channel,
-    /// The stream for this lane's calls, which is open or being opened.
-    exchange: Mutex<Option<Arc<Exchange>>>,
+    /// Whether the last connection for frames was dialled, but then refused or lost during the handshake.
+    was_refused: AtomicBool,
+    /// The session that is open or being opened.
+    session: Mutex<Option<Arc<Session>>>,
+}
+
+/// The calls and streams of one connection. It ends when the connection is lost.
+#[derive(Debug)]
+struct Session {
+    calls: Exchange,
+    /// Completes once the protocol is known, with `None` for gRPC.
+    stream_opener: Shared<oneshot::Receiver<Result<Option<StreamOpener>, TransportError>>>,
 }
 
 /// Why calls to a peer fail.
@@ -167,9 +183,13 @@ impl Inner {
         let security = calling.as_ref().map_or(Security::Plain, |calling| Security::Tls(calling.tls.clone()));
         let open = || {
             let care = self.settings.connect_options(security.clone());
-            let made = build_lazy_channel(&peer.member.peer_url, care, self.clock.clone(), self.entropy.clone());
-            let channel = made.map_err(TransportError::Unreachable)?;
-            Ok(LaneConnection { channel, exchange: Mutex::default() })
+            let dialler = Dialler::new(&peer.member.peer_url, care, self.clock.clone(), self.entropy.clone())?;
+            Ok(LaneConnection {
+                channel: dialler.build_lazy_channel()?,
+                dialler,
+                was_refused: AtomicBool::new(false),
+                session: Mutex::default(),
+            })
         };
         let connections = Arc::new(Connections {
             me: *me,
@@ -177,9 +197,9 @@ impl Inner {
             hello: Hello { from: *me, to: me.expected_for_peer(peer) }.to_header(),
             introduction: (!introduction.is_empty()).then(|| introduction.to_base64().parse().ok()).flatten(),
             outgoing_tls: calling,
-            append: open()?,
-            control: open()?,
-            snapshot: open()?,
+            append: open().map_err(TransportError::Unreachable)?,
+            control: open().map_err(TransportError::Unreachable)?,
+            snapshot: open().map_err(TransportError::Unreachable)?,
             last_used: Mutex::new(now),
             removed: Arc::clone(&self.removed),
             metrics: self.settings.metrics.clone(),
@@ -201,7 +221,52 @@ impl Connections {
         }
     }
 
-    /// Opens a stream and checks that the peer has the expected identity.
+    fn build_handshake_headers(&self) -> MetadataMap {
+        let mut headers = MetadataMap::new();
+        Hello::insert_header(&self.hello, &mut headers);
+        if let Some(introduction) = &self.introduction {
+            headers.insert(INTRODUCTION_HEADER, introduction.clone());
+        }
+        add_endorsement_header(self.outgoing_tls.as_ref().and_then(|calling| calling.vouched.as_deref()), &mut headers);
+        headers
+    }
+
+    /// Opens a connection for frames and checks that the peer has the expected identity. Returns `None` if the lane has
+    /// to use gRPC.
+    ///
+    /// The request is HTTP/1.1, although TLS has agreed on HTTP/2: older releases refuse any other ALPN protocol, and
+    /// all releases recognize the version by the first bytes.
+    async fn open_frames(&self, lane: Lane) -> Result<Option<Upgraded>, TransportError> {
+        if lane == Lane::Snapshot {
+            return Ok(None);
+        }
+        let LaneConnection { dialler, was_refused, .. } = self.lane_connection(lane);
+        if was_refused.swap(false, Ordering::Relaxed) {
+            tokio::time::sleep(REFUSAL_PAUSE).await;
+        }
+        let request = http::Request::post(EXCHANGE).header(http::header::HOST, dialler.authority()).body(());
+        let mut request = request.map_err(|error| TransportError::Unreachable(error.to_string()))?;
+        request.headers_mut().extend(self.build_handshake_headers().into_headers());
+        let wire = dialler.dial().await.map_err(|error| self.report_unreachable(error.to_string()))?;
+        let checked = self.check_upgrade_reply(request_upgrade(wire, request, frames::PROTOCOL).await);
+        was_refused.store(checked.is_err(), Ordering::Relaxed);
+        checked
+    }
+
+    fn check_upgrade_reply(&self, reply: io::Result<UpgradeReply>) -> Result<Option<Upgraded>, TransportError> {
+        let UpgradeReply { headers, connection } = reply.map_err(|error| {
+            self.report_unreachable(format!("{}: {}", self.peer.member.peer_url, root_cause(&error)))
+        })?;
+        if let Some(refusal) = Status::from_header_map(&headers).filter(|status| status.code() != Code::Ok) {
+            return Err(self.classify_status(&refusal));
+        }
+        if connection.is_some() {
+            self.check_peer_identity(&MetadataMap::from_headers(headers))?;
+        }
+        Ok(connection)
+    }
+
+    /// Opens a gRPC stream and checks that the peer has the expected identity.
     async fn open_stream<E: Message, D: Message>(
         &self,
         line: &LaneConnection,
@@ -213,48 +278,71 @@ impl Connections {
             .max_encoding_message_size(limits::PEER_MESSAGE_BYTES_MAX);
         grpc.ready().await.map_err(|error| TransportError::Unreachable(error.to_string()))?;
         let mut request = Request::new(requests);
-        Hello::insert_header(&self.hello, request.metadata_mut());
-        if let Some(introduction) = &self.introduction {
-            request.metadata_mut().insert(INTRODUCTION_HEADER, introduction.clone());
-        }
-        add_endorsement_header(
-            self.outgoing_tls.as_ref().and_then(|calling| calling.vouched.as_deref()),
-            request.metadata_mut(),
-        );
+        *request.metadata_mut() = self.build_handshake_headers();
         let answers = grpc.streaming(request, PathAndQuery::from_static(path), MessageCodec::new(&self.metrics)).await;
         let answers = answers.map_err(|status| self.classify_status(&status))?;
         self.check_peer_identity(answers.metadata())?;
         Ok(answers.into_inner())
     }
 
-    /// Returns the stream for a lane's calls, and opens one if there is none. A separate task opens it, because the
-    /// first caller may stop being polled while others wait for the same stream.
-    fn get_or_open_exchange(self: &Arc<Self>, lane: Lane, tasks: &TaskSet) -> Arc<Exchange> {
-        let mut known = self.lane_connection(lane).exchange.lock();
-        if let Some(open) = known.as_ref().filter(|open| !open.has_ended()) {
+    /// Returns a lane's session, and opens one if there is none. A separate task opens it, because the first caller may
+    /// stop being polled while others wait for the same session.
+    fn get_or_open_session(self: &Arc<Self>, lane: Lane, tasks: &TaskSet) -> Arc<Session> {
+        let mut known = self.lane_connection(lane).session.lock();
+        if let Some(open) = known.as_ref().filter(|open| !open.calls.has_ended()) {
             return Arc::clone(open);
         }
-        let (open, opened) = oneshot::channel();
+        let ((open, opened), (report_opener, stream_opener)) = (oneshot::channel(), oneshot::channel());
         let (exchange, calls, reading) = Exchange::new(tasks.stopping(), opened);
         let connections = Arc::clone(self);
-        tasks.spawn("calls to a peer", async move {
-            let opening = connections.open_stream(connections.lane_connection(lane), EXCHANGE, calls);
-            let opening = reading.run_until_closed(tokio::time::timeout(OPEN_TIMEOUT_MIN, opening)).await;
-            let answers = match opening {
-                Some(Ok(Ok(answers))) => answers,
-                Some(Ok(Err(TransportError::Unreachable(why) | TransportError::Failed(why)))) => {
-                    return reading.fail_all_calls(&why);
-                }
-                Some(Err(_)) => return reading.fail_all_calls("no response in time"),
-                None => return,
-            };
-            // Don't keep the connections alive. They are dropped once they are unused, which ends the stream.
+        tasks.spawn("session with a peer", async move {
             let url = connections.peer.member.peer_url.clone();
-            drop(connections);
-            open.send(()).ok();
-            reading.dispatch_responses(answers, |status| format!("{url}: {}", describe_status(status))).await;
+            let options = connections.lane_connection(lane).dialler.options();
+            let (silence_max, within) = (options.ping_timeout, options.timeouts.connect + OPEN_TIMEOUT_MIN);
+            // Neither branch keeps the connections alive. They are dropped once they are unused, which ends the session.
+            match run_opening_step(&reading, within, connections.open_frames(lane)).await {
+                Ok(Some(socket)) => {
+                    let metrics = connections.metrics.clone();
+                    drop(connections);
+                    let (opener, running) = frames::run_caller(socket, calls, &reading, silence_max, &metrics);
+                    report_opener.send(Ok(Some(opener))).ok();
+                    open.send(()).ok();
+                    if let Some(error) = reading.run_until_closed(running).await {
+                        reading.fail_all_calls(&format!("{url}: {}", root_cause(&error)));
+                    }
+                }
+                Ok(None) => {
+                    report_opener.send(Ok(None)).ok();
+                    let line = connections.lane_connection(lane);
+                    let opening = connections.open_stream::<_, CallResponse>(line, EXCHANGE, calls);
+                    let Ok(answers) = run_opening_step(&reading, within, opening).await else { return };
+                    drop(connections);
+                    open.send(()).ok();
+                    reading.dispatch_responses(answers, |status| format!("{url}: {}", describe_status(status))).await;
+                }
+                Err(error) => drop(report_opener.send(Err(error))),
+            }
         });
-        Arc::clone(known.insert(Arc::new(exchange)))
+        Arc::clone(known.insert(Arc::new(Session { calls: exchange, stream_opener: stream_opener.shared() })))
+    }
+
+    /// Sends a stream of requests and returns their responses.
+    async fn start_stream(
+        self: &Arc<Self>,
+        lane: Lane,
+        requests: BoxStream<'static, Bytes>,
+        tasks: &TaskSet,
+    ) -> Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError> {
+        if lane == Lane::Append {
+            let protocol = self.get_or_open_session(lane, tasks).stream_opener.clone();
+            let protocol = protocol.await.map_err(|_| TransportError::Unreachable(SHUTTING_DOWN.to_owned()))?;
+            if let Some(opener) = protocol? {
+                return opener.open(requests).await;
+            }
+        }
+        let answers = self.open_stream(self.lane_connection(lane), lane_path(lane), requests).await?;
+        let connections = Arc::clone(self);
+        Ok(answers.map(move |answer| answer.map_err(|status| connections.classify_status(&status))).boxed())
     }
 
     async fn call(
@@ -267,7 +355,7 @@ impl Connections {
         if request.len() > Call::REQUEST_MAX {
             return Err(TransportError::Unreachable(format!("a request of {} bytes is too long", request.len())));
         }
-        self.count_if_failed(self.get_or_open_exchange(lane, tasks).call(request, within).await)
+        self.count_if_failed(self.get_or_open_session(lane, tasks).calls.call(request, within).await)
     }
 
     /// Counts a failed request in the peer's metrics. A failure to open the call stream is not counted itself, only
@@ -299,6 +387,11 @@ impl Connections {
 
     fn report_rejection(&self, HandshakeError(why): HandshakeError) -> TransportError {
         self.log_problem_once(PeerProblem::Rejected(why.clone()), &why);
+        TransportError::Unreachable(why)
+    }
+
+    fn report_unreachable(&self, why: String) -> TransportError {
+        self.log_problem_once(PeerProblem::Unreachable, &why);
         TransportError::Unreachable(why)
     }
 
@@ -338,10 +431,7 @@ impl Connections {
             return self.report_rejection(HandshakeError::not_a_peer_port());
         }
         match find_connect_error(status) {
-            Some(why) => {
-                self.log_problem_once(PeerProblem::Unreachable, &why);
-                TransportError::Unreachable(why)
-            }
+            Some(why) => self.report_unreachable(why),
             None => TransportError::Failed(format!("{}: {}", self.peer.member.peer_url, describe_status(status))),
         }
     }
@@ -350,6 +440,20 @@ impl Connections {
         let url = &self.peer.member.peer_url;
         TransportError::Failed(format!("{url}: no response within {} ms", timeout.as_millis()))
     }
+}
+
+/// Runs one step of opening a session. If it fails, so do the calls that wait for the session.
+async fn run_opening_step<T>(
+    reading: &ResponseReader,
+    within: Duration,
+    step: impl Future<Output = Result<T, TransportError>>,
+) -> Result<T, TransportError> {
+    let outcome = match reading.run_until_closed(tokio::time::timeout(within, step)).await {
+        Some(Ok(outcome)) => outcome,
+        Some(Err(_)) => Err(TransportError::Unreachable("no response in time".to_owned())),
+        None => Err(TransportError::Unreachable(SHUTTING_DOWN.to_owned())),
+    };
+    outcome.inspect_err(|(TransportError::Unreachable(why) | TransportError::Failed(why))| reading.fail_all_calls(why))
 }
 
 /// Returns the root cause of a status, or its message if it has none.
@@ -380,21 +484,19 @@ impl Transport for PeerTransport {
         requests: BoxStream<'static, Bytes>,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<BoxStream<'static, Result<Bytes, TransportError>>, TransportError>> {
-        let connections = self.0.get_or_create_connections(&peer);
+        let (connections, tasks) = (self.0.get_or_create_connections(&peer), self.0.tasks.clone());
         let timeout = if lane == Lane::Control { timeout } else { timeout.max(OPEN_TIMEOUT_MIN) };
-        // Otherwise HTTP/2 would keep sending requests after the responses are dropped.
-        let given_up = CancellationToken::new();
-        let requests = requests.take_until(given_up.clone().cancelled_owned()).boxed();
-        let given_up = given_up.drop_guard();
+        // Otherwise the connection would keep sending requests after the responses are dropped.
+        let (until_dropped, dropped) = oneshot::channel::<()>();
+        let requests = requests.take_until(dropped).boxed();
         Box::pin(async move {
             let connections = connections?;
-            let opening = connections.open_stream(connections.lane_connection(lane), lane_path(lane), requests);
-            let opened = tokio::time::timeout(timeout, opening).await;
+            let opened = tokio::time::timeout(timeout, connections.start_stream(lane, requests, &tasks)).await;
             let answers =
                 connections.count_if_failed(opened.unwrap_or_else(|_| Err(connections.timeout_error(timeout))))?;
             let answers = answers.map(move |answer| {
-                let _until_dropped = &given_up;
-                connections.count_if_failed(answer.map_err(|status| connections.classify_status(&status)))
+                let _until_dropped = &until_dropped;
+                connections.count_if_failed(answer)
             });
             Ok(answers.boxed())
         })
