@@ -170,6 +170,7 @@ impl Consensus {
             leader_contact: heard,
             has_lost_quorum: AtomicBool::new(false),
             agreement,
+            commit_notices: network.commit_notices.clone(),
             confirmed_by: Mutex::default(),
         });
         link.elect_if_alone().await;

@@ -68,15 +68,12 @@ impl Responder<'_> {
                 Ok(()) => replica.batcher.propose_while_leading(batch, consensus.leader().watch_term()).await,
                 Err(failure) => vec![Err(failure); batch.len()],
             }),
-            Call::ReadIndex { remaining_ms } => {
-                encode_response(&consensus.reads().get_read_index(Duration::from_millis(remaining_ms)).await)
+            Call::ReadIndex { remaining_ms } => self
+                .release_and_encode_index(&consensus.reads().get_read_index(Duration::from_millis(remaining_ms)).await),
+            Call::ReadIndexFor { id, term, remaining_ms } => {
+                let (asker, timeout) = (Requester { id, term }, Duration::from_millis(remaining_ms));
+                self.release_and_encode_index(&consensus.reads().get_read_index_for_follower(asker, timeout).await)
             }
-            Call::ReadIndexFor { id, term, remaining_ms } => encode_response(
-                &consensus
-                    .reads()
-                    .get_read_index_for_follower(Requester { id, term }, Duration::from_millis(remaining_ms))
-                    .await,
-            ),
             Call::Ask { question, remaining_ms } => encode_response(
                 &consensus.questions().answer_as_leader(question, Duration::from_millis(remaining_ms)).await,
             ),
@@ -102,6 +99,12 @@ impl Responder<'_> {
             }
             Call::WallClock => encode_response(&replica.clock().wall_ms()),
         }
+    }
+
+    /// Encodes a read index. The follower can apply it only once it has the commit notice, so that is released too.
+    fn release_and_encode_index(self, index: &Result<u64, Failure>) -> Result<Bytes, TransportError> {
+        self.0.replica().link.commit_notices.release();
+        encode_response(index)
     }
 
     /// Runs a membership change in its own task. The change blocks all other changes, and a response future is only

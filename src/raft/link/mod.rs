@@ -2,6 +2,7 @@
 
 pub(super) mod agreement;
 pub(super) mod barrier;
+pub(super) mod commit_notices;
 pub(super) mod network;
 pub(super) mod offer;
 pub(super) mod read_index;
@@ -11,6 +12,7 @@ pub(super) mod transfer;
 use crate::env::Clock;
 use crate::model::{Command, Failure, Outcome, Why, codec};
 use crate::raft::link::agreement::Agreement;
+use crate::raft::link::commit_notices::CommitNotices;
 use crate::raft::link::network::ServerMetrics;
 use crate::raft::link::stall::TransferLeadership;
 use crate::raft::log::store::LogStore;
@@ -52,6 +54,7 @@ pub(crate) struct Link {
     /// Set while this member leads but no quorum has responded to it within `LeaderContact::timeout`.
     pub(crate) has_lost_quorum: AtomicBool,
     pub(crate) agreement: Agreement,
+    pub(crate) commit_notices: CommitNotices,
     /// The members that most recently confirmed this member's leadership.
     pub(crate) confirmed_by: Mutex<BTreeSet<MemberId>>,
 }

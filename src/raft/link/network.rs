@@ -5,6 +5,7 @@
 //! one stream are answered in order, and the responses end when the stream does.
 
 use crate::model::{Fault, codec};
+use crate::raft::link::commit_notices::CommitNotices;
 use crate::raft::link::offer;
 use crate::raft::log::store::LogStore;
 use crate::raft::protocol::message::{Call, Purpose};
@@ -64,6 +65,7 @@ pub(crate) struct Network {
     log: LogStore,
     /// Records the round-trip times of heartbeats.
     metrics: PeerMetrics,
+    pub(crate) commit_notices: CommitNotices,
 }
 
 impl Network {
@@ -73,11 +75,11 @@ impl Network {
         log: LogStore,
         metrics: PeerMetrics,
     ) -> Self {
-        Self { transport, address_book: directory, log, metrics }
+        Self { transport, address_book: directory, log, metrics, commit_notices: CommitNotices::default() }
     }
 
     fn build_client(&self, id: MemberId, member: &Member, append_lane: Lane) -> Client {
-        let Self { transport, address_book: directory, log, metrics } = self.clone();
+        let Self { transport, address_book: directory, log, metrics, commit_notices } = self.clone();
         let calls = metrics.calls_to(id);
         Client {
             transport,
@@ -88,6 +90,7 @@ impl Network {
             append_lane,
             has_refreshed_snapshot: false,
             call_metrics: calls,
+            commit_notices,
         }
     }
 }
@@ -119,6 +122,7 @@ pub(crate) struct Client {
     /// Whether a fresh snapshot was already written for this member. Once is enough, however fast the log grows.
     has_refreshed_snapshot: bool,
     call_metrics: PeerCalls,
+    commit_notices: CommitNotices,
 }
 
 impl Client {
@@ -224,7 +228,7 @@ impl NetStreamAppend<Types> for Client {
             std::future::ready(!is_gap)
         });
         // A request that cannot be encoded ends the request stream, and so the response stream too.
-        let requests = input.map(|request| codec::encode(&request).map(Bytes::from));
+        let requests = self.commit_notices.coalesce(input).map(|request| codec::encode(&request).map(Bytes::from));
         let requests = requests.take_while(|request| std::future::ready(request.is_ok()));
         let requests = requests.filter_map(|request| std::future::ready(request.ok())).boxed();
         let answers = self.transport.stream(self.peer(), Lane::Append, requests, option.soft_ttl());
