@@ -218,12 +218,11 @@ impl WatchGroup {
         // them.
         let view = OnceCell::new();
         self.group.deliver_events(|Delivery { tag, targets, revisions }| {
-            let view = view.get_or_init(|| self.service.core.view());
-            if self.service.core.ensure_not_diverged().is_err()
-                || authorize_targets(view, &self.caller, targets).is_err()
-            {
+            let view = view.get_or_init(|| self.service.core.ensure_not_diverged().map(|()| self.service.core.view()));
+            let Some(view) = view.as_ref().ok().filter(|view| authorize_targets(view, &self.caller, targets).is_ok())
+            else {
                 return false;
-            }
+            };
             let changes = revisions.into_iter().map(|events| {
                 let previous = if tag.prev { read_previous_values(view, &events)? } else { Vec::new() };
                 Ok(Change { events, previous })

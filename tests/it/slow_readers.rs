@@ -66,6 +66,14 @@ fn assert_within_budget(form: &str, answered: usize, refused: usize, grown: u64)
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn gateway_write_is_charged_to_the_budget_only_once() {
+    let node = Node::start_with(&TempDataDir::new(), &["--admission-bytes", "2MiB"]).await;
+    let body = format!(r#"{{"key":"YQ==","value":"{}"}}"#, "YWFh".repeat(370_000));
+    let (status, _) = start_slow_http_read(&node, &format_post_request("/v3/kv/put", &body)).await;
+    assert_eq!(status, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn memory_buffered_for_slow_readers_is_bounded_in_every_api() {
     let node = Node::start_with(&TempDataDir::new(), &["--admission-bytes", ADMISSION_BUDGET]).await;
     for number in 0..VALUES {

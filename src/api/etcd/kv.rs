@@ -26,14 +26,7 @@ impl Kv for GrpcHandler {
     type RangeStreamStream = ResponseStream<pb::RangeStreamResponse>;
 
     async fn range(&self, request: Request<pb::RangeRequest>) -> Result<Response<pb::RangeResponse>, Status> {
-        let context = self.unary_context(&request)?;
-        let request = request.into_inner();
-        let read = to_read_options(request.serializable);
-        let op = convert::parse_range_request(request)?;
-        if op.range.single_key().is_none() && !op.count_only && is_ascending_by_key(&op) {
-            return self.read_range_by_pages(context, read, op).await;
-        }
-        self.read_range_at_once(&context, read, op).await
+        self.serve_range(request).await.map(ChunkedResponse::into_response)
     }
 
     async fn range_stream(
@@ -60,13 +53,7 @@ impl Kv for GrpcHandler {
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Result<Response<pb::PutResponse>, Status> {
-        let context = self.unary_context(&request)?;
-        let request = request.into_inner();
-        let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
-        let (header, result) = self.run_write_op(&context, convert::parse_put_request(request)?).await?;
-        let OpReply::Put { prev, .. } = result else { return Err(unexpected_reply_error()) };
-        let reply = pb::PutResponse { header: Some(header), prev_kv: prev.map(convert::key_value_into_proto) };
-        Ok(ChunkedResponse::from_message(reply)?.into_write_response(admission))
+        self.serve_put(request).await.map(ChunkedResponse::into_response)
     }
 
     async fn delete_range(
@@ -79,29 +66,12 @@ impl Kv for GrpcHandler {
         let (header, result) = self.run_write_op(&context, convert::parse_delete_request(request)?).await?;
         let OpReply::Delete { deleted, prev } = result else { return Err(unexpected_reply_error()) };
         Ok(ChunkedResponse::from_message(convert::build_delete_response(Some(header), deleted, prev))?
-            .into_write_response(admission))
+            .with_write_admission(admission)
+            .into_response())
     }
 
     async fn txn(&self, request: Request<pb::TxnRequest>) -> Result<Response<pb::TxnResponse>, Status> {
-        let context = self.unary_context(&request)?;
-        let request = request.into_inner();
-        let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
-        let txn = convert::parse_txn_request(request, TXN_OPS_MAX)?;
-        let answer = self
-            .service()
-            .kv()
-            .txn(&context, txn, None)
-            .await
-            .map_err(|failure| self.audit_failure_to_status(&failure))?;
-        let Reply::Txn(reply) = answer.body else { return Err(unexpected_reply_error()) };
-        let has_written = convert::has_txn_written(&reply);
-        let reply =
-            ChunkedResponse::from_message(convert::build_txn_response(header_to_proto(&answer.header), reply)?)?;
-        if has_written {
-            return Ok(reply.into_write_response(admission));
-        }
-        drop(admission);
-        self.build_read_response(reply)
+        self.serve_txn(request).await.map(ChunkedResponse::into_response)
     }
 
     async fn compact(
@@ -139,6 +109,49 @@ fn unexpected_reply_error() -> Status {
 }
 
 impl GrpcHandler {
+    pub(super) async fn serve_range(&self, request: Request<pb::RangeRequest>) -> Result<ChunkedResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let request = request.into_inner();
+        let read = to_read_options(request.serializable);
+        let op = convert::parse_range_request(request)?;
+        if op.range.single_key().is_none() && !op.count_only && is_ascending_by_key(&op) {
+            return Box::pin(self.read_range_by_pages(context, read, op)).await;
+        }
+        self.read_range_at_once(&context, read, op).await
+    }
+
+    pub(super) async fn serve_put(&self, request: Request<pb::PutRequest>) -> Result<ChunkedResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let request = request.into_inner();
+        let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
+        let (header, result) = self.run_write_op(&context, convert::parse_put_request(request)?).await?;
+        let OpReply::Put { prev, .. } = result else { return Err(unexpected_reply_error()) };
+        let reply = pb::PutResponse { header: Some(header), prev_kv: prev.map(convert::key_value_into_proto) };
+        Ok(ChunkedResponse::from_message(reply)?.with_write_admission(admission))
+    }
+
+    pub(super) async fn serve_txn(&self, request: Request<pb::TxnRequest>) -> Result<ChunkedResponse, Status> {
+        let context = self.unary_context(&request)?;
+        let request = request.into_inner();
+        let admission = self.reserve_byte_budget(self.check_request_size(&request)?)?;
+        let txn = convert::parse_txn_request(request, TXN_OPS_MAX)?;
+        let answer = self
+            .service()
+            .kv()
+            .txn(&context, txn, None)
+            .await
+            .map_err(|failure| self.audit_failure_to_status(&failure))?;
+        let Reply::Txn(reply) = answer.body else { return Err(unexpected_reply_error()) };
+        let has_written = convert::has_txn_written(&reply);
+        let reply =
+            ChunkedResponse::from_message(convert::build_txn_response(header_to_proto(&answer.header), reply)?)?;
+        if has_written {
+            return Ok(reply.with_write_admission(admission));
+        }
+        drop(admission);
+        self.build_read_response(reply)
+    }
+
     /// Returns the size of a write request, or an error if it exceeds the limit.
     fn check_request_size(&self, request: &impl Message) -> Result<usize, Status> {
         let bytes = request.encoded_len();
@@ -146,9 +159,9 @@ impl GrpcHandler {
     }
 
     /// Builds the response to a read, which is refused if the byte budget is exhausted.
-    fn build_read_response<T: Default>(&self, reply: ChunkedResponse) -> Result<Response<T>, Status> {
+    fn build_read_response(&self, reply: ChunkedResponse) -> Result<ChunkedResponse, Status> {
         let admission = self.reserve_byte_budget(reply.budget_bytes())?;
-        Ok(reply.into_response(admission))
+        Ok(reply.with_admission(admission))
     }
 
     async fn read_range_at_once(
@@ -156,7 +169,7 @@ impl GrpcHandler {
         context: &Context,
         read: ReadOptions,
         op: RangeOp,
-    ) -> Result<Response<pb::RangeResponse>, Status> {
+    ) -> Result<ChunkedResponse, Status> {
         let answer = self
             .service()
             .kv()
@@ -176,7 +189,7 @@ impl GrpcHandler {
         context: Context,
         read: ReadOptions,
         op: RangeOp,
-    ) -> Result<Response<pb::RangeResponse>, Status> {
+    ) -> Result<ChunkedResponse, Status> {
         let mut rest = RangePager::new(context, read, op.clone(), PAGE_KEYS);
         let mut reply = rest.next_page(self).await?.unwrap_or_default();
         if rest.ended {
@@ -199,7 +212,7 @@ impl GrpcHandler {
             more.map_err(|failure| self.audit_failure_to_status(&failure))?;
             kvs.append(&mut reply.kvs);
         }
-        Ok(ChunkedResponse::from_message(pb::RangeResponse { kvs, ..reply })?.into_response(admission))
+        Ok(ChunkedResponse::from_message(pb::RangeResponse { kvs, ..reply })?.with_admission(admission))
     }
 
     async fn run_write_op(&self, context: &Context, op: Op) -> Result<(pb::ResponseHeader, OpReply), Status> {

@@ -7,6 +7,9 @@ use crate::api::operation::TrafficKind;
 use crate::api::routes::Operation;
 use crate::service::Admits::{self, Anybody, Backups, Operators, OperatorsHere, Root, RootHere, Users};
 
+pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
+pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";
 pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 pub(super) const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 pub(super) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
@@ -29,11 +32,11 @@ pub(super) struct MethodDef {
 pub(super) const UNKNOWN_METHOD_ACCESS: RequiredAccess = define_method("", Root).required_access;
 
 pub(super) static METHODS: &[MethodDef] = &[
-    define_method("/etcdserverpb.KV/Range", Users).inherit_from_rest(Operation::KvGet),
+    define_method(RANGE, Users).inherit_from_rest(Operation::KvGet),
     define_method("/etcdserverpb.KV/RangeStream", Users).inherit_from_rest(Operation::KvGet).with_server_streaming(),
-    define_method("/etcdserverpb.KV/Put", Users).inherit_from_rest(Operation::KvPut),
+    define_method(PUT, Users).inherit_from_rest(Operation::KvPut),
     define_method("/etcdserverpb.KV/DeleteRange", Users).inherit_from_rest(Operation::KvDelete),
-    define_method("/etcdserverpb.KV/Txn", Users).inherit_from_rest(Operation::Txn),
+    define_method(TXN, Users).inherit_from_rest(Operation::Txn),
     define_method("/etcdserverpb.KV/Compact", Users).inherit_from_rest(Operation::Compact),
     define_method(WATCH, Users).inherit_from_rest(Operation::WatchGet).with_bidi_streaming(),
     define_method("/etcdserverpb.Lease/LeaseGrant", Users).inherit_from_rest(Operation::LeaseGrant),

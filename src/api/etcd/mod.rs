@@ -12,6 +12,7 @@ mod auth;
 mod cluster;
 mod concurrency;
 mod convert;
+mod direct;
 mod errors;
 pub(super) mod gateway;
 mod given;
@@ -48,6 +49,7 @@ use pb::etcdserverpb as etcd;
 use pieces::{BudgetPolicy, attach_final_body};
 use std::convert::Infallible;
 use std::fmt;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
@@ -183,30 +185,42 @@ impl Etcd {
     }
 
     async fn dispatch_to_service(&self, mut request: Request, right: RequiredAccess) -> Response {
-        use tonic::codegen::Service as _;
         let AuthorizedCall { handler: door, token_expires_ms: token_ends_ms } =
             match self.identify_caller(&mut request, right).await {
                 Ok(admitted) => admitted,
                 Err(status) => return status_response(status),
             };
+        let answer = match direct::try_serve_directly(&door, request, self.message_bytes_max).await {
+            ControlFlow::Break(answer) => answer,
+            ControlFlow::Continue(request) => Box::pin(self.serve_with_tonic(door, request)).await,
+        };
+        let Some(ends_ms) = token_ends_ms else { return answer };
+        let left = Duration::from_millis(ends_ms.saturating_sub(self.handler.state.clock.wall_ms()));
+        answer.map(|body| end_stream_after(body, left, OnExpiry::Trailers(token_expired_trailers())))
+    }
+
+    async fn serve_with_tonic(&self, handler: GrpcHandler, request: Request) -> Response {
+        use tonic::codegen::Service as _;
         let path = request.uri().path();
-        let (counting, bytes, charged) = (BudgetPolicy::for_method(path), self.message_bytes_max, door.service.clone());
+        let (budget_policy, bytes, budget_service) =
+            (BudgetPolicy::for_method(path), self.message_bytes_max, handler.service.clone());
         let service = path.strip_prefix('/').and_then(|path| path.split_once('/')).map_or("", |(service, _)| service);
         let answered = match service {
-            "etcdserverpb.KV" => answered!(etcd::kv_server::KvServer::new(door), request, bytes),
-            "etcdserverpb.Watch" => answered!(etcd::watch_server::WatchServer::new(door), request, bytes),
-            "etcdserverpb.Lease" => answered!(etcd::lease_server::LeaseServer::new(door), request, bytes),
-            "etcdserverpb.Cluster" => answered!(etcd::cluster_server::ClusterServer::new(door), request, bytes),
+            "etcdserverpb.KV" => answered!(etcd::kv_server::KvServer::new(handler), request, bytes),
+            "etcdserverpb.Watch" if path == WATCH => Ok(watch::serve_watch(handler, request, bytes).await),
+            "etcdserverpb.Watch" => Ok(Status::unimplemented("").into_http()),
+            "etcdserverpb.Lease" => answered!(etcd::lease_server::LeaseServer::new(handler), request, bytes),
+            "etcdserverpb.Cluster" => answered!(etcd::cluster_server::ClusterServer::new(handler), request, bytes),
             "etcdserverpb.Maintenance" => {
-                answered!(etcd::maintenance_server::MaintenanceServer::new(door), request, bytes)
+                answered!(etcd::maintenance_server::MaintenanceServer::new(handler), request, bytes)
             }
-            "etcdserverpb.Auth" => answered!(etcd::auth_server::AuthServer::new(door), request, bytes),
-            "v3lockpb.Lock" => answered!(pb::v3lockpb::lock_server::LockServer::new(door), request, bytes),
+            "etcdserverpb.Auth" => answered!(etcd::auth_server::AuthServer::new(handler), request, bytes),
+            "v3lockpb.Lock" => answered!(pb::v3lockpb::lock_server::LockServer::new(handler), request, bytes),
             "v3electionpb.Election" => {
-                answered!(pb::v3electionpb::election_server::ElectionServer::new(door), request, bytes)
+                answered!(pb::v3electionpb::election_server::ElectionServer::new(handler), request, bytes)
             }
             "grpc.health.v1.Health" => {
-                answered!(pb::grpc::health::v1::health_server::HealthServer::new(door), request, bytes)
+                answered!(pb::grpc::health::v1::health_server::HealthServer::new(handler), request, bytes)
             }
             "grpc.reflection.v1.ServerReflection" if let Some(reflection) = &self.reflection => {
                 reflection.v1.clone().call(request).await
@@ -220,10 +234,7 @@ impl Etcd {
         if let Some(status) = Status::from_header_map(answered.headers()).as_ref().and_then(translate_size_error) {
             return status_response(status);
         }
-        let answer = attach_final_body(answered, counting, &charged);
-        let Some(ends_ms) = token_ends_ms else { return answer };
-        let left = Duration::from_millis(ends_ms.saturating_sub(self.handler.state.clock.wall_ms()));
-        answer.map(|body| end_stream_after(body, left, OnExpiry::Trailers(token_expired_trailers())))
+        attach_final_body(answered, budget_policy, &budget_service)
     }
 }
 

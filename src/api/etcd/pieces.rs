@@ -13,7 +13,7 @@ use axum::body::Body as Outgoing;
 use bytes::{BufMut, Bytes};
 use hyper::Response;
 use hyper::body::{Body, Frame, SizeHint};
-use hyper::header::HeaderMap;
+use hyper::header::{HeaderMap, HeaderValue};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use std::collections::VecDeque;
@@ -185,18 +185,22 @@ impl ChunkedResponse {
         self.budget_bytes
     }
 
+    /// Holds this share of the byte budget until the pieces have been sent.
+    pub(super) fn with_admission(self, admission: Admission) -> Self {
+        Self { admission: Some(admission), ..self }
+    }
+
+    /// Like `with_admission`, for a completed write, which is answered even if the byte budget is exhausted.
+    pub(super) fn with_write_admission(self, mut admission: Admission) -> Self {
+        admission.grow_to(self.budget_bytes);
+        self.with_admission(admission)
+    }
+
     /// Builds a response that sends these pieces instead of its message, which tonic would encode into one buffer.
-    pub(super) fn into_response<T: Default>(mut self, admission: Admission) -> tonic::Response<T> {
-        self.admission = Some(admission);
+    pub(super) fn into_response<T: Default>(self) -> tonic::Response<T> {
         let mut response = tonic::Response::new(T::default());
         response.extensions_mut().insert(ChunkedExtension(Arc::new(self)));
         response
-    }
-
-    /// Like `into_response`, for a completed write, which is answered even if the byte budget is exhausted.
-    pub(super) fn into_write_response<T: Default>(self, mut admission: Admission) -> tonic::Response<T> {
-        admission.grow_to(self.budget_bytes);
-        self.into_response(admission)
     }
 
     fn next_piece(&mut self) -> Option<Bytes> {
@@ -261,7 +265,9 @@ impl Body for ChunkedResponse {
         if mem::replace(&mut self.ended, true) {
             return Poll::Ready(None);
         }
-        Poll::Ready(Some(build_trailers(&Status::ok(""))))
+        let mut trailers = HeaderMap::with_capacity(1);
+        trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
+        Poll::Ready(Some(Ok(Frame::trailers(trailers))))
     }
 
     fn is_end_stream(&self) -> bool {

@@ -7,16 +7,16 @@
 //! split unless the client asks for fragments. A progress notification never overtakes the events of a watch that it
 //! covers.
 
+mod codec;
 mod progress;
 mod queue;
 
 use super::audited::end_trail_with_code;
-use super::convert::{header_to_proto, key_value_into_proto, key_value_to_proto, to_watch_range};
+use super::convert::{header_to_proto, key_value_to_proto, to_watch_range};
 use super::errors::{NO_LEADER, STOPPED, etcd_error_to_status, failure_to_status, translate_size_error};
 use super::pb::etcdserverpb as pb;
 use super::pb::etcdserverpb::watch_create_request::FilterType;
 use super::pb::etcdserverpb::watch_request::RequestUnion;
-use super::pb::etcdserverpb::watch_server::Watch;
 use super::pb::mvccpb;
 use super::{GrpcHandler, Identity, ResponseStream};
 use crate::api::credentials::client_ip;
@@ -27,6 +27,7 @@ use crate::service::audit::Trail;
 use crate::service::{
     Change, Context, Kinds, OnCompacted, WatchGroup, WatchRequest, WatchStart, WatchStep, WatchStream,
 };
+use codec::{SharedResponse, WatchCodec};
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -38,6 +39,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::{CancellationToken, DropGuard};
+use tonic::codec::CompressionEncoding;
+use tonic::server::Grpc;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 /// How often to check for a leader, for a client that requires one.
@@ -50,14 +53,26 @@ const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const TOO_MANY_WATCHES: &str = "etcdserver: too many watches on one stream";
 
-#[tonic::async_trait]
-impl Watch for GrpcHandler {
-    type WatchStream = ResponseStream<pb::WatchResponse>;
+/// Serves the method `Watch`. tonic's generated server is not used, because it would encode each response separately.
+pub(super) async fn serve_watch(
+    handler: GrpcHandler,
+    request: axum::extract::Request,
+    message_bytes_max: usize,
+) -> hyper::Response<tonic::body::Body> {
+    let open = tower::service_fn(move |request| std::future::ready(handler.open_watch_stream(request)));
+    Grpc::new(WatchCodec::default())
+        .accept_compressed(CompressionEncoding::Gzip)
+        .max_decoding_message_size(message_bytes_max)
+        .max_encoding_message_size(usize::MAX)
+        .streaming(open, request)
+        .await
+}
 
-    async fn watch(
+impl GrpcHandler {
+    fn open_watch_stream(
         &self,
         request: Request<Streaming<pb::WatchRequest>>,
-    ) -> Result<Response<ResponseStream<pb::WatchResponse>>, Status> {
+    ) -> Result<Response<ResponseStream<SharedResponse>>, Status> {
         let needs_leader = self.needs_leader(request.metadata());
         if needs_leader && !self.has_leader() {
             return Err(etcd_error_to_status(NO_LEADER));
@@ -130,10 +145,16 @@ impl SharedStreamState {
     /// queue is full, the watch keeps its changes and waits for room itself.
     fn send_group_changes(&self) -> bool {
         let at = header_at_revision(&self.handler, 0);
-        self.group.deliver_changes(|id, changes| {
+        let mut last: Option<(Vec<Change>, Arc<pb::WatchResponse>)> = None;
+        self.group.deliver_changes(|watch_id, changes| {
             let Some(revision) = changes.last().map(|change| change.events.revision) else { return true };
-            self.watches.record_sent_revision(revision);
-            self.out.try_send(events_response(pb::ResponseHeader { revision, ..at }, id, changes)).is_none()
+            last.take_if(|(known, _)| !are_same_changes(known, &changes));
+            let (_, content) = last.get_or_insert_with(|| {
+                self.watches.record_sent_revision(revision);
+                let content = events_response(pb::ResponseHeader { revision, ..at }, 0, &changes);
+                (changes, Arc::new(content))
+            });
+            self.out.try_send(SharedResponse { watch_id, content: Arc::clone(content) }).is_none()
         })
     }
 
@@ -426,7 +447,7 @@ impl RunningWatch {
         compacted.for_each(|change| change.previous.clear());
         let Some(revision) = changes.last().map(|change| change.events.revision) else { return true };
         self.shared.watches.record_sent_revision(revision);
-        let whole = events_response(header_at_revision(&self.shared.handler, revision), self.id, changes);
+        let whole = events_response(header_at_revision(&self.shared.handler, revision), self.id, &changes);
         let most = self.shared.handler.state.options.request_bytes_max;
         if !self.fragment || whole.encoded_len() <= most {
             return self.shared.out.send(whole).await;
@@ -471,22 +492,31 @@ impl RunningWatch {
     }
 }
 
-fn events_response(at: pb::ResponseHeader, watch_id: i64, changes: Vec<Change>) -> pb::WatchResponse {
+/// Whether two watches of one delivery get the same response. Both read previous values from the same view, so
+/// comparing their number is enough.
+fn are_same_changes(a: &[Change], b: &[Change]) -> bool {
+    let is_same = |(a, b): (&Change, &Change)| {
+        Arc::ptr_eq(&a.events.events, &b.events.events) && a.previous.len() == b.previous.len()
+    };
+    a.len() == b.len() && a.iter().zip(b).all(is_same)
+}
+
+fn events_response(at: pb::ResponseHeader, watch_id: i64, changes: &[Change]) -> pb::WatchResponse {
     let mut events = Vec::with_capacity(changes.len());
-    changes.into_iter().for_each(|change| push_events(&mut events, change));
+    changes.iter().for_each(|change| push_events(&mut events, change));
     pb::WatchResponse { header: Some(at), watch_id, events, ..pb::WatchResponse::default() }
 }
 
-fn push_events(events: &mut Vec<mvccpb::Event>, change: Change) {
+fn push_events(events: &mut Vec<mvccpb::Event>, change: &Change) {
     use mvccpb::event::EventType;
-    let mut previous = change.previous.into_iter();
+    let mut previous = change.previous.iter();
     events.extend(change.events.events.iter().map(|event| mvccpb::Event {
         r#type: i32::from(match event.kind {
             EventKind::Put => EventType::Put,
             EventKind::Delete(_) => EventType::Delete,
         }),
         kv: Some(key_value_to_proto(&event.kv)),
-        prev_kv: previous.next().flatten().map(key_value_into_proto),
+        prev_kv: previous.next().and_then(Option::as_ref).map(key_value_to_proto),
     }));
 }
 

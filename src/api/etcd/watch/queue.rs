@@ -6,6 +6,7 @@
 use super::super::ResponseStream;
 use super::super::pb::etcdserverpb as pb;
 use super::super::pb::mvccpb::KeyValue;
+use super::codec::SharedResponse;
 use crate::model::limits::{WATCH_RESPONSES_QUEUED_BYTES_MAX, WATCH_RESPONSES_QUEUED_MAX};
 use futures_util::{StreamExt, stream};
 use std::sync::Arc;
@@ -19,7 +20,7 @@ const BYTES_PER_PERMIT: usize = 1024;
 const TOTAL_PERMITS: usize = WATCH_RESPONSES_QUEUED_BYTES_MAX / BYTES_PER_PERMIT;
 
 /// A response, with the permits that it holds until it is dequeued.
-type QueuedResponse = (Result<pb::WatchResponse, Status>, Option<OwnedSemaphorePermit>);
+type QueuedResponse = (Result<SharedResponse, Status>, Option<OwnedSemaphorePermit>);
 
 #[derive(Debug, Clone)]
 pub(super) struct ResponseSender {
@@ -47,7 +48,7 @@ impl Drop for WaiterGuard<'_> {
 }
 
 /// Creates a queue and its output stream. Senders stop waiting for room when the member shuts down.
-pub(super) fn new_response_queue(stopping: CancellationToken) -> (ResponseSender, ResponseStream<pb::WatchResponse>) {
+pub(super) fn new_response_queue(stopping: CancellationToken) -> (ResponseSender, ResponseStream<SharedResponse>) {
     let (said, taken) = mpsc::channel(WATCH_RESPONSES_QUEUED_MAX);
     let gathered = stream::unfold(taken, |mut taken: mpsc::Receiver<QueuedResponse>| async move {
         let first = taken.recv().await?;
@@ -72,7 +73,7 @@ impl ResponseSender {
     /// Enqueues a response, waiting for room. Returns false if the client is gone or the member is shutting down.
     pub(super) async fn send(&self, answer: pb::WatchResponse) -> bool {
         // Usually there is room.
-        let Some(answer) = self.try_send(answer) else { return true };
+        let Some(answer) = self.try_send(answer.into()) else { return true };
         let _waiting = WaiterGuard::new(&self.waiting);
         let waiting = async {
             // If the client disconnects, queued responses are dropped with their permits, so this cannot wait forever.
@@ -83,7 +84,7 @@ impl ResponseSender {
     }
 
     /// Enqueues a response without waiting. Returns it if there is no room or other senders are waiting.
-    pub(super) fn try_send(&self, answer: pb::WatchResponse) -> Option<pb::WatchResponse> {
+    pub(super) fn try_send(&self, answer: SharedResponse) -> Option<SharedResponse> {
         if self.waiting.load(Ordering::Relaxed) > 0 {
             return Some(answer);
         }
@@ -104,9 +105,9 @@ impl ResponseSender {
     }
 }
 
-fn permits_needed(answer: &pb::WatchResponse) -> u32 {
+fn permits_needed(answer: &SharedResponse) -> u32 {
     let weight = |kv: &KeyValue| kv.key.len() + kv.value.len();
-    let told = answer.events.iter().flat_map(|event| [&event.kv, &event.prev_kv]).flatten();
+    let told = answer.content.events.iter().flat_map(|event| [&event.kv, &event.prev_kv]).flatten();
     let units = (told.map(weight).sum::<usize>() / BYTES_PER_PERMIT + 1).min(TOTAL_PERMITS);
     u32::try_from(units).unwrap_or(u32::MAX)
 }
@@ -163,10 +164,10 @@ mod tests {
         tokio::pin!(large, small);
         assert_eq!(poll_once(large.as_mut()), None);
         assert_eq!(poll_once(small.as_mut()), None);
-        assert!(out.try_send(sample_response(3, 1)).is_some(), "there is room, and who was there before");
+        assert!(out.try_send(sample_response(3, 1).into()).is_some(), "there is room, and who was there before");
         assert_eq!(answers.next().await.unwrap().unwrap().watch_id, 0);
         assert!(large.await && small.await);
-        assert!(out.try_send(sample_response(3, 1)).is_none());
+        assert!(out.try_send(sample_response(3, 1).into()).is_none());
         for id in 1..4 {
             assert_eq!(answers.next().await.unwrap().unwrap().watch_id, id);
         }
