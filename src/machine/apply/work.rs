@@ -26,7 +26,7 @@ pub(super) struct OpenTxn<'m> {
     /// The tables before the transaction. The index is rolled back key by key instead, because holding the old index
     /// would force a copy of every changed path.
     before: SavedTables,
-    undo: SmallVec<[(Bytes, Option<Arc<KeyRecord>>); 1]>,
+    undo: SmallVec<[IndexChange; 1]>,
     /// The superseded versions, one for each record that this transaction added to `machine.pending`.
     pub(super) superseded: SmallVec<[SupersededVersion; 1]>,
     first_pending: usize,
@@ -36,6 +36,13 @@ pub(super) struct OpenTxn<'m> {
     dead_versions: Vec<Place>,
     /// Something other than a delete was written.
     pub(super) has_grown: bool,
+}
+
+/// One change to the index. It keeps the new record instead of a clone of its key, because a key whose buffer has been
+/// shared costs 32 more bytes for as long as it exists.
+struct IndexChange {
+    new: Arc<KeyRecord>,
+    old: Option<Arc<KeyRecord>>,
 }
 
 /// The version that a write superseded.
@@ -122,13 +129,13 @@ impl<'m> OpenTxn<'m> {
     }
 
     fn insert_index_entry(&mut self, key: KeyRecord) {
-        let name = key.key.clone();
         self.machine.values.start_tracking(&key);
-        let old = self.machine.root.index.insert(Arc::new(key));
+        let new = Arc::new(key);
+        let old = self.machine.root.index.insert(Arc::clone(&new));
         if let Some(old) = &old {
             self.machine.values.stop_tracking(old);
         }
-        self.undo.push((name, old));
+        self.undo.push(IndexChange { new, old });
     }
 
     /// Changes a key's lease without creating a new version of the key.
@@ -190,7 +197,7 @@ impl<'m> OpenTxn<'m> {
         let records = &machine.pending_records[self.first_pending..];
         let events: Arc<[Event]> =
             records.iter().zip(&self.superseded).map(|(record, former)| build_event(record, former.place)).collect();
-        for (_, old) in self.undo {
+        for IndexChange { old, .. } in self.undo {
             // A previous value is reported as it was written, so do not cache one whose lease has changed since.
             if let Some(old) = old.filter(|old| old.head.is_live() && !old.slot.has_lease_changed()) {
                 machine.values.cache_superseded(old);
@@ -203,13 +210,13 @@ impl<'m> OpenTxn<'m> {
     pub(super) fn abort(self) {
         let machine = self.machine;
         machine.pending_records.truncate(self.first_pending);
-        for (key, old) in self.undo.into_iter().rev() {
+        for IndexChange { new, old } in self.undo.into_iter().rev() {
             let new = match old {
                 Some(old) => {
                     machine.values.start_tracking(&old);
                     machine.root.index.insert(old)
                 }
-                None => machine.root.index.remove(&key),
+                None => machine.root.index.remove(&new.key),
             };
             if let Some(new) = new {
                 machine.values.stop_tracking(&new);

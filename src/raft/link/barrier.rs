@@ -66,6 +66,8 @@ pub(crate) struct Barrier(Arc<Shared>);
 struct Shared {
     next: Mutex<PendingRound>,
     round_requested: Notify,
+    /// The longest wait, unless the process is paused: for the round in flight, and then for the waiter's own.
+    wait_max: Duration,
 }
 
 /// The next round, which has not started yet. New waiters join it.
@@ -81,7 +83,8 @@ impl Barrier {
     /// Starts the task that runs the rounds. `patience` limits how long a round is retried while no leader is
     /// confirmed.
     pub(crate) fn start(raft: Arc<impl ReadIndex>, patience: Duration, tasks: &TaskSet) -> Self {
-        let shared = Arc::new(Shared { next: Mutex::default(), round_requested: Notify::new() });
+        let shared =
+            Arc::new(Shared { next: Mutex::default(), round_requested: Notify::new(), wait_max: 2 * patience });
         let rounds = RoundRunner { shared: shared.clone(), current: None };
         tasks.spawn_until_stop("read barrier", rounds.run(raft, patience));
         Self(shared)
@@ -97,6 +100,10 @@ impl Barrier {
             next.round.get_or_insert_default().clone()
         };
         self.0.round_requested.notify_one();
+        // The rounds have their own timeout, so most waiters need no timer.
+        if timeout > self.0.wait_max {
+            return round.wait().await;
+        }
         match tokio::time::timeout(timeout, round.wait()).await {
             Ok(result) => result,
             Err(_) => Err(Failure::not_proposed(Why::Timeout)),
