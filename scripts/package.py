@@ -4,6 +4,9 @@
 Builds the binary for this machine's architecture and writes what is asked for, or all three, with a software bill of
 materials beside it. The same commit gives the same bytes: times are the commit's, or SOURCE_DATE_EPOCH.
 
+Published packages are built with --pgo, which takes twice as long. Its training run differs each time, so it also
+writes the recorded profile. To repeat a build, give that file to --pgo-data.
+
 Takes the Rust target for musl, which rustup adds, and musl-gcc (Debian: musl-tools).
 """
 
@@ -52,14 +55,29 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--out", type=Path, metavar="DIR", help="where to (target/packages)")
     parser.add_argument("--profile", default="dist", metavar="NAME", help="of Cargo (dist)")
+    guided = parser.add_mutually_exclusive_group()
+    guided.add_argument("--pgo", action="store_true", help="record a profile on a local cluster, and optimise with it")
+    guided.add_argument("--pgo-data", type=Path, metavar="FILE", help="optimise with a profile that --pgo has written")
     parser.add_argument("packages", nargs="*", metavar="tar|deb|oci")
     asked = parser.parse_args()
     wanted = asked.packages or ["tar", "deb", "oci"]
     if unknown := set(wanted) - {"tar", "deb", "oci"}:
         parser.error(f"{', '.join(sorted(unknown))}: there are tar, deb and oci")
+    if asked.pgo_data and not asked.pgo_data.is_file():
+        parser.error(f"--pgo-data: {asked.pgo_data} is not a file")
 
     release = Release.of(Path(__file__).resolve().parent.parent)
-    program = binary.build(release, asked.profile)
+    out = asked.out or release.target / "packages"
+    out.mkdir(parents=True, exist_ok=True)
+    pgo_data = asked.pgo_data
+    if asked.pgo:
+        pgo_data = out / f"{release.name}.profdata"
+        binary.record_profile(release, asked.profile, pgo_data)
+        print(pgo_data)
+    if pgo_data:
+        program = binary.build_with_profile(release, asked.profile, pgo_data)
+    else:
+        program = binary.build(release, asked.profile)
     bill = materials.bill(release)
     common = texts(release, program).add("tenure.cdx.json", bill)
 
@@ -71,8 +89,6 @@ def main() -> int:
     if "oci" in wanted:
         made[f"{release.name}.oci.tar"] = image.archive(release, program, common)
 
-    out = asked.out or release.target / "packages"
-    out.mkdir(parents=True, exist_ok=True)
     for name, content in made.items():
         (out / name).write_bytes(content)
         digest = hashlib.sha256(content).hexdigest()
@@ -84,5 +100,5 @@ def main() -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main())
-    except (binary.Missing, subprocess.CalledProcessError) as failed:
+    except (binary.Missing, OSError, subprocess.CalledProcessError) as failed:
         sys.exit(f"package: {failed}")
