@@ -23,6 +23,7 @@ root=$(dirname "$(dirname "$(readlink -f "$0")")")
 cd "$root"
 work=$(mktemp -d "${TMPDIR:-/tmp}/tenure-bench.XXXXXX")
 pids=()
+etcd_bin=${ETCD_BIN:-etcd}
 
 # Called by the trap.
 # shellcheck disable=SC2329
@@ -72,14 +73,14 @@ start_tenure() {
 
 start_etcd() {
     local base n all='' client peer
-    command -v etcd >/dev/null || { echo "bench: there is no etcd on the PATH" >&2; exit 1; }
+    command -v "$etcd_bin" >/dev/null || { echo "bench: $etcd_bin was not found; set ETCD_BIN" >&2; exit 1; }
     base=$(free_base)
     for n in $(seq 1 "$count"); do all=$all${all:+,}e$n=http://127.0.0.1:$((base + 100 * (n - 1) + 1)); done
     etcd=
     for n in $(seq 1 "$count"); do
         client=127.0.0.1:$((base + 100 * (n - 1)))
         peer=http://127.0.0.1:$((base + 100 * (n - 1) + 1))
-        etcd --name "e$n" --data-dir "$work/etcd$n" --logger zap --log-level error \
+        "$etcd_bin" --name "e$n" --data-dir "$work/etcd$n" --logger zap --log-level error \
             --listen-client-urls "http://$client" --advertise-client-urls "http://$client" \
             --listen-peer-urls "$peer" --initial-advertise-peer-urls "$peer" \
             --initial-cluster "$all" --initial-cluster-state new >"$work/etcd$n.log" 2>&1 &
@@ -108,9 +109,29 @@ either() {
     echo "${value:--}"
 }
 
+# Prints these endpoints with the leader first, or last if the second argument is `follower`. A single client uses the
+# first, and a write costs more through a follower.
+order_endpoints() {
+    local endpoint status leader='' others=''
+    for endpoint in ${1//,/ }; do
+        status=$(curl -fs -m 5 --noproxy '*' -d '{}' "http://$endpoint/v3/maintenance/status") ||
+            { echo "bench: $endpoint does not respond" >&2; exit 1; }
+        # etcd's JSON has 64-bit numbers as strings.
+        status=${status//:\"/:}
+        if [ "$(member "$status" leader)" = "$(member "$status" member_id)" ]; then
+            leader=$endpoint
+        else
+            others=$others,$endpoint
+        fi
+    done
+    if [ "$2" = follower ]; then others=$others,$leader; else others=,$leader$others; fi
+    sed -E 's/^,+|,+$//g' <<<"$others"
+}
+
 # One run. Sets ops, p50, p99, errors and cpu, the processor time of all servers for an operation in µs.
 run() {
-    local endpoints=$1 report server
+    local endpoints report server
+    endpoints=$(order_endpoints "$1" "${first_endpoint:-leader}")
     shift
     report=$("$TENURE_BIN" --endpoints "$endpoints" -o json bench "$@")
     server=${report#*\"server\"}
@@ -141,7 +162,7 @@ ratio() {
 
 header() {
     echo "$("$TENURE_BIN" version), $count members, $(nproc) cores, $(uname -sr), keys of 32 and values of 256 bytes"
-    [ "$mode" != etcd ] || echo "etcd $(etcd --version | awk 'NR == 1 { print $3 }'), as many members, in turn"
+    [ "$mode" != etcd ] || echo "etcd $("$etcd_bin" --version | awk 'NR == 1 { print $3 }'), as many members, in turn"
     echo
     echo "| scenario | system | ops/s | p50 | p99 | errors | all servers: CPU/op |${etcd:+ etcd÷this |}"
     echo "|---|---|---:|---:|---:|---:|---:|${etcd:+---:|}"
@@ -177,8 +198,41 @@ grpc() {
     run "$etcd" "$@" --grpc
     theirs=$cpu
     row "$name" 'etcd, gRPC' >"$work/theirs"
+    echo "$name|$ours $(kept)" >>"$work/pairs"
     told "$name" 'Tenure, gRPC' "$theirs" "$ours"
     cat "$work/theirs"
+}
+
+# Prints, for each gRPC scenario, the medians over the rounds and the range of the ratio.
+print_summary() {
+    echo
+    echo '| gRPC, medians of all rounds | Tenure: CPU/op | etcd: CPU/op | Tenure÷etcd | lowest, highest | Tenure: p50 | etcd: p50 |'
+    echo '|---|---:|---:|---:|---:|---:|---:|'
+    awk -F '|' '
+        function insert(list, name, value,    at) {
+            for (at = rounds[name]; at > 1 && list[name, at - 1] > value; at--) list[name, at] = list[name, at - 1]
+            list[name, at] = value
+        }
+        function median(list, name) {
+            return (list[name, int((rounds[name] + 1) / 2)] + list[name, int(rounds[name] / 2) + 1]) / 2
+        }
+        # The second field holds ops, p50, p99, errors and CPU, first of Tenure and then of etcd.
+        split($2, run, " ") && run[5] + 0 > 0 && run[10] + 0 > 0 {
+            if (!rounds[$1]++) names[++count] = $1
+            insert(ours, $1, run[5] + 0)
+            insert(theirs, $1, run[10] + 0)
+            insert(ratios, $1, run[5] / run[10])
+            insert(our_time, $1, run[2] / 1000)
+            insert(their_time, $1, run[7] / 1000)
+        }
+        END {
+            for (at = 1; at <= count; at++) {
+                name = names[at]
+                printf "| %s | %.1f µs | %.1f µs | %.2f | %.2f, %.2f | %.2f ms | %.2f ms |\n", name, median(ours, name),
+                    median(theirs, name), median(ratios, name), ratios[name, 1], ratios[name, rounds[name]],
+                    median(our_time, name), median(their_time, name)
+            }
+        }' "$work/pairs"
 }
 
 kept() {
@@ -205,13 +259,16 @@ scenarios() {
 grpc_scenarios() {
     local long=(--duration "${seconds}s")
     grpc 'put, 1 client' put --clients 1 "${long[@]}" --seed 1
+    [ "$count" = 1 ] || first_endpoint=follower grpc 'put, 1 client of a follower' put --clients 1 "${long[@]}" --seed 1
     grpc 'put, 64 clients' put "${long[@]}" --seed 1
     grpc 'put, 256 clients' put --clients 256 "${long[@]}" --seed 1
     grpc 'get, 64 clients' get "${long[@]}" --seed 1
+    grpc 'get, 1 client' get --clients 1 --no-fill "${long[@]}" --seed 1
     grpc 'get, 64 clients, serializable' get --stale "${long[@]}" --seed 1
     grpc 'range of 100 keys, 64 clients' range "${long[@]}" --seed 1
     grpc 'count of 10,000 keys, 64 clients' count "${long[@]}" --seed 1
     grpc 'mixed 90:10, 64 clients' mixed "${long[@]}" --seed 1
+    grpc 'compare-and-swap on one key, 16 clients' cas "${long[@]}"
     grpc 'keep-alive, 64 streams' lease "${long[@]}"
     grpc 'hand-over of a lock, 8 contenders' lock --contenders 8 "${long[@]}"
     grpc 'event to one of 1,000 watches' watch "${long[@]}"
@@ -260,6 +317,10 @@ join() {
 
 etcd=
 start_tenure
+if [ -n "${BENCH_BUSY:-}" ]; then
+    sh -c 'while :; do :; done' &
+    pids+=($!)
+fi
 if [ "$mode" = join ]; then
     join
     exit "$bad"
@@ -268,7 +329,8 @@ seconds=${amount:-10}
 [ "$mode" != etcd ] || start_etcd
 header
 for _ in $(seq 1 "${ROUNDS:-1}"); do
-    scenarios
+    [ "$mode${BENCH_GRPC_ONLY:-}" = etcd1 ] || scenarios
     [ "$mode" != etcd ] || grpc_scenarios
 done
+[ "$mode" != etcd ] || print_summary
 exit "$bad"

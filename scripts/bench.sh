@@ -4,22 +4,25 @@ set -euo pipefail
 
 usage() {
     cat <<'HELP'
-usage: scripts/bench.sh [--members COUNT] [--against-etcd] [SECONDS]
+usage: scripts/bench.sh [--members COUNT] [--against-etcd] [--grpc-only] [--busy] [SECONDS]
        scripts/bench.sh --join [--members COUNT] [KEYS]
 
-Builds a binary as it is published (profile `dist`), starts fresh members on this machine (one, or COUNT as one
+Builds a binary with the profile `dist`, starts fresh members on this machine (one, or COUNT as one
 cluster) and runs `tenure bench` through fixed scenarios, SECONDS (10) each, with the connections spread over all members.
 Load generator and members share the machine: compare ratios, not absolutes. The processor time is that of
 all servers together.
 
-  --against-etcd  starts as many etcd members beside it (`etcd` on the PATH) and runs each scenario against
+  --against-etcd  starts as many etcd members beside it (see ETCD_BIN) and runs each scenario against
                   both in turn: Tenure by REST and by the JSON gateway, etcd by its JSON gateway, then both by
                   gRPC. The last column: how many times the processor time of that row etcd took for the
-                  same through its own door
+                  same through its own API. A second table sums up the gRPC rows of all rounds
+  --grpc-only     with --against-etcd: skips the scenarios over REST and JSON
+  --busy          keeps one core busy with a loop, as other programs on a shared machine do
   --join          what a new member costs those who are served: KEYS (1000000) are written, then a member
                   joins that gets them as a snapshot, while clients write at a steady rate
 
-  TENURE_BIN    the binary; without it, a build with the profile `dist`
+  TENURE_BIN    the binary, such as the one from `scripts/package.py --pgo`; without it, the build described above
+  ETCD_BIN      the binary of etcd (`etcd` on the PATH)
   TENURE_URL    a running node, or several separated by commas, to load instead of fresh ones
   ROUNDS        how many times --against-etcd goes through its scenarios (1)
   RATE          writes a second while a member joins (1000)
@@ -34,6 +37,8 @@ while [ $# -gt 0 ]; do
         -h | --help) usage; exit 0 ;;
         --members) members=${2:?--members takes a number}; shift ;;
         --against-etcd) against_etcd=1 ;;
+        --grpc-only) export BENCH_GRPC_ONLY=1 ;;
+        --busy) export BENCH_BUSY=1 ;;
         --join) join=1 ;;
         -* | '' | *[!0-9]*) usage >&2; exit 2 ;;
         *) break ;;
@@ -47,7 +52,7 @@ if [ -z "${TENURE_BIN:-}" ]; then
     cargo build --quiet --locked --profile dist --bin tenure
     export TENURE_BIN=${CARGO_TARGET_DIR:-$root/target}/dist/tenure
 fi
-if [ "$members$against_etcd$join" != 1 ]; then
+if [ "$members$against_etcd$join${BENCH_BUSY:-}" != 1 ]; then
     exec scripts/bench-cluster.sh "${join:+join}${against_etcd:+etcd}" "$members" "${1:-}"
 fi
 seconds=${1:-10}
