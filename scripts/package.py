@@ -4,8 +4,8 @@
 Builds the binary for this machine's architecture and writes what is asked for, or all three, with a software bill of
 materials beside it. The same commit gives the same bytes: times are the commit's, or SOURCE_DATE_EPOCH.
 
-Published packages are built with --pgo, which takes twice as long. Its training run differs each time, so it also
-writes the recorded profile. To repeat a build, give that file to --pgo-data.
+Published packages are built with --pgo, which compiles everything twice. Its training run differs each time, so it
+also writes the recorded profile. To repeat a build, give that file to --pgo-data.
 
 Takes the Rust target for musl, which rustup adds, and musl-gcc (Debian: musl-tools).
 """

@@ -43,7 +43,7 @@ pub(super) async fn try_serve_directly(
         let body = StreamBody::new(stream::iter(frames).chain(BodyStream::new(body)));
         return ControlFlow::Continue(Request::from_parts(parts, Body::new(body)));
     };
-    // The gateway's frames hold a share of the byte budget, and the call takes its own. So the message was copied.
+    // A frame from the JSON gateway holds part of the byte budget. Release it, because the call reserves its own.
     drop(frames);
     ControlFlow::Break(match call.await {
         Ok(reply) => {
@@ -55,7 +55,7 @@ pub(super) async fn try_serve_directly(
     })
 }
 
-/// Reads until the body ends, or until it is clear that it is more than one whole message in one frame.
+/// Reads the whole body if it is one complete message in one frame. Otherwise stops at the first frame that differs.
 async fn read_first_frames(body: &mut Body) -> BodyFrames {
     let mut frames = BodyFrames::new();
     while let Some(frame) = body.frame().await {

@@ -39,7 +39,7 @@ pub struct RangeSummary {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SwapOutcome {
     Swapped,
-    /// The key has this version instead, or 0 if it does not exist.
+    /// The key did not have the expected version. `version` is its current one, or 0 if the key does not exist.
     Conflict {
         version: i64,
     },

@@ -1,7 +1,7 @@
 //! Moves frames between a socket and one end of the protocol, and checks that the other end is still running.
 //!
-//! Each end sends keep-alives on its own. A reply to a ping would not do: the ping could be stuck behind a large frame
-//! on a slow link. This module must not know what the frames mean.
+//! Each end sends keep-alives without being asked. With ping and reply, a ping could wait behind a large frame on a slow
+//! link, and a healthy peer would look dead. This module must not know what the frames mean.
 
 use super::frame::{Frame, FrameCodec};
 use crate::telemetry::peers::PeerMetrics;

@@ -24,7 +24,7 @@ pub(super) struct Inbox {
     overflow: Option<StreamEvent>,
 }
 
-/// Returns an inbox and the items that arrive in it. They end with an error if the inbox is dropped too early.
+/// Returns an inbox and the stream that reads it. The stream fails if the inbox is dropped before it gets an end.
 pub(super) fn new_inbox() -> (Inbox, Items) {
     let (sender, receiver) = mpsc::channel(INBOX_ITEMS_MAX);
     let mut receiver = Some(receiver);

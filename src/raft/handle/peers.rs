@@ -101,7 +101,7 @@ impl Responder<'_> {
         }
     }
 
-    /// Encodes a read index. The follower can apply it only once it has the commit notice, so that is released too.
+    /// Encodes a read index, and releases the commit notice that the follower needs to reach that index.
     fn release_and_encode_index(self, index: &Result<u64, Failure>) -> Result<Bytes, TransportError> {
         self.0.replica().link.commit_notices.release();
         encode_response(index)

@@ -58,7 +58,9 @@ impl CommitNotices {
 struct Coalescer<S> {
     appends: stream::Fuse<S>,
     follower_reads: watch::Receiver<()>,
+    /// How many notices in a row were followed by an entry within `HOLD_TIME`.
     run_length: u32,
+    /// The run length from which notices wait.
     required_length: u32,
     /// When the last notice was sent, if no entry has followed it yet.
     last_notice_at: Option<InstantOf<Types>>,
@@ -138,7 +140,7 @@ mod tests {
 
         /// Returns the commit index of the append that is sent now, if any.
         fn poll_sent(&mut self) -> Option<u64> {
-            // Otherwise tokio makes a ready channel look empty after many polls.
+            // This test never yields, so tokio's cooperative budget would run out and hide ready items.
             let next = tokio::task::coop::unconstrained(self.sent.next());
             Some(next.now_or_never()??.leader_commit?.index)
         }
@@ -204,7 +206,7 @@ mod tests {
         leader.notices.release();
         assert_eq!(leader.poll_sent(), Some(leader.index));
         assert!((0..RUN_LENGTH_MIN).all(|_| leader.write()));
-        // A read may also learn of a commit before its notice is queued.
+        // A release also counts if it comes just before the notice is queued.
         leader.notices.release();
         assert!(leader.write());
     }

@@ -32,7 +32,7 @@ impl From<pb::WatchResponse> for SharedResponse {
 
 #[derive(Debug, Default)]
 pub(super) struct WatchCodec {
-    /// The last content that several responses shared. The reference keeps its address from being reused.
+    /// The content that `cached_encoding` belongs to. It is compared by address, which `Weak` keeps from being reused.
     cached_content: Weak<pb::WatchResponse>,
     cached_encoding: Vec<u8>,
     /// The length of the header field at the start of `cached_encoding`.
