@@ -7,7 +7,7 @@ use crate::support::skip::is_skipped_without;
 use crate::support::{Node, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use std::io::Write as _;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -104,7 +104,7 @@ fn build_timestamp_loop_script(log: &Path) -> String {
 }
 
 /// Starts a TCP proxy to the member. Once the returned flag is set, it silently stops forwarding.
-async fn start_blackhole_proxy(address: String) -> (String, Arc<AtomicBool>) {
+pub(crate) async fn start_blackhole_proxy(address: String) -> (String, Arc<AtomicBool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (door, cut) = (listener.local_addr().unwrap().to_string(), Arc::new(AtomicBool::new(false)));
     let is_cut = Arc::clone(&cut);
@@ -137,6 +137,18 @@ async fn forward_until_cut(mut from: impl AsyncReadExt + Unpin, mut to: impl Asy
     }
 }
 
+async fn read_first_line(child: &mut Child) -> String {
+    let mut output = BufReader::new(child.stdout.take().unwrap());
+    let read = tokio::task::spawn_blocking(move || {
+        let mut line = String::new();
+        output.read_line(&mut line).unwrap();
+        (line, output.into_inner())
+    });
+    let (line, output) = tokio::time::timeout(TIMEOUT, read).await.unwrap().unwrap();
+    child.stdout = Some(output);
+    line
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn signalled_lock_waiter_leaves_the_queue() {
     let bench = Fixture::start().await;
@@ -150,11 +162,12 @@ async fn signalled_lock_waiter_leaves_the_queue() {
         bench.wait_for_lock_waiters("l", 0).await;
     }
     // A holder without a command releases its lock too.
-    let holder = bench.spawn_cli(&["lock", "free"]);
-    bench.wait_until_lock_held("free").await;
+    let mut holder = bench.spawn_cli(&["lock", "free"]);
+    // The member knows that the lock is held before the holder does.
+    let first_line = read_first_line(&mut holder).await;
+    assert!(first_line.contains("is held, token "), "{first_line}");
     send_signal(&holder, Signal::TERM);
-    let (code, out, _) = wait_for_exit(holder).await;
-    assert!(code == 143 && out.contains("is held, token "), "{code} {out}");
+    assert_eq!(wait_for_exit(holder).await.0, 143);
     assert_eq!(bench.get_json("/v1/locks/free").await["held"], false);
 }
 
