@@ -36,6 +36,10 @@ info:
     uses the token's namespace, or else `default`. If they disagree, the request is rejected. Members, settings and the
     users of `default` belong to the whole cluster, and the root user of `default` has full access to every namespace.
 
+    Each namespace is stored in one Raft group. Any member responds for any namespace, and relays the request if it has
+    no voting replica of that group. `Tenure-Served-By`, `Tenure-Leader` and `Tenure-Term` then describe the member that
+    served the request, and that group.
+
     ## Conditions
     `If-Match: "<revision>"`, `If-Match: *` (must exist) and `If-None-Match: *` (must not exist) are checked atomically
     with the write. `cas=<revision>` and `cas=0` do the same without a header. A failed condition returns 412 with the
@@ -122,6 +126,8 @@ tags:
     description: Multiple comparisons and operations, applied atomically at one revision.
   - name: cluster
     description: Cluster status and membership changes.
+  - name: groups
+    description: Raft groups, which spread namespaces over the members.
   - name: namespaces
     description: Separate stores for teams and environments.
   - name: users
@@ -4368,12 +4374,14 @@ paths:
         Removes a member. If it is the leader, it transfers leadership first. The request is rejected if a majority of
         the remaining voters is not reachable. The member's id is never reused, and its host can rejoin only with an
         empty data directory.
+
+        A member that holds a replica of a group above 0 gets 409 `member-holds-replica`. Move those groups first.
       x-curl: |
         curl -X DELETE localhost:2379/v1/cluster/members/n4   # → 200 {"id":…
       parameters:
         - name: force
           in: query
-          description: Remove the member even if too few of the others are reachable.
+          description: Remove the member even if too few of the others are reachable, or if it holds a replica.
           schema: { type: boolean, default: false }
           example: false
         - $ref: '#/components/parameters/Timeout'
@@ -4484,6 +4492,9 @@ paths:
 
         Without a body, `name` or `peer_url`, the new member takes over the old one's name and addresses, which is
         useful after losing a disk. The old member must not be running, and is named `NAME-replaced` until the swap.
+
+        The new member also takes the old one's place in its groups. If the old one is a group's only member, the
+        response is 409 `member-holds-replica`.
       x-curl: |
         curl --json '{"name":"n5","peer_url":"http://10.0.0.5:2380","wait":"1s"}' localhost:2379/v1/cluster/members/n4/replace   # → 404 {…"code":"member-not-found"…
       parameters:
@@ -4614,6 +4625,248 @@ paths:
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
 
+  /v1/groups:
+    get:
+      operationId: groupList
+      tags: [groups]
+      summary: List groups
+      description: |
+        Returns this member's view of the groups and their replicas. It responds even if there is no leader.
+      x-curl: |
+        curl localhost:2379/v1/groups   # → 200 {"groups":[{"id":0,"state":"ready"…
+      parameters:
+        - $ref: '#/components/parameters/UserNamespace'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The groups, starting with group 0.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/GroupList' }
+              examples:
+                one: { value: { groups: [{ id: 0, state: ready, leader: n1, namespaces: 1, members: [n1], replicas: [{ id: '0007a1c633f97b01', member: n1, role: voter, state: leader, applied_index: 12 }] }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+    post:
+      operationId: groupAdd
+      tags: [groups]
+      summary: Add a group
+      description: |
+        Starts a new Raft group on the members that you name, and responds once it is ready or `wait` is over. Check
+        `state`: a group that is still `forming` continues by itself. Each request adds another group, so list the
+        groups before you retry one. A group cannot be removed.
+
+        Once a group has formed, new namespaces go to the groups above 0 unless they name a group. **Backups of the
+        whole cluster do not contain those namespaces.** Download each one with `/v1/snapshot?ns=NAME`.
+
+        A cluster has at most 64 groups, and a member is in at most 8 besides group 0. The request is rejected until
+        every member runs release 0.3.0 or later.
+      x-curl: |
+        curl --json '{"members":["n4","n5","n6"]}' localhost:2379/v1/groups   # → 404 {…"code":"member-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/GroupPlacement' }
+            examples:
+              fields: { value: { members: [n4, n5, n6], wait: 30s } }
+      responses:
+        '201':
+          description: The group was added. It is `ready`, or still `forming`.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+            Location: { $ref: '#/components/headers/GroupLocation' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Group' }
+              examples:
+                one: { value: { id: 1, state: ready, leader: n4, namespaces: 0, members: [n4], replicas: [{ id: '0020000000000001', member: n4, role: voter, state: leader, applied_index: 12 }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/MemberNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+  /v1/groups/{id}:
+    parameters:
+      - $ref: '#/components/parameters/GroupId'
+    get:
+      operationId: groupGet
+      tags: [groups]
+      summary: Get a group
+      description: |
+        Returns this member's view of the group and its replicas.
+      x-curl: |
+        curl localhost:2379/v1/groups/0   # → 200 {"id":0,"state":"ready"…
+      parameters:
+        - $ref: '#/components/parameters/UserNamespace'
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The group.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Group' }
+              examples:
+                one: { value: { id: 1, state: ready, leader: n4, namespaces: 0, members: [n4], replicas: [{ id: '0020000000000001', member: n4, role: voter, state: leader, applied_index: 12 }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/GroupNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '406': { $ref: '#/components/responses/NotAcceptable' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+    patch:
+      operationId: groupPatch
+      tags: [groups]
+      summary: Change a group's members
+      description: |
+        Moves the group to the members that you name, and responds once it is ready or `wait` is over. Check `state`: a
+        group that is not `ready` yet continues by itself. The group keeps serving during the change. Group 0 runs on
+        all members, and cannot be changed here.
+      x-curl: |
+        curl -X PATCH --json '{"members":["n1"]}' localhost:2379/v1/groups/2   # → 404 {…"code":"group-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/GroupPlacement' }
+            examples:
+              fields: { value: { members: [n4, n5, n7], wait: 30s } }
+      responses:
+        '200':
+          description: The change was accepted. It is complete if the group is `ready`.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Group' }
+              examples:
+                one: { value: { id: 1, state: ready, leader: n4, namespaces: 0, members: [n4], replicas: [{ id: '0020000000000001', member: n4, role: voter, state: leader, applied_index: 12 }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/GroupOrMemberNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+  /v1/groups/{id}/leader:
+    parameters:
+      - $ref: '#/components/parameters/GroupId'
+    post:
+      operationId: groupLeaderMove
+      tags: [groups]
+      summary: Transfer a group's leadership
+      description: |
+        Transfers the group's leadership to the member that you name, which must have a voting replica of the group.
+        For group 0, this is the same as `/v1/cluster/leader`.
+      x-curl: |
+        curl -X POST 'localhost:2379/v1/groups/0/leader?to=n1'   # → 200 {"leader":"n1"}
+      parameters:
+        - name: to
+          in: query
+          description: The name or id of the member that should lead. The default is the most up-to-date voter.
+          schema: { type: string, minLength: 1 }
+          example: n1
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        description: The fields, if they are not given as query parameters.
+        required: false
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/LeaderMove' }
+            examples:
+              fields: { value: { to: n1 } }
+      responses:
+        '200':
+          description: Leadership was transferred.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/LeaderMoved' }
+              examples:
+                one: { value: { leader: n1 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/GroupOrMemberNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/MemberConflict' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/auth:
     get:
       operationId: authGet
@@ -5787,7 +6040,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/NamespaceList' }
               examples:
-                one: { value: { namespaces: [{ name: team-a, revision: 21, compacted_revision: 0, keys: 12, bytes: 1630, leases: 1, max_keys: 1000, max_bytes: 2147483648, max_leases: null, max_history: 7d, max_requests: 500, max_watches: null, hosts: [etcd.team-a.example] }] } }
+                one: { value: { namespaces: [{ name: team-a, revision: 21, compacted_revision: 0, keys: 12, bytes: 1630, leases: 1, max_keys: 1000, max_bytes: 2147483648, max_leases: null, max_history: 7d, max_requests: 500, max_watches: null, hosts: [etcd.team-a.example], group: 0 }] } }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -5805,6 +6058,9 @@ paths:
       description: |
         A new namespace is empty and at revision 1. The request is rejected until every member runs a release that
         supports namespaces.
+
+        The namespace is stored in `group`, and cannot be moved. After 504 `outcome-unknown`, the cluster may still
+        finish creating it.
       x-curl: |
         curl --json '{"name":"team-a","max_keys":1000}' localhost:2379/v1/namespaces   # → 201 {"name":"team-a"…
         curl -X PUT -d v 'localhost:2379/v1/kv/app/x?ns=team-a'   # → 201
@@ -5836,7 +6092,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/Namespace' }
               examples:
-                one: { value: { name: team-a, revision: 21, compacted_revision: 0, keys: 12, bytes: 1630, leases: 1, max_keys: 1000, max_bytes: 2147483648, max_leases: null, max_history: 7d, max_requests: 500, max_watches: null, hosts: [etcd.team-a.example] } }
+                one: { value: { name: team-a, revision: 21, compacted_revision: 0, keys: 12, bytes: 1630, leases: 1, max_keys: 1000, max_bytes: 2147483648, max_leases: null, max_history: 7d, max_requests: 500, max_watches: null, hosts: [etcd.team-a.example], group: 0, members: [{ name: n1, client_url: 'http://127.0.0.1:2379' }] } }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -5888,7 +6144,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/Namespace' }
               examples:
-                one: { value: { name: team-a, revision: 21, compacted_revision: 0, keys: 12, bytes: 1630, leases: 1, max_keys: 1000, max_bytes: 2147483648, max_leases: null, max_history: 7d, max_requests: 500, max_watches: null, hosts: [etcd.team-a.example] } }
+                one: { value: { name: team-a, revision: 21, compacted_revision: 0, keys: 12, bytes: 1630, leases: 1, max_keys: 1000, max_bytes: 2147483648, max_leases: null, max_history: 7d, max_requests: 500, max_watches: null, hosts: [etcd.team-a.example], group: 0, members: [{ name: n1, client_url: 'http://127.0.0.1:2379' }] } }
         '400': { $ref: '#/components/responses/BadRequest' }
         '401': { $ref: '#/components/responses/Unauthenticated' }
         '403': { $ref: '#/components/responses/Forbidden' }
@@ -5934,7 +6190,7 @@ paths:
             application/json:
               schema: { $ref: '#/components/schemas/Namespace' }
               examples:
-                one: { value: { name: team-a, revision: 21, compacted_revision: 0, keys: 12, bytes: 1630, leases: 1, max_keys: 1000, max_bytes: 2147483648, max_leases: null, max_history: 7d, max_requests: 500, max_watches: null, hosts: [etcd.team-a.example] } }
+                one: { value: { name: team-a, revision: 21, compacted_revision: 0, keys: 12, bytes: 1630, leases: 1, max_keys: 1000, max_bytes: 2147483648, max_leases: null, max_history: 7d, max_requests: 500, max_watches: null, hosts: [etcd.team-a.example], group: 0, members: [{ name: n1, client_url: 'http://127.0.0.1:2379' }] } }
             application/vnd.tenure.dry-run+json:
               schema: { $ref: '#/components/schemas/DryRun' }
         '400': { $ref: '#/components/responses/BadRequest' }
@@ -6366,9 +6622,10 @@ paths:
       tags: [maintenance]
       summary: Download a backup
       description: |
-        Returns one file with all namespaces and their history at one revision. With `ns`, the file contains only that
-        namespace, as a standalone store. The last 32 bytes are the SHA-256 of everything before them, so a truncated
-        download can be detected. Writes continue during the download.
+        Returns one file with all namespaces of group 0 and their history at one revision. With `ns`, the file contains
+        only that namespace, as a standalone store. That is the only way to back up a namespace in another group. The
+        last 32 bytes are the SHA-256 of everything before them, so a truncated download can be detected. Writes
+        continue during the download.
       x-curl: |
         curl -o "${TMPDIR:-/tmp}/backup.snap" localhost:2379/v1/snapshot   # → 200
       parameters:
@@ -6409,7 +6666,8 @@ paths:
       description: |
         Replaces all data with the backup. With `ns`, replaces only that namespace, using the backup's only store or the
         one with the same name. A majority of the voters test-load the backup before anything changes. Then all members
-        switch to it at the same log position. A large backup can take minutes.
+        switch to it at the same log position. A large backup can take minutes. Without `ns`, the request is rejected
+        with 400 while any namespace is outside group 0.
 
         The new revision is higher than both the store's and the backup's, and all older revisions are treated as
         compacted. Watches and comparisons that use an older revision get 410 (or a `reset`), so no client waits on
@@ -7123,6 +7381,13 @@ components:
       description: The member's name, or its id in hex.
       schema: { type: string, minLength: 1 }
       example: n1
+    GroupId:
+      name: id
+      in: path
+      required: true
+      description: The group's number.
+      schema: { type: integer, minimum: 0 }
+      example: 0
     LeaseIdParameter:
       name: id
       in: path
@@ -7344,6 +7609,10 @@ components:
       description: The path of the member.
       required: true
       schema: { type: string, pattern: '^/v1/cluster/members/[0-9a-f]{16}$' }
+    GroupLocation:
+      description: The path of the group.
+      required: true
+      schema: { type: string, pattern: '^/v1/groups/[0-9]+$' }
     AccountLocation:
       description: The path of the created resource.
       required: true
@@ -7568,10 +7837,71 @@ components:
                 retryable: false
                 revision: 21
                 request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+    GroupNotFound:
+      description: |
+        There is no such group.
+        `code` is `group-not-found`.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [group-not-found] }
+          examples:
+            group-not-found:
+              value:
+                type: urn:tenure:problem:group-not-found
+                code: group-not-found
+                title: 'Group not found'
+                status: 404
+                detail: 'group 9 does not exist'
+                applied: 'no'
+                retryable: false
+                revision: 21
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+    GroupOrMemberNotFound:
+      description: |
+        There is no such group, or no such member.
+        `code` is `group-not-found` or `member-not-found`.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 404 }
+                code: { enum: [group-not-found, member-not-found] }
+          examples:
+            group-not-found:
+              value:
+                type: urn:tenure:problem:group-not-found
+                code: group-not-found
+                title: 'Group not found'
+                status: 404
+                detail: 'group 9 does not exist'
+                applied: 'no'
+                retryable: false
+                revision: 21
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
     MemberConflict:
       description: |
         The cluster's current state does not allow this change. Nothing was changed.
-        `code` is `member-exists`, `change-in-progress`, `learner-behind`, `would-lose-quorum` or `not-a-voter`.
+        `code` is `member-exists`, `change-in-progress`, `learner-behind`, `would-lose-quorum`, `not-a-voter` or
+        `member-holds-replica`.
       headers:
         Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
         Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
@@ -7589,7 +7919,7 @@ components:
           x-tenure-refinements:
             - properties:
                 status: { const: 409 }
-                code: { enum: [member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter] }
+                code: { enum: [member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter, member-holds-replica] }
           examples:
             learner-behind:
               value:
@@ -10326,6 +10656,71 @@ components:
       properties:
         leader: { type: string, minLength: 1 }
       additionalProperties: false
+    Group:
+      description: A Raft log that runs on some of the members. Group 0 runs on all of them.
+      type: object
+      required: [id, state, leader, namespaces, members, replicas]
+      properties:
+        id: { type: integer, minimum: 0 }
+        state:
+          description: |
+            `forming` until the group first has all its voters; it takes no namespaces until then. `changing` while
+            `replicas` differs from `members`. Group 0 is always `ready`. A `ready` group can still lack a leader.
+          type: string
+          enum: [ready, forming, changing]
+        leader:
+          description: The name of the member that leads the group, or null if none is known.
+          type: [string, 'null']
+        namespaces:
+          description: The number of namespaces in the group. For group 0, it includes `default`.
+          type: integer
+          minimum: 0
+        members:
+          description: The names of the members that the group should run on.
+          type: array
+          items: { type: string }
+        replicas:
+          description: Where the group runs now.
+          type: array
+          items: { $ref: '#/components/schemas/Replica' }
+      additionalProperties: false
+    Replica:
+      description: One member's copy of a group.
+      type: object
+      required: [id, member, role, state, applied_index]
+      properties:
+        id:
+          description: The replica's id in hex. In group 0, it is the member's id.
+          type: string
+          pattern: '^[0-9a-f]{1,16}$'
+        member: { type: string, minLength: 1 }
+        role: { type: string, enum: [voter, learner] }
+        state: { type: string, enum: [leader, follower, candidate, unreachable] }
+        applied_index:
+          description: The last entry of the group's log that the replica has applied. Null if it did not report it.
+          type: [integer, 'null']
+          minimum: 0
+      additionalProperties: false
+    GroupList:
+      type: object
+      required: [groups]
+      properties:
+        groups: { type: array, items: { $ref: '#/components/schemas/Group' } }
+      additionalProperties: false
+    GroupPlacement:
+      type: object
+      required: [members]
+      properties:
+        members:
+          description: The names or ids of 1, 3 or 5 different members. They may be voters or learners of the cluster.
+          type: array
+          minItems: 1
+          maxItems: 5
+          items: { type: string, minLength: 1 }
+        wait:
+          description: How long to wait for the group to be ready. The default is 30s, and the maximum is 600s.
+          $ref: '#/components/schemas/DurationOrSeconds'
+      additionalProperties: false
 
     AuthState:
       type: object
@@ -10652,6 +11047,12 @@ components:
       required: [name]
       properties:
         name: { $ref: '#/components/schemas/NamespaceName' }
+        group:
+          description: |
+            The group that stores the namespace. It must exist and must not be `forming`. By default, the name's hash
+            selects one of the groups above 0 that have formed, or group 0 if there are none.
+          type: integer
+          minimum: 0
         max_keys: { type: [integer, 'null'], minimum: 1 }
         max_bytes: { type: integer, minimum: 1 }
         max_leases: { type: [integer, 'null'], minimum: 1 }
@@ -10673,7 +11074,7 @@ components:
       description: A namespace's usage and limits.
       type: object
       required: [name, revision, compacted_revision, keys, bytes, leases, max_keys, max_bytes, max_leases, max_history,
-        max_requests, max_watches, hosts]
+        max_requests, max_watches, hosts, group]
       properties:
         name: { $ref: '#/components/schemas/NamespaceName' }
         revision: { $ref: '#/components/schemas/Revision' }
@@ -10695,6 +11096,25 @@ components:
           description: Corruption was found in the namespace. It is read-only until you restore a backup.
           type: boolean
           enum: [true]
+        group:
+          description: The group that stores the namespace.
+          type: integer
+          minimum: 0
+        members:
+          description: The members that serve the namespace without relaying. Omitted in the list of namespaces.
+          type: array
+          items: { $ref: '#/components/schemas/NamespaceMember' }
+        unavailable:
+          description: No member of the group reported the usage, so `revision`, `keys`, `bytes` and `leases` are 0.
+          type: boolean
+          enum: [true]
+      additionalProperties: false
+    NamespaceMember:
+      type: object
+      required: [name, client_url]
+      properties:
+        name: { type: string, minLength: 1 }
+        client_url: { type: string }
       additionalProperties: false
     NamespaceList:
       type: object
@@ -11583,7 +12003,8 @@ components:
             unsupported-media-type, idempotency-key-reused, throttled, internal, no-leader, too-stale, not-ready, shutting-down,
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,
             member-not-found, member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter, bad-snapshot, user-not-found, role-not-found, token-not-found, user-exists, role-exists,
-            namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off, claim-lost, fence-required]
+            namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off, claim-lost, fence-required,
+            group-not-found, member-holds-replica]
         title: { type: string, minLength: 1 }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, minLength: 1 }

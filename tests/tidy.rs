@@ -50,7 +50,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
 /// The submodules of large modules, lowest layer first. Each may import only the ones listed before it.
 const PARTS: &[(&str, &[&str])] = &[
     ("machine", &["stop", "state", "read", "writer", "apply", "image", "trial", "trim", "renew", "namespaces"]),
-    ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle"]),
+    ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle", "groups"]),
 ];
 
 /// Files that are exempt from the import rules: the crate roots, the build script, and the deprecated aliases.

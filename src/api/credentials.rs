@@ -2,6 +2,7 @@
 //!
 //! It only reads credentials and must not check them.
 
+use super::relay::Relayed;
 use crate::model::AuthRefusal;
 use crate::net::Client;
 use crate::net::tls::{Certificate, Naming};
@@ -16,6 +17,14 @@ use std::net::IpAddr;
 /// Returns the client's IP address, also for requests through the etcd gateway.
 pub(super) fn client_ip(extensions: &Extensions) -> Option<IpAddr> {
     extensions.get::<Client>().map(|Client(address)| *address)
+}
+
+/// Returns the name in the client's certificate, also for a relayed request.
+pub(super) fn find_certified_name(extensions: &Extensions, naming: Naming) -> Option<&str> {
+    match extensions.get::<Relayed>() {
+        Some(relayed) => relayed.certified_name.as_deref(),
+        None => extensions.get::<Certificate>()?.name(naming),
+    }
 }
 
 /// The cookie that holds a browser's token.
@@ -64,7 +73,7 @@ impl Credentials {
 
     /// Falls back to the user that the connection's certificate names, if the request has no credentials of its own.
     pub(super) fn or_client_certificate(self, extensions: &Extensions, naming: Naming) -> Self {
-        let named = || Some(extensions.get::<Certificate>()?.name(naming)?.to_owned());
+        let named = || find_certified_name(extensions, naming).map(str::to_owned);
         match self {
             Self::Nothing => named().map_or(Self::Nothing, Self::Certificate),
             said => said,

@@ -8,6 +8,7 @@ use super::etcd::{self, Etcd};
 use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use super::operation::OperationDef;
 use super::problem::{Problem, ProblemContext};
+use super::relay::{self, Destination, Relay, Relayed, Route};
 use super::request_id::{self, X_REQUEST_ID};
 use super::routes::{Operation, ROUTES, RouteMatch};
 use super::status::Code;
@@ -15,9 +16,10 @@ use super::until::{OnExpiry, end_stream_after};
 use super::{State, addressed, browser, console, limits, refusal, rest};
 use crate::model::Failure;
 use crate::model::limits::CONNECTIONS_MAX;
+use crate::net::relay::{RelayHandler, RelayTransport};
 use crate::net::{OverCapacity, Unprotected};
-use crate::service::Header;
 use crate::service::audit::{Ending, Request as Told, Trail};
+use crate::service::{Header, Service};
 use axum::Router;
 use axum::extract::Request;
 use axum::response::Response;
@@ -52,7 +54,8 @@ pub fn operation_ids() -> Vec<&'static str> {
 const ETCD_GRPC: &str = "etcdGrpc";
 const ETCD_GATEWAY: &str = "etcdGateway";
 
-/// Returns the function that the listener calls for each request. It routes everything this member serves over HTTP.
+/// Returns the function that the listener calls for each request. It routes everything this member serves over HTTP,
+/// but relays nothing to other members.
 pub fn handler<B>(
     state: Arc<State>,
 ) -> impl Fn(hyper::Request<B>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static
@@ -60,8 +63,35 @@ where
     B: hyper::body::Body<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
 {
-    let answer = build_handler(state);
+    let answer = build_handler(state, None);
     move |request| answer(request.map(axum::body::Body::new))
+}
+
+/// The handlers of a member that relays requests to other members, and answers those that they relay.
+pub(crate) struct Handlers {
+    state: Arc<State>,
+    answer: SharedHandler,
+}
+
+impl Handlers {
+    pub(crate) fn new(state: Arc<State>, transport: Arc<dyn RelayTransport>) -> Self {
+        Self { answer: build_handler(Arc::clone(&state), Some(Arc::new(Relay::new(transport)))), state }
+    }
+
+    pub(crate) fn for_clients(
+        self,
+    ) -> impl Fn(hyper::Request<hyper::body::Incoming>) -> BoxFuture<'static, Response> + Clone + Send + Sync + 'static
+    {
+        move |request| (self.answer)(request.map(axum::body::Body::new))
+    }
+
+    pub(crate) fn for_relayed_requests(&self) -> RelayHandler {
+        let (state, answer) = (Arc::clone(&self.state), Arc::clone(&self.answer));
+        Arc::new(move |request| {
+            let (state, answer) = (Arc::clone(&state), Arc::clone(&answer));
+            Box::pin(async move { relay::serve_relayed(&state, &*answer, request).await })
+        })
+    }
 }
 
 /// Serves only the public health and metrics endpoints.
@@ -72,7 +102,7 @@ where
     B: hyper::body::Body<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
 {
-    let answer = build_handler(state);
+    let answer = build_handler(state, None);
     move |request| match request.uri().path() {
         "/health" | "/version" | "/metrics" => answer(request.map(axum::body::Body::new)),
         path if path.starts_with("/livez") || path.starts_with("/readyz") => answer(request.map(axum::body::Body::new)),
@@ -88,6 +118,11 @@ where
 
 type SharedHandler = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
 
+struct RestApi {
+    state: Arc<State>,
+    relay: Option<Arc<Relay>>,
+}
+
 /// etcd's gRPC services, and the JSON gateway in front of them.
 struct EtcdApi {
     etcd: Etcd,
@@ -95,9 +130,10 @@ struct EtcdApi {
 }
 
 /// Returns a concrete type. Inside generic code, the compiler would inspect all of this state for every trait check.
-fn build_handler(state: Arc<State>) -> SharedHandler {
-    let api = Arc::new(EtcdApi { etcd: Etcd::new(Arc::clone(&state)), gateway: Gateway::new() });
-    let router = super::routes::build_router(handle_rest_request).with_state(Arc::clone(&state));
+fn build_handler(state: Arc<State>, relay: Option<Arc<Relay>>) -> SharedHandler {
+    let api = Arc::new(EtcdApi { etcd: Etcd::new(Arc::clone(&state), relay.clone()), gateway: Gateway::new() });
+    let router = super::routes::build_router(handle_rest_request)
+        .with_state(Arc::new(RestApi { state: Arc::clone(&state), relay }));
     Arc::new(move |request| dispatch_by_protocol(&state, &api, &router, request))
 }
 
@@ -149,7 +185,7 @@ fn reject_out_of_service(state: &State, request: &Request, why: &str) -> Respons
 
 fn reject_before_routing(state: &State, request: &Request, problem: Problem) -> Response {
     let request_id = request_id::find_or_generate(request.headers(), state);
-    error_response(state, problem, &request_id, !request.method().is_safe(), false).map(axum::body::Body::new)
+    error_response(&state.service, problem, &request_id, !request.method().is_safe(), false).map(axum::body::Body::new)
 }
 
 async fn serve_etcd_grpc(state: Arc<State>, api: Arc<EtcdApi>, request: Request) -> Response {
@@ -171,7 +207,7 @@ async fn serve_etcd_gateway(state: Arc<State>, api: Arc<EtcdApi>, request: Reque
     let origin = parts.headers.clone();
     let mut answer = if let Err(problem) = browser::reject_cross_site(&parts, &state.options) {
         let request_id = request_id::find_or_generate(&parts.headers, &state);
-        error_response(&state, problem, &request_id, true, false).map(axum::body::Body::new)
+        error_response(&state.service, problem, &request_id, true, false).map(axum::body::Body::new)
     } else if let Some(preflight) = browser::preflight_response(&parts, &state.options) {
         preflight.map(axum::body::Body::new)
     } else {
@@ -198,27 +234,37 @@ fn report_handler_panic(state: &State, operation: &str, answer: Response) -> Res
 }
 
 /// Handles one request. It never fails: a panic in a handler becomes a 500.
-async fn handle_rest_request(state: Arc<State>, found: RouteMatch, request: Request) -> Response {
+async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Request) -> Response {
+    let state = &api.state;
     let started = state.clock.monotonic();
     let waits = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("wait=")));
     let (parts, body) = request.into_parts();
-    let head = parts.method == Method::HEAD;
-    let request_id = request_id::find_or_generate(&parts.headers, &state);
     // The response headers depend on the request's Origin only if CORS origins are configured.
-    let origin = (!state.options.cors_origins.is_empty()).then(|| parts.headers.clone());
-    let RouteDecision { operation, next } = precheck_request(&parts, found, &state);
+    let origin = (!state.options.cors_origins.is_empty() && !is_relayed(&parts)).then(|| parts.headers.clone());
+    let RouteDecision { operation, next } = precheck_request(&parts, found, state);
+    if let (NextStep::Run { operation, rest }, Some(relay)) = (&next, &api.relay)
+        && state.service.groups().has_others()
+        && let Some(destination) =
+            Box::pin(route_rest_request(&parts, *operation, *rest).find_destination(&parts, state)).await
+    {
+        let mut response = Box::pin(relay_rest_request(state, relay, destination, *operation, parts, body)).await;
+        origin.inspect(|request| browser::add_cors_headers(request, &state.options, response.headers_mut()));
+        return response;
+    }
+    let head = parts.method == Method::HEAD;
+    let request_id = request_id::find_or_generate(&parts.headers, state);
     let mutates = operation.is_some_and(|operation| operation.def().effect.is_write());
-    let trail = operation.and_then(|operation| begin_audit_trail(operation.def(), &parts, &request_id, &state));
+    let trail = operation.and_then(|operation| begin_audit_trail(operation.def(), &parts, &request_id, state));
     let mut token_ends_ms = None;
     let mut response = match next {
-        NextStep::Run { operation, rest } => match identify_caller(&parts, operation, &state, trail.as_deref()).await {
+        NextStep::Run { operation, rest } => match identify_caller(&parts, operation, state, trail.as_deref()).await {
             Ok(IdentifiedCaller { caller, service, token_expires_ms: ends_ms, permission }) => {
                 token_ends_ms = ends_ms;
                 let call = Call {
                     service,
                     caller,
                     trail: trail.clone(),
-                    state: Arc::clone(&state),
+                    state: Arc::clone(state),
                     parts,
                     body: Some(SyncWrapper::new(body)),
                     operation: operation.def(),
@@ -230,10 +276,10 @@ async fn handle_rest_request(state: Arc<State>, found: RouteMatch, request: Requ
                 };
                 run_operation(operation, call, permission).await
             }
-            Err(problem) => error_response(&state, problem, &request_id, mutates, false),
+            Err(problem) => error_response(&state.service, problem, &request_id, mutates, false),
         },
         NextStep::AnswerPreflight(response) => response,
-        NextStep::Reject(problem) => error_response(&state, problem, &request_id, mutates, false),
+        NextStep::Reject(problem) => error_response(&state.service, problem, &request_id, mutates, false),
     };
     if let Some(trail) = trail {
         trail.finish(status_to_audit_outcome(response.status(), mutates), response.status().as_str());
@@ -255,6 +301,52 @@ async fn handle_rest_request(state: Arc<State>, found: RouteMatch, request: Requ
     response.map(|body| end_stream_after(body, left, OnExpiry::Abort))
 }
 
+fn is_relayed(parts: &Parts) -> bool {
+    parts.extensions.get::<Relayed>().is_some()
+}
+
+/// A namespace's own users may see what it holds, so that request counts as one in the namespace.
+fn find_namespace_in_path(parts: &Parts, operation: Operation) -> Option<&str> {
+    (operation == Operation::NamespaceGet).then(|| parts.uri.path().rsplit('/').next()).flatten()
+}
+
+fn route_rest_request(parts: &Parts, operation: Operation, path_param_offset: usize) -> Route<'_> {
+    let path_tail = parts.uri.path().get(path_param_offset..).filter(|_| operation == Operation::GroupLeaderMove);
+    Route {
+        protocol: Protocol::Rest,
+        required_access: operation.def().required_access(),
+        namespace_in_path: find_namespace_in_path(parts, operation),
+        group_in_path: path_tail.and_then(rest::groups::parse_group_id),
+    }
+}
+
+/// The holder counts and audits the request. This member counts only those that it could not relay.
+async fn relay_rest_request(
+    state: &State,
+    relay: &Relay,
+    destination: Destination,
+    operation: Operation,
+    parts: Parts,
+    body: axum::body::Body,
+) -> Response {
+    let (group, own_id) = (destination.group, request_id::find_in_headers(&parts.headers).map(str::to_owned));
+    let failure = match relay.pass_on(state, destination, parts, body).await {
+        Ok(response) => return response,
+        Err(failure) => failure,
+    };
+    let request_id = own_id.unwrap_or_else(|| request_id::find_or_generate(&HeaderMap::new(), state));
+    let problem = Problem::from(failure).with_detail(format!("no answer came from the members of group {group}"));
+    let is_write = operation.def().effect.is_write();
+    let mut response =
+        problem.into_response(ProblemContext { is_write, revision: None, request_id: &request_id, pretty: false });
+    response.headers_mut().insert(TENURE_SERVED_BY, name_to_header_value(&state.service.header().member_name));
+    if let Ok(id) = HeaderValue::try_from(request_id) {
+        response.headers_mut().insert(X_REQUEST_ID, id);
+    }
+    state.http.observe(operation.index(), response.status().as_u16(), None);
+    response.map(axum::body::Body::new)
+}
+
 /// Finds the namespace that a request names, and asks the guard about it.
 async fn identify_caller(
     parts: &Parts,
@@ -267,9 +359,8 @@ async fn identify_caller(
         Scope::Member => None,
         Scope::Namespace | Scope::Cluster => addressed::resolve_namespace(uri, headers, extensions, state)?,
     };
-    // A namespace's own users may see what it holds.
-    let in_path = (operation == Operation::NamespaceGet).then(|| uri.path().rsplit('/').next()).flatten();
-    let in_path = in_path.filter(|name| state.service.namespace_table().contains(name));
+    let in_path =
+        find_namespace_in_path(parts, operation).filter(|name| state.service.namespace_table().contains(name));
     let named = named.as_deref().or(in_path);
     if right.scope != Scope::Namespace
         && addressed::is_non_default_namespace(named)
@@ -333,7 +424,9 @@ enum NextStep {
 /// Runs the checks that do not depend on the caller.
 fn precheck_request(parts: &Parts, found: RouteMatch, state: &State) -> RouteDecision {
     let operation = if let RouteMatch::Operation { operation, .. } = found { Some(operation) } else { None };
-    if let Err(problem) = browser::reject_cross_site(parts, &state.options) {
+    if !is_relayed(parts)
+        && let Err(problem) = browser::reject_cross_site(parts, &state.options)
+    {
         return RouteDecision { operation, next: NextStep::Reject(problem) };
     }
     if let Some(response) = browser::preflight_response(parts, &state.options) {
@@ -377,7 +470,7 @@ async fn run_operation(operation: Operation, mut call: Call, permission: Result<
     if let Err(failure) = permission {
         // The caller may have no access to the namespace, so this response does not carry its revision.
         let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, failure.into())).await;
-        return error_response(&state, problem, &request_id, mutates, false);
+        return error_response(&state.service, problem, &request_id, mutates, false);
     }
     let outcome = match AssertUnwindSafe(call_handler_or_dry_run(operation, &mut call)).catch_unwind().await {
         Ok(outcome) => outcome,
@@ -400,22 +493,22 @@ async fn run_operation(operation: Operation, mut call: Call, permission: Result<
             if let Some(name) = service.namespace() {
                 problem = problem.with_namespace_if_limit(name).with_header_if_unset(service.header());
             }
-            error_response(&state, problem, &request_id, mutates, call.pretty)
+            error_response(&service, problem, &request_id, mutates, call.pretty)
         }
     }
 }
 
 fn error_response(
-    state: &State,
+    service: &Service,
     mut problem: Problem,
     request_id: &str,
     mutates: bool,
     pretty: bool,
 ) -> hyper::Response<Body> {
-    let header = problem.take_header().unwrap_or_else(|| state.service.header());
+    let header = problem.take_header().unwrap_or_else(|| service.header());
     let around = ProblemContext { is_write: mutates, revision: Some(header.revision), request_id, pretty };
     if matches!(problem.code(), Code::NoLeader | Code::Timeout) {
-        problem.append_unreachable_voters(&state.service.health().missing_voters());
+        problem.append_unreachable_voters(&service.health().missing_voters());
     }
     if problem.code() == Code::Internal {
         tracing::error!(request_id, "a request failed with an internal error");

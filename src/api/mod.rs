@@ -23,6 +23,7 @@ mod ops;
 mod problem;
 mod receive;
 mod refusal;
+mod relay;
 mod request_id;
 mod rest;
 mod routes;
@@ -33,6 +34,7 @@ mod until;
 #[doc(hidden)]
 pub use crate::compat::renamed::api::*;
 pub use body::Body;
+pub(crate) use dispatch::Handlers;
 pub use dispatch::{handler, monitoring_handler, operation_ids};
 pub use operation::Route;
 pub use ops::respond_before_join;

@@ -258,6 +258,12 @@ impl From<Failure> for Problem {
         let detail = match &failure {
             // Internal details belong in the log, not in the response.
             Failure::Fault(_) => "this member has failed".to_owned(),
+            // The field only stands in for a variant.
+            Failure::Rejected(rejection @ Rejection::Invalid { problem, .. })
+                if rejection.is_group_not_found() || rejection.is_member_holds_replica() =>
+            {
+                problem.clone()
+            }
             Failure::Rejected(_) | Failure::Unavailable { .. } => failure.to_string(),
         };
         let mut problem = Self::new(verdict.code, detail).with_applied(verdict.applied);

@@ -8,8 +8,8 @@ use super::guard::Scope;
 use super::operation::{Effect, OperationDef, Route};
 use super::ops::{self, health, metrics, openapi};
 use super::rest::{
-    accounts, auth, backups, changes, claims, cluster, counters, history, hold, import, kv, leases, list, maintenance,
-    namespaces, oidc, ratelimits, reports, revert, top, ttl, txn, watch,
+    accounts, auth, backups, changes, claims, cluster, counters, groups, history, hold, import, kv, leases, list,
+    maintenance, namespaces, oidc, ratelimits, reports, revert, top, ttl, txn, watch,
 };
 use crate::model::ClaimKind::{Election, Lock, Semaphore};
 use crate::service::Admits;
@@ -152,6 +152,13 @@ operations! {
         WritesUnfenced, Operators, Cluster => cluster::replace_member;
     LeaderMove POST "/v1/cluster/leader" "leaderMove":
         WritesUnfenced, Operators, Cluster, is_on_call_duty = true => cluster::transfer_leadership;
+
+    GroupList GET "/v1/groups" "groupList": Reads, Users, Cluster, is_monitoring = true => groups::list;
+    GroupAdd POST "/v1/groups" "groupAdd": WritesUnfenced, Operators, Cluster => groups::add;
+    GroupGet GET "/v1/groups/{id}" "groupGet": Reads, Users, Cluster, is_monitoring = true => groups::get;
+    GroupPatch PATCH "/v1/groups/{id}" "groupPatch": WritesUnfenced, Operators, Cluster => groups::patch;
+    GroupLeaderMove POST "/v1/groups/{id}/leader" "groupLeaderMove":
+        WritesUnfenced, Operators, Cluster, is_on_call_duty = true => groups::transfer_leadership;
 
     AuthGet GET "/v1/auth" "authGet": Reads, Root, Namespace => auth::get_status;
     AuthPut PUT "/v1/auth" "authPut": WritesUnfenced, Root, Namespace => auth::set_enabled;

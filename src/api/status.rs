@@ -77,6 +77,8 @@ codes! {
     LearnerBehind,
     WouldLoseQuorum,
     NotAVoter,
+    GroupNotFound,
+    MemberHoldsReplica,
     BadSnapshot,
     Unauthenticated,
     UserNotFound,
@@ -230,6 +232,11 @@ impl Code {
             }
             Self::LimitReached => new_code_info(507, "limit-reached", "Limit reached"),
             Self::NotAVoter => new_code_info(409, "not-a-voter", "Not a voter").with_hint("promote the learner first"),
+            Self::GroupNotFound => {
+                new_code_info(404, "group-not-found", "Group not found").with_hint("list the groups with GET /v1/groups")
+            }
+            Self::MemberHoldsReplica => new_code_info(409, "member-holds-replica", "Member holds a replica")
+                .with_hint("first give its groups other members, with PATCH /v1/groups/ID, and wait until they are ready"),
             Self::StorageFull => new_code_info(507, "storage-full", "Storage full"),
             Self::CostOverBurst => new_code_info(400, "cost-over-burst", "Cost over burst")
                 .with_hint("a request cannot acquire more than `burst` permits at once: raise `burst` or lower `cost`"),
@@ -420,6 +427,8 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
         Rejection::NotAVoter(_) => Code::NotAVoter,
         Rejection::BadSnapshot(_) => Code::BadSnapshot,
         Rejection::Invalid { .. } if rejection.is_missing_fence() => Code::FenceRequired,
+        Rejection::Invalid { .. } if rejection.is_group_not_found() => Code::GroupNotFound,
+        Rejection::Invalid { .. } if rejection.is_member_holds_replica() => Code::MemberHoldsReplica,
         Rejection::Invalid { field, problem: _ } => {
             members.write_string("parameter", field);
             Code::InvalidParameter
@@ -518,6 +527,8 @@ mod tests {
 409 learner-behind retryable
 409 would-lose-quorum
 409 not-a-voter
+404 group-not-found
+409 member-holds-replica
 400 bad-snapshot
 401 unauthenticated
 404 user-not-found

@@ -56,6 +56,10 @@ pub(super) fn hint_for_problem(problem: &Problem) -> Option<String> {
         "auth-off" => "turn authentication on with `tenure auth enable`; until then, every request is allowed",
         "namespace-not-found" => "`tenure namespace ls` lists the namespaces",
         "member-not-found" => "`tenure member ls` lists the members",
+        "group-not-found" => "`tenure group ls` lists the groups",
+        "member-holds-replica" => {
+            "move those groups to other members first, with `tenure group set GROUP --on MEMBER,…`"
+        }
         "user-not-found" => "`tenure user ls` lists the users",
         "lease-not-found" => "it may have expired; `tenure lease ls` lists the leases",
         "role-not-found" => "`tenure role ls` lists the roles, and `tenure role set` creates one",

@@ -183,6 +183,7 @@ impl CliError {
             },
             Self::Usage(_) => ("usage", "no"),
             Self::Config(_) => ("config", "no"),
+            Self::Failed { code: OUTCOME_UNKNOWN, .. } => ("outcome-unknown", "unknown"),
             Self::Failed { .. }
             | Self::WithHint { .. }
             | Self::Reworded { .. }

@@ -136,6 +136,7 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
         Command::Health => commands::status::check_health(&mut session).await,
         Command::Member(command) => commands::member::run_member_command(&mut session, &command).await,
         Command::Leader(leader) => commands::member::show_or_move_leader(&mut session, leader.command.as_ref()).await,
+        Command::Group(command) => commands::groups::run_group_command(&mut session, &command).await,
         Command::Auth(AuthCommand::Status) => commands::auth::show_status(&mut session).await,
         Command::Auth(AuthCommand::Disable) => commands::auth::disable(&mut session).await,
         Command::Auth(AuthCommand::CanI(can)) | Command::Can(can) => {

@@ -21,6 +21,12 @@ impl TaskSet {
         Self::default()
     }
 
+    /// Returns a set that begins to stop when this one does, and can also be stopped alone. This set does not wait for
+    /// its tasks.
+    pub(crate) fn new_child(&self) -> Self {
+        Self { tracker: TaskTracker::new(), stopping: self.stopping.child_token() }
+    }
+
     /// Returns the token that is cancelled when shutdown begins. Streams, waits and loops select on it.
     #[must_use]
     pub fn stopping(&self) -> &CancellationToken {

@@ -1,13 +1,15 @@
-//! The stores of all namespaces, which are fed by one log, and the state that they share.
+//! The stores of one Raft group's namespaces, which are fed by one log, and the state that they share.
 //!
 //! Invariants: each store behaves like a standalone store that got only its own commands. Every log entry advances the
 //! log time and position of `default`, because its store also records the cluster's state; other stores advance only
 //! when an entry has a command for them. While `default` is the only namespace, snapshots and hashes equal those of a
-//! standalone store.
+//! standalone store. In a group other than 0, the store in the place of `default` has no keys, only the group's copy of
+//! the cluster's state.
 
 mod backup;
 mod detached;
 mod entry;
+mod follow;
 mod readers;
 
 pub use detached::{DetachedEntry, DetachedResult, affects_namespace};
@@ -25,8 +27,9 @@ use super::state::numbers::FEATURE_LEVEL_0_3;
 use super::state::root::Root;
 use super::trim::{TrimCandidates, Trimmed};
 use super::writer::{Machine, Options};
+use crate::model::group::GroupTable;
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Fault, LogPosition, NamespaceId, Revision};
+use crate::model::{Fault, LogPosition, NamespaceId, NamespaceLimits, Revision};
 use crate::storage::blocks::BlockStore;
 use crate::storage::snapshot::SnapshotBytes;
 use bytes::Bytes;
@@ -133,6 +136,7 @@ impl Machines {
         let mut all = Self::from_default(default);
         machines.for_each(|(id, machine)| all.insert_store(id, machine));
         let mut listed: Vec<_> = all.cluster.namespaces.iter().map(|(_, id)| id).chain([DEFAULT_ID]).collect();
+        listed.retain(|id| !all.cluster.namespaces.groups().placements.contains_key(id));
         listed.sort_unstable();
         if !listed.iter().eq(all.stores.keys()) {
             return Err(Fault::corrupt("the image", "it has other namespaces than its table"));
@@ -236,6 +240,55 @@ impl Machines {
         Ok(Machine::from_root(root))
     }
 
+    fn add_empty_store(&mut self, namespace: NamespaceId, limits: NamespaceLimits) -> Result<(), Fault> {
+        let mut machine = self.create_store()?;
+        machine.copy_cluster_settings(&self.cluster);
+        machine.set_limits(limits);
+        machine.publish();
+        self.readers.insert(namespace, machine.reader());
+        self.insert_store(namespace, machine);
+        Ok(())
+    }
+
+    fn set_store_limits(&mut self, namespace: NamespaceId, limits: NamespaceLimits) {
+        self.update_store(namespace, |machine| {
+            machine.set_limits(limits);
+            machine.publish();
+        });
+    }
+
+    /// Moves a deleted namespace's store to `retired`.
+    fn retire_store(&mut self, namespace: NamespaceId, retired: &mut Vec<(NamespaceId, Machine)>) {
+        if let Some(machine) = self.remove_store(namespace) {
+            self.raise_revision_floor(machine.root.numbers.revision);
+            retired.push((namespace, machine));
+            self.readers.remove(namespace);
+        }
+    }
+
+    fn copy_settings_to_stores(&mut self) {
+        let cluster = Arc::clone(&self.cluster);
+        for (_, id) in cluster.namespaces.iter() {
+            self.update_store(id, |machine| {
+                machine.copy_cluster_settings(&cluster);
+                machine.publish();
+            });
+        }
+    }
+
+    /// Removes the other Raft groups and their namespaces from the table of a backup, which has none of their data.
+    fn forget_groups(&mut self) {
+        let names = self.update_store(DEFAULT_ID, |Machine { root, .. }| {
+            let names = root.namespaces.delete_placed(&mut root.sum);
+            root.namespaces.set_groups(GroupTable::default(), &mut root.sum);
+            names
+        });
+        if let Some(names) = names.filter(|names| !names.is_empty()) {
+            tracing::warn!(?names, "these namespaces were in other groups, so they are not restored");
+        }
+        self.reload_cluster_state();
+    }
+
     /// Keeps namespaces that are created from now on from using revisions up to this one.
     fn raise_revision_floor(&mut self, highest: Revision) {
         if self.cluster.feature_level >= FEATURE_LEVEL_0_3 {
@@ -279,6 +332,7 @@ impl Machines {
         at: LogPosition,
         mut membership: Bytes,
     ) -> Result<Revision, Fault> {
+        self.forget_groups();
         // The lost history may have had namespaces that the backup lacks.
         self.raise_revision_floor(self.cluster.namespaces.revision_floor().saturating_add(bump));
         for id in self.readers.ids() {

@@ -13,6 +13,8 @@ pub mod codec;
 pub mod command;
 pub mod event;
 pub mod failure;
+#[doc(hidden)]
+pub mod group;
 pub mod guard;
 pub mod key;
 pub mod limits;

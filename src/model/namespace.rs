@@ -1,4 +1,4 @@
-//! Namespaces: complete stores that share one Raft log with the default store.
+//! Namespaces: complete stores, each of which lives in one Raft group.
 
 pub use super::NamespaceId;
 use super::{Rejection, limits};

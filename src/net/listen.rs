@@ -73,6 +73,7 @@ pub struct Listener {
     tls: Option<ServerTls>,
     proxies: Proxies,
     disconnect: CancellationToken,
+    connection_window: u32,
 }
 
 #[derive(Debug)]
@@ -95,6 +96,7 @@ impl Listener {
             tls: None,
             proxies: Proxies::default(),
             disconnect: CancellationToken::new(),
+            connection_window: H2_CONNECTION_WINDOW,
         })
     }
 
@@ -122,6 +124,11 @@ impl Listener {
         Self { disconnect, ..self }
     }
 
+    /// Sets how many unread bytes all requests of one HTTP/2 connection may have sent.
+    pub(crate) fn with_connection_window(self, connection_window: u32) -> Self {
+        Self { connection_window, ..self }
+    }
+
     /// Returns the bound address, with the actual port if 0 was requested.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
@@ -145,6 +152,7 @@ impl Listener {
             tls: self.tls.clone(),
             proxies: self.proxies.clone(),
             disconnect: self.disconnect.clone(),
+            connection_window: self.connection_window,
         })
     }
 
@@ -165,7 +173,7 @@ impl Listener {
         B::Error: Into<Box<dyn Error + Send + Sync>>,
     {
         let places = Slots::new(limits.connections_max);
-        let (builder, cut) = (build_http_server(&limits), CancellationToken::new());
+        let (builder, cut) = (build_http_server(&limits, self.connection_window), CancellationToken::new());
         let shared =
             Arc::new(Shared { builder, limits, tls: self.tls, log_throttle: LogThrottle::default(), force_close: cut });
         let introductions = Arc::new(Semaphore::new(PENDING_PROXIED_MAX as usize));
@@ -286,7 +294,7 @@ struct Shared {
     force_close: CancellationToken,
 }
 
-fn build_http_server(limits: &Limits) -> Builder<TokioExecutor> {
+fn build_http_server(limits: &Limits, connection_window: u32) -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .http1()
@@ -302,7 +310,7 @@ fn build_http_server(limits: &Limits) -> Builder<TokioExecutor> {
         .max_pending_accept_reset_streams(limits.streams_max as usize)
         .max_header_list_size(u32::try_from(limits.head_bytes_max.max(H2_HEAD_BYTES_MAX)).unwrap_or(u32::MAX))
         .initial_stream_window_size(H2_STREAM_WINDOW)
-        .initial_connection_window_size(H2_CONNECTION_WINDOW)
+        .initial_connection_window_size(connection_window)
         .keep_alive_interval(H2_PING_INTERVAL)
         .keep_alive_timeout(H2_PING_TIMEOUT);
     builder

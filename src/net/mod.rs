@@ -15,6 +15,7 @@ mod ping;
 mod places;
 mod proxies;
 mod quiet;
+pub(crate) mod relay;
 mod share;
 pub mod tls;
 mod upgrade;

@@ -20,12 +20,18 @@ const PING_FRAME: &[u8] = b"\0\0\x08\x06\0\0\0\0\0tenure\0\0";
 
 /// A response extension that lets the response's stream check on its client.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ClientProbe(Arc<OnceLock<Arc<Pings>>>);
+pub(crate) struct ClientProbe(Arc<ProbeState>);
+
+#[derive(Debug, Default)]
+struct ProbeState {
+    pings: OnceLock<Arc<Pings>>,
+    is_relay_lost: AtomicBool,
+}
 
 impl ClientProbe {
     /// Waits until the client shows that it is running. Returns at once on HTTP/1, which has no way to ask.
     pub(crate) async fn wait_for_client(&self) {
-        let Some(pings) = self.0.get() else { return };
+        let Some(pings) = self.0.pings.get() else { return };
         let heard = pings.heard.notified();
         pings.is_awaited.store(true, Release);
         pings.is_due.store(true, Release);
@@ -33,8 +39,17 @@ impl ClientProbe {
         heard.await;
     }
 
+    /// Records that the stream ends because the member that relayed it went away, and not its client.
+    pub(crate) fn mark_relay_lost(&self) {
+        self.0.is_relay_lost.store(true, Release);
+    }
+
+    pub(crate) fn is_relay_lost(&self) -> bool {
+        self.0.is_relay_lost.load(Acquire)
+    }
+
     pub(super) fn attach_to(&self, pings: &Arc<Pings>) {
-        self.0.get_or_init(|| Arc::clone(pings));
+        self.0.pings.get_or_init(|| Arc::clone(pings));
     }
 }
 

@@ -130,23 +130,29 @@ impl DataDir {
 
     /// Reads the identity, or creates one if the directory has never been used.
     pub fn load_or_create_identity(&self, entropy: &dyn Entropy) -> Result<Identity, IdentityError> {
+        if let Some(identity) = self.load_identity()? {
+            return Ok(identity);
+        }
+        let identity = Identity::fresh(entropy);
+        self.save(&identity)?;
+        Ok(identity)
+    }
+
+    /// Reads the identity. Returns `None` if the directory has never been used.
+    pub(super) fn load_identity(&self) -> Result<Option<Identity>, IdentityError> {
         let (root_path, wal_path) = (self.root.join(FILE), self.wal().join(FILE));
         match (read_identity(&root_path)?, read_identity(&wal_path)?) {
             (Some(root), Some(wal)) => {
                 // The flag is set in the log's copy first; a crash between the two leaves it there only.
                 let same = Identity { bootstrapped: wal.bootstrapped, ..root.clone() } == wal;
-                if same { Ok(wal) } else { Err(IdentityError::Differ(root_path, wal_path)) }
+                if same { Ok(Some(wal)) } else { Err(IdentityError::Differ(root_path, wal_path)) }
             }
-            (None, None) if self.is_empty()? => {
-                let identity = Identity::fresh(entropy);
-                self.save(&identity)?;
-                Ok(identity)
-            }
+            (None, None) if self.is_empty()? => Ok(None),
             (None, None) => Err(IdentityError::Unnamed(self.root.clone())),
             // A crash interrupted the creation between the two files, before anything else was written.
             (None, Some(wal)) if !wal.bootstrapped && self.is_empty()? => {
                 self.save(&wal)?;
-                Ok(wal)
+                Ok(Some(wal))
             }
             (None, Some(_)) => Err(IdentityError::HalfMissing { missing: root_path, present: wal_path }),
             (Some(_), None) => Err(IdentityError::HalfMissing { missing: wal_path, present: root_path }),
@@ -176,7 +182,8 @@ impl DataDir {
         Ok(())
     }
 
-    fn is_empty(&self) -> Result<bool, IdentityError> {
+    /// Whether there is neither a log nor a snapshot.
+    pub(super) fn is_empty(&self) -> Result<bool, IdentityError> {
         for dir in [self.wal(), self.snapshot()] {
             let entries = std::fs::read_dir(&dir).map_err(io_error(format!("list {}", dir.display())))?;
             for entry in entries {

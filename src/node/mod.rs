@@ -35,6 +35,7 @@ mod progress;
 mod reception;
 pub mod recover;
 pub mod reload;
+mod replica_dirs;
 mod reporter;
 pub mod rescue;
 pub mod restore;
@@ -54,12 +55,13 @@ pub use error::NodeError;
 use crate::api;
 use crate::env::TaskSet;
 use crate::net::{Limits, Listener};
-use crate::raft::Consensus;
+use crate::raft::Groups;
 use crate::telemetry::{self, LogControl, Metrics, Registry};
 use banner::print_banner;
 use certificates::PortTls;
 use config::Checked;
 use error::io_error;
+use futures_util::FutureExt;
 use reload::Reread;
 use start::Node;
 use std::sync::Arc;
@@ -136,9 +138,11 @@ async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), 
     tasks.spawn("supervisor", supervisor.report_ready_and_stopping(state.service.clone()));
     monitor.serve(state.clone(), tasks);
     tasks.spawn_until_stop("rescue", rescue::serve_password_reset(config.data_dir.clone(), state.service.clone()));
+    let handlers = api::Handlers::new(state, Arc::new(wiring::start_relay(&node, &raft)));
+    peers.door.set_relay_handler(handlers.for_relayed_requests());
 
-    let result =
-        serve_until_stopped(&node, listener.with_disconnect_token(background.disconnect), state, &raft.consensus).await;
+    let listener = listener.with_disconnect_token(background.disconnect);
+    let result = serve_until_stopped(&node, listener, handlers, &raft.groups).await;
     raft.transport.shutdown().await;
     peers.port.shut_down().await;
     background.audit_tasks.stop(AUDIT_FLUSH_TIMEOUT).await;
@@ -153,8 +157,8 @@ fn listen_for_signal(kind: SignalKind) -> Result<Signal, NodeError> {
 async fn serve_until_stopped(
     node: &Node,
     listener: Listener,
-    state: Arc<api::State>,
-    consensus: &Consensus,
+    handlers: api::Handlers,
+    groups: &Groups,
 ) -> Result<(), NodeError> {
     let (tasks, within) = (&node.tasks, node.config.shutdown_timeout);
     let (mut terminate, mut interrupt) =
@@ -163,7 +167,7 @@ async fn serve_until_stopped(
     // Connections have their own task set, so they can drain while the tasks that they depend on still run.
     let connections = TaskSet::new();
     let drain = within * DRAIN_PERCENT / 100;
-    let handler = api::handler(state);
+    let handler = handlers.for_clients();
     let allowed =
         Limits { streams_max: node.config.streams_max, ..ports::build_limits(open_files::connection_limits().clients) };
     let serving = listener.serve(handler, allowed, connections.clone(), closing.clone(), drain);
@@ -175,7 +179,7 @@ async fn serve_until_stopped(
     let mut removed = false;
     tokio::select! {
         () = &mut serving => {}
-        () = consensus.roster().wait_until_removed() => {
+        () = groups.cluster().roster().wait_until_removed() => {
             tracing::error!("this member was removed from its cluster: shutting down");
             removed = true;
         }
@@ -183,20 +187,13 @@ async fn serve_until_stopped(
         _ = interrupt.recv() => tracing::info!("interrupted: shutting down"),
     }
     // Resign while everything still runs, so that incoming requests are forwarded to the new leader.
-    consensus.leader().resign().await;
+    groups.resign().await;
     closing.cancel();
     // Waits and streams end at once. Reads and writes in progress still get their responses.
     tasks.stopping().cancel();
     let ended = async {
-        tokio::select! {
-            () = &mut serving => consensus.shutdown().await,
-            // Without a leader, open requests cannot finish. Shutting down consensus first fails them, so they get a
-            // response.
-            () = consensus.leader().wait_until_leaderless() => {
-                consensus.shutdown().await;
-                serving.await;
-            }
-        }
+        let drained = CancellationToken::new();
+        tokio::join!(serving.map(|()| drained.cancel()), groups.shut_down_when(&drained));
         tasks.stop(within).await
     };
     tokio::select! {

@@ -7,8 +7,9 @@ use super::config::{Checked, Forming};
 use super::error::{NodeError, io_error};
 use super::open_files;
 use crate::env::TaskSet;
-use crate::net::Listener;
+use crate::net::relay::RELAYED_REQUESTS_MAX;
 use crate::net::tls::MemberTls;
+use crate::net::{Limits, Listener};
 use crate::peer::PeerServer;
 use crate::raft::Consensus;
 use futures_util::FutureExt;
@@ -18,6 +19,8 @@ use tokio_util::sync::CancellationToken;
 /// The drain time for peer streams at shutdown. It is short because they are cut off anyway.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+/// All relayed requests of a member share one connection, and a few stalled uploads must not hold up the others.
+const CONNECTION_WINDOW: u32 = 64 << 20;
 
 #[derive(Debug)]
 pub(super) struct PeerPort {
@@ -61,11 +64,12 @@ impl PeerPort {
     pub(super) fn serve(self, door: PeerServer, tls: &MemberTls) -> RunningPeerPort {
         let (closing, tasks) = (CancellationToken::new(), TaskSet::new());
         let listener = match self.bound {
-            Ok(listener) => listener.with_tls(Some(tls.server_tls())),
+            Ok(listener) => listener.with_tls(Some(tls.server_tls())).with_connection_window(CONNECTION_WINDOW),
             Err(error) => return RunningPeerPort { bind_error: Some(error), closing, tasks },
         };
         let handler = move |request| door.clone().handle(request);
         let allowed = super::ports::build_limits(open_files::connection_limits().peers);
+        let allowed = Limits { streams_max: RELAYED_REQUESTS_MAX, ..allowed };
         let serving = listener.serve(handler, allowed, tasks.clone(), closing.clone(), DRAIN_TIMEOUT);
         // Peers keep their streams open until the port closes.
         tasks.spawn("peer port", serving.map(drop));

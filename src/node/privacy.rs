@@ -11,9 +11,10 @@ use std::path::{Path, PathBuf};
 pub(super) const KEY_FILE: &str = "peer.key";
 pub(super) const PEERS_FILE: &str = "peers";
 pub(super) const RESTORE_MARK: &str = "RESTORED";
+pub(super) const GROUPS_DIR: &str = "group";
 
 const GROUP_AND_WORLD_BITS: u32 = 0o077;
-const DIRS: [&str; 4] = ["wal", "snapshot", "state", "tls"];
+const DIRS: [&str; 5] = ["wal", "snapshot", "state", "tls", GROUPS_DIR];
 const FILES: [&str; 7] =
     ["IDENTITY", "IDENTITY.tmp", "LOCK", super::rescue::SOCKET_FILE, KEY_FILE, PEERS_FILE, RESTORE_MARK];
 /// What `mkfs` leaves in the root of a volume.

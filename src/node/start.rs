@@ -20,10 +20,11 @@ use super::{audit, fatal, keys, lobby, restore_forming, wrong_cluster};
 use crate::backup::{Place, check_key_file};
 use crate::env::{Clock, Entropy, SystemClock, SystemEntropy, TaskSet, yield_if_background};
 use crate::machine;
+use crate::model::limits::WAL_SEGMENT_BYTES;
 use crate::net::tls::{MemberKey, MemberTls};
 use crate::net::{Listener, Port};
 use crate::peer::{self, PeerServer, PeerTransport, Settings};
-use crate::raft::{Consensus, DiskStall, Incarnation, Options, Parts};
+use crate::raft::{Consensus, DiskStall, Groups, Incarnation, Options, Parts};
 use crate::service::auth::jwt::OwnTokens;
 use crate::service::{Lessor, Watchers};
 use crate::storage::snapshot::SnapshotStore;
@@ -124,7 +125,7 @@ pub(super) fn load_member_records(Node { config, entropy, data, .. }: &Node) -> 
 /// Everything needed to call other members and to answer them.
 pub(super) struct PeerNetwork {
     pub(super) port: RunningPeerPort,
-    door: PeerServer,
+    pub(super) door: PeerServer,
     pub(super) reception: JoinHandler,
     pub(super) asker: FormingClient,
     pub(super) tls: Option<PortTls>,
@@ -191,7 +192,7 @@ pub(super) async fn wait_for_cluster(
     // This may change the log and the snapshots, so they are opened afterwards.
     let settled = restore_forming::found_or_join_restored_cluster(&config.forming, reception, asker);
     supervisor.report_ready_if_slow(lobby::serve_while_forming(listener, tasks, settled)).await?;
-    let stores = stores::open(data, clock, metrics, disk)?;
+    let stores = stores::open(data, WAL_SEGMENT_BYTES, clock, metrics, disk)?;
     let has_log = stores.recovered.last_index.is_some() || stores.recovered.purged.is_some();
     if reception.identity().bootstrapped && !has_log {
         return Err(NodeError::LogLost);
@@ -203,7 +204,9 @@ pub(super) async fn wait_for_cluster(
 
 /// A running Raft, and what it publishes to.
 pub(super) struct RunningRaft {
+    /// Group 0.
     pub(super) consensus: Consensus,
+    pub(super) groups: Groups,
     pub(super) transport: PeerTransport,
     pub(super) snapshots: SnapshotStore,
     pub(super) lessor: Arc<Lessor>,
@@ -237,11 +240,7 @@ pub(super) async fn start_raft(
         recovered: stores.recovered,
         snapshots: stores.snapshots,
         new_store: stores.new_store,
-        machine: machine::Options {
-            value_cache_bytes: config.value_cache_bytes,
-            give_way: yield_if_background,
-            ..machine::Options::default()
-        },
+        machine: build_machine_options(config),
         transport: Arc::new(transport.clone()),
         publisher: Arc::new(Watchers { hubs: hubs.clone(), lessor: lessor.clone() }),
         clock: clock.clone(),
@@ -249,7 +248,7 @@ pub(super) async fn start_raft(
         tasks: tasks.clone(),
         fatal: fatal::build_fault_handler(),
     };
-    let consensus = Consensus::start(raft_options(node, &identity), parts).await?;
+    let consensus = Consensus::start(build_raft_options(config, &identity, node.disk.clone()), parts).await?;
     port.require_bound_unless_alone(&consensus)?;
     asker.reject_duplicate_process(&consensus, identity.node_id, *session).await?;
     let met = keys::Met::load(&config.data_dir)?;
@@ -260,7 +259,8 @@ pub(super) async fn start_raft(
     if let Some(members) = members.filter(|_| !has_log) {
         consensus.membership().bootstrap(members).await?;
     }
-    door.start_admitting(me, met.known_member_keys(), Arc::new(consensus.clone()));
+    let groups = Groups::new(consensus.clone());
+    door.start_admitting(me, met.known_member_keys(), Arc::new(groups.clone()));
     reception.accept_joins(consensus.clone());
     let advertised = AdvertisedUrls::new(config, reception.own_card());
     let announced = addresses::announce_urls(consensus.clone(), identity.clone(), advertised, asker.clone());
@@ -275,17 +275,25 @@ pub(super) async fn start_raft(
     if (founds_alone || consensus.roster().list().len() == 1) && !consensus.wait_recovered(RECOVERY_TIMEOUT).await {
         return Err(NodeError::NotRecovered);
     }
-    Ok(RunningRaft { consensus, transport, snapshots, lessor, hubs, identity, founds_alone })
+    Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, founds_alone })
 }
 
-fn raft_options(Node { config, disk, .. }: &Node, identity: &Identity) -> Options {
+pub(super) fn build_machine_options(config: &Checked) -> machine::Options {
+    machine::Options {
+        value_cache_bytes: config.value_cache_bytes,
+        give_way: yield_if_background,
+        ..machine::Options::default()
+    }
+}
+
+pub(super) fn build_raft_options(config: &Checked, identity: &Identity, disk: DiskStall) -> Options {
     Options {
         cluster_id: identity.cluster_id,
         heartbeat: config.heartbeat,
         election_min: config.election_timeout.min,
         election_max: config.election_timeout.max,
         snapshot_log_bytes: config.snapshot_bytes,
-        disk: Some(disk.clone()),
+        disk: Some(disk),
         ..Options::new(identity.node_id)
     }
 }

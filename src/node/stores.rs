@@ -4,7 +4,7 @@ use super::error::{NodeError, io_error};
 use super::identity::DataDir;
 use super::{disk_watch, fatal};
 use crate::env::{Clock, sync_then_pause, yield_if_background};
-use crate::model::{Fault, limits};
+use crate::model::Fault;
 use crate::raft::{DiskStall, NewStore};
 use crate::storage::blocks::{BlockOptions, BlockStore, Rotation};
 use crate::storage::engine::Engine;
@@ -27,6 +27,7 @@ pub(super) struct Stores {
 
 pub(super) fn open(
     data: &DataDir,
+    segment_bytes_max: u64,
     clock: &Arc<dyn Clock>,
     metrics: &Metrics,
     stall: &DiskStall,
@@ -36,7 +37,7 @@ pub(super) fn open(
     let space =
         disk_watch::read_disk_space(&data.root).map_err(io_error(format!("measure {}", data.root.display()), ""))?;
     let options = WalOptions {
-        segment_bytes: disk_watch::choose_segment_bytes(space, limits::WAL_SEGMENT_BYTES),
+        segment_bytes: disk_watch::choose_segment_bytes(space, segment_bytes_max),
         observer: Arc::new(LogWriteTimer {
             clock: Arc::clone(clock),
             metrics: metrics.clone(),

@@ -2,14 +2,17 @@
 
 use super::backup_reader::PlaceReader;
 use super::config::Backup;
+use super::replica_dirs::ReplicaDirs;
 use super::signed::OidcKeyFetcher;
 use super::start::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
-use super::{audit, backups, chronicle, disk_watch, facts, reload, restore_forming, wrong_cluster};
+use super::{audit, backups, chronicle, disk_watch, facts, fatal, reload, restore_forming, wrong_cluster};
 use crate::api;
 use crate::backup::{Place, Shipper};
 use crate::env::TaskSet;
+use crate::peer::PeerRelay;
 use crate::raft::Consensus;
 use crate::service::audit::Audit;
+use crate::service::groups::Supervisor;
 use crate::service::replicated::{self, Replicated};
 use crate::service::{self, Service, auth, compactor, lessor};
 use crate::telemetry::certificates::CertificateEnds;
@@ -17,8 +20,12 @@ use crate::telemetry::grpc::GrpcMetrics;
 use crate::telemetry::{self, HttpMetrics, LogControl, Registry};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
+
+/// How long relayed requests may take to finish at shutdown. Relayed streams are cut off then.
+const RELAY_DRAIN_TIME: Duration = Duration::from_millis(500);
 
 pub(super) struct Services {
     service: Service,
@@ -116,6 +123,10 @@ pub(super) fn start_background_tasks(
     };
     tasks.spawn_until_stop("replicated settings", replicated::run(service.clone(), wanted));
     tasks.spawn_until_stop("automatic compaction", compactor::run(service.clone(), auto_compact.subscribe()));
+    tasks.spawn_until_stop(
+        "groups",
+        build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe()).run(),
+    );
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
     tasks.spawn_until_stop("disk watch", watch);
     tasks.spawn_until_stop("disk room", service::disk_room::run(service.clone()));
@@ -147,6 +158,39 @@ pub(super) fn start_background_tasks(
     let reload =
         reload::Targets { settings, auto_compact, shown, logs, service, disk: disk.clone(), reopen_signals: rereads };
     BackgroundTasks { disconnect, audit_tasks: auditing, reload }
+}
+
+fn build_group_supervisor(
+    node: &Node,
+    raft: &RunningRaft,
+    service: Service,
+    auto_compact: watch::Receiver<compactor::AutoCompact>,
+) -> Supervisor {
+    let store = ReplicaDirs {
+        config: node.config.clone(),
+        member: raft.identity.clone(),
+        clock: node.clock.clone(),
+        transport: raft.transport.clone(),
+        disk: node.disk.clone(),
+    };
+    Supervisor {
+        service,
+        groups: raft.groups.clone(),
+        store: Arc::new(store),
+        auto_compact,
+        fatal: fatal::build_fault_handler(),
+    }
+}
+
+/// Starts the transport for the requests that this member relays.
+pub(super) fn start_relay(Node { tasks, .. }: &Node, raft: &RunningRaft) -> PeerRelay {
+    let transport = raft.transport.with_own_connections();
+    let (stopping, closing) = (tasks.stopping().clone(), transport.clone());
+    tasks.spawn("relay", async move {
+        stopping.cancelled().await;
+        closing.shutdown_after(RELAY_DRAIN_TIME).await;
+    });
+    PeerRelay { transport, cluster: raft.consensus.clone() }
 }
 
 fn build_backup_shipper(node: &Node, raft: &RunningRaft, service: Service, place: Place, backup: Backup) -> Shipper {

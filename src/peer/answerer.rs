@@ -4,7 +4,7 @@
 
 use super::admission::KnownMembership;
 use super::codec::{Call, CallResponse};
-use crate::raft::{Consensus, Lane, MemberId, TransportError};
+use crate::raft::{Consensus, Groups, Lane, MemberId, TransportError};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
@@ -45,6 +45,29 @@ impl Answerer for Consensus {
 
     fn has_removed(&self, id: MemberId) -> bool {
         self.roster().contains(id) == Some(false)
+    }
+}
+
+impl Answerer for Groups {
+    fn answer(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, TransportError>> {
+        let groups = self.clone();
+        Box::pin(async move { Self::answer(&groups, request).await })
+    }
+
+    fn answer_stream(
+        &self,
+        lane: Lane,
+        requests: BoxStream<'static, Bytes>,
+    ) -> BoxStream<'static, Result<Bytes, TransportError>> {
+        Self::answer_stream(self, lane, requests)
+    }
+
+    fn known(&self) -> KnownMembership {
+        self.cluster().known()
+    }
+
+    fn has_removed(&self, id: MemberId) -> bool {
+        self.cluster().has_removed(id)
     }
 }
 

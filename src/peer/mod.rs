@@ -1,6 +1,7 @@
 //! The transport between members (rank 5). It carries opaque bytes, with three connections to each peer, so that
 //! neither a large append nor a snapshot delays a heartbeat. Appends and calls use `frames` if the peer supports them.
-//! Snapshots, and everything for a peer of an older release, use gRPC streams.
+//! Snapshots, and everything for a peer of an older release, use gRPC streams. Clients' requests that are relayed to
+//! another member have a connection of their own.
 //!
 //! Invariants: no request is answered until both ends have shown that they belong to one cluster and have the identity
 //! that the other expects; a request reported as "never sent" was never sent; an unreachable peer is retried with
@@ -15,6 +16,7 @@ mod hello;
 mod introduction;
 mod link;
 mod meet_client;
+mod recent_admissions;
 mod server;
 mod transport;
 
@@ -29,4 +31,5 @@ pub use hello::Identity;
 pub use introduction::Introduction;
 pub use meet_client::MeetClient;
 pub use server::{MeetHandler, PeerServer};
+pub(crate) use transport::PeerRelay;
 pub use transport::{PeerTransport, Settings};

@@ -10,11 +10,13 @@ use super::codec::{Call, CallResponse as Answered, Message, MessageCodec};
 use super::frames;
 use super::hello::{HandshakeError, Hello, Identity};
 use super::introduction::Introduction;
+use super::recent_admissions::RecentAdmissions;
 use crate::env::Clock;
 use crate::model::limits;
+use crate::net::relay::{RelayHandler, RelayReply, box_relay_body};
 use crate::net::tls::{Certificate, MemberTls, verify_endorsement};
 use crate::net::{LogThrottle, Unprotected, accept_upgrade, is_upgrade_request};
-use crate::raft::{Lane, TransportError};
+use crate::raft::{GroupMutant, Lane, TransportError};
 use crate::telemetry::peers::PeerMetrics;
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -40,17 +42,21 @@ pub(super) enum PeerMethod {
     Meet,
     /// A stream of requests on one lane.
     Stream(Lane),
+    /// A client's request that another member passes on. It is plain HTTP/2, and only a refusal is in gRPC's format.
+    Relay,
 }
 
 pub(super) const EXCHANGE: &str = "/tenure.peer.v1.Peer/Exchange";
 pub(super) const MEET: &str = "/tenure.peer.v1.Peer/Meet";
+pub(super) const RELAY: &str = "/tenure.peer.v1.Peer/Relay";
 const APPEND: &str = "/tenure.peer.v1.Peer/Append";
 const CONTROL: &str = "/tenure.peer.v1.Peer/Control";
 const SNAPSHOT: &str = "/tenure.peer.v1.Peer/Snapshot";
 
-pub(super) const PEER_METHODS: [(&str, PeerMethod); 5] = [
+pub(super) const PEER_METHODS: [(&str, PeerMethod); 6] = [
     (EXCHANGE, PeerMethod::Exchange),
     (MEET, PeerMethod::Meet),
+    (RELAY, PeerMethod::Relay),
     (APPEND, PeerMethod::Stream(Lane::Append)),
     (CONTROL, PeerMethod::Stream(Lane::Control)),
     (SNAPSHOT, PeerMethod::Stream(Lane::Snapshot)),
@@ -63,6 +69,8 @@ pub(super) const INTRODUCTION_HEADER: &str = "tenure-introduction";
 const KEY_HEADER: &str = "tenure-key";
 /// The refusal of a member that is still starting. It is no cause for concern.
 pub(super) const NOT_READY_MESSAGE: &str = "the member is not ready for its peers yet";
+/// A `Meet` request is read before its sender is known, and a connection may carry thousands at once.
+const MEET_BYTES_MAX: usize = 64 << 10;
 /// The next chunk of a snapshot must arrive within this time.
 const SNAPSHOT_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -92,6 +100,8 @@ pub struct PeerServer(Arc<Inner>);
 struct Inner {
     cluster: OnceLock<ClusterContext>,
     meet_handler: MeetHandler,
+    relay_handler: OnceLock<RelayHandler>,
+    recent_relays: RecentAdmissions,
     tls: MemberTls,
     log_throttle: LogThrottle,
     metrics: PeerMetrics,
@@ -116,6 +126,8 @@ impl PeerServer {
         Self(Arc::new(Inner {
             cluster: OnceLock::new(),
             meet_handler: meeting,
+            relay_handler: OnceLock::new(),
+            recent_relays: RecentAdmissions::new(clock.clone()),
             tls,
             log_throttle: LogThrottle::new(clock),
             metrics,
@@ -126,6 +138,11 @@ impl PeerServer {
     pub fn start_admitting(&self, me: Identity, met: JoinTimeKeys, answerer: Arc<dyn Answerer>) {
         // The node calls this only once.
         drop(self.0.cluster.set(ClusterContext { me, join_time_keys: met, answerer }));
+    }
+
+    /// Starts serving the requests that members relay. Only the first call counts.
+    pub(crate) fn set_relay_handler(&self, handler: RelayHandler) {
+        self.0.relay_handler.get_or_init(|| handler);
     }
 
     /// Answers one request on the peer port.
@@ -142,12 +159,52 @@ impl PeerServer {
             Some(PeerMethod::Exchange) => {
                 self.build_grpc_server::<Answered, Call>().streaming(ExchangeService(self), request).await
             }
-            Some(PeerMethod::Meet) => self.build_grpc_server::<Bytes, Bytes>().unary(MeetService(self), request).await,
+            Some(PeerMethod::Meet) => {
+                let mut server = self.build_grpc_server::<Bytes, Bytes>().max_decoding_message_size(MEET_BYTES_MAX);
+                server.unary(MeetService(self), request).await
+            }
             Some(PeerMethod::Stream(lane)) => {
                 self.build_grpc_server::<Bytes, Bytes>().streaming(LaneService { server: self, lane }, request).await
             }
+            Some(PeerMethod::Relay) => self.serve_relay(request).await.unwrap_or_else(Status::into_http),
             None => self.reject_non_peer_request(&request),
         }
+    }
+
+    /// An empty request only asks whether the caller is admitted. Its response states this member's identity.
+    async fn serve_relay<B>(self, request: http::Request<B>) -> Result<http::Response<Body>, Status>
+    where
+        B: codegen::Body<Data = Bytes> + Send + 'static,
+        B::Error: Into<StdError> + Send,
+    {
+        let (parts, body) = request.into_parts();
+        let tls_key = parts.extensions.get::<Certificate>().map(|Certificate(about)| about.key_hash);
+        let is_admitted = !body.is_end_stream() && tls_key.is_some_and(|key| self.0.recent_relays.contains(key));
+        let mut metadata = MetadataMap::new();
+        if !is_admitted {
+            match self.admit_caller(&Request::from_parts(
+                MetadataMap::from_headers(parts.headers),
+                parts.extensions,
+                (),
+            )) {
+                Ok(Admitted { hello, .. }) => Hello::insert_header(&hello.to_header(), &mut metadata),
+                Err(_) if GroupMutant::RelayAdmitsAnybody.is_active() => {}
+                Err(refusal) => return Err(refusal),
+            }
+            tls_key.into_iter().for_each(|key| self.0.recent_relays.insert(key));
+        }
+        let handler = self.0.relay_handler.get().ok_or_else(|| Status::failed_precondition(NOT_READY_MESSAGE))?;
+        let mut response = http::Response::new(Body::empty());
+        if body.is_end_stream() {
+            *response.headers_mut() = metadata.into_headers();
+            return Ok(response);
+        }
+        let RelayReply { body, probe } = handler(box_relay_body(body)).await;
+        *response.body_mut() = Body::new(body);
+        if let Some(probe) = probe {
+            response.extensions_mut().insert(probe);
+        }
+        Ok(response)
     }
 
     /// Switches the connection to the frame protocol. A refusal is the same as in gRPC.

@@ -4,6 +4,7 @@ use super::server::{PEER_METHODS, PeerMethod};
 use super::*;
 use crate::env::{Clock, Entropy, SeededEntropy, SystemClock, TaskSet};
 use crate::model::limits;
+use crate::net::relay::{RelayError, RelayReply, box_relay_body};
 use crate::net::tls::{Authority, ClientAuth, Holder, Issued, LoadedTls, MemberKey, MemberTls, ServerFiles, Validity};
 use crate::net::{Limits, Listener, Security};
 use crate::raft::{Incarnation, Lane, Member, MemberId, Peer, Transport, TransportError};
@@ -512,6 +513,12 @@ async fn only_members_and_introduced_callers_are_admitted() {
         there.peer_server.start_admitting(N2, JoinTimeKeys::default(), there.echo.clone());
         there
     };
+    let relayed = Arc::new(AtomicUsize::new(0));
+    let counted = relayed.clone();
+    there.peer_server.set_relay_handler(Arc::new(move |body| {
+        counted.fetch_add(1, Ordering::SeqCst);
+        Box::pin(std::future::ready(RelayReply { body, probe: None }))
+    }));
     let peer = |incarnation| Peer { member: Member { incarnation, ..there.as_peer().member }, ..there.as_peer() };
     let introduced = |key: &MemberKey, at| {
         Introduction::issue(&founder, &Introduction::default(), N1.cluster_id, key.hash(), at).unwrap()
@@ -551,6 +558,11 @@ async fn only_members_and_introduced_callers_are_admitted() {
                 // For `Meet`, the handler decides whether the caller may join.
                 PeerMethod::Meet => continue,
                 PeerMethod::Exchange => transport.call(peer.clone(), Lane::Control, hello, LONG).await.map(drop),
+                PeerMethod::Relay => match transport.relay(&peer, box_relay_body("hello".to_owned())).await {
+                    Ok(_) => Ok(()),
+                    Err(RelayError::NotSent { why, .. }) => Err(TransportError::Unreachable(why)),
+                    Err(RelayError::Lost(why)) => Err(TransportError::Failed(why)),
+                },
                 PeerMethod::Stream(lane) => {
                     let requests = stream::once(std::future::ready(hello)).boxed();
                     transport.stream(peer.clone(), lane, requests, LONG).await.map(drop)
@@ -563,7 +575,7 @@ async fn only_members_and_introduced_callers_are_admitted() {
         }
         assert_eq!(transport.was_removed(), who == CallerKind::Removed, "{who:?}");
     }
-    assert_eq!(there.request_count(), 8, "nobody else reached anybody");
+    assert_eq!((there.request_count(), relayed.load(Ordering::SeqCst)), (8, 2), "nobody else reached anybody");
     there.stop().await;
 }
 

@@ -5,6 +5,10 @@
 //! Invariants: there is at most one set of connections per peer; a refused handshake is logged once, not on every
 //! attempt; dropping a stream's responses ends its requests too.
 
+mod relay;
+
+pub(crate) use relay::PeerRelay;
+
 use super::codec::{Call, CallResponse, Message, MessageCodec};
 use super::exchange::{Exchange, ResponseReader};
 use super::frames::{self, StreamOpener};
@@ -14,6 +18,7 @@ use super::link::{ConnectOptions, Dialler, find_connect_error};
 use super::server::{EXCHANGE, INTRODUCTION_HEADER, NOT_READY_MESSAGE, add_endorsement_header, lane_path};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::model::limits;
+use crate::net::relay::RelayConnection;
 use crate::net::tls::{MemberTls, OutgoingTls};
 use crate::net::{DialTimeouts, Security, UpgradeReply, Upgraded, request_upgrade, root_cause};
 use crate::raft::{Lane, Member, MemberId, Peer, Transport, TransportError};
@@ -101,6 +106,8 @@ struct Connections {
     append: LaneConnection,
     control: LaneConnection,
     snapshot: LaneConnection,
+    /// The lock is held while the connection is being opened.
+    relay: tokio::sync::Mutex<Option<RelayConnection>>,
     last_used: Mutex<Duration>,
     removed: Arc<AtomicBool>,
     metrics: PeerMetrics,
@@ -150,9 +157,27 @@ impl PeerTransport {
         }))
     }
 
+    /// Returns a transport with the same identity and settings that shares no connection with this one.
+    pub(crate) fn with_own_connections(&self) -> Self {
+        let settings = Settings { metrics: PeerMetrics::default(), ..self.0.settings.clone() };
+        let other = Self::new(settings, self.0.clock.clone(), self.0.entropy.clone());
+        if let Some((me, introduction)) = self.0.me.get() {
+            other.set_identity(*me, introduction.clone());
+        }
+        other
+    }
+
     /// Stops the tasks that serve calls, which fails any open calls.
     pub async fn shutdown(&self) {
         self.0.tasks.stop(STOP_TIMEOUT).await;
+    }
+
+    /// Like `shutdown`, but first gives open calls `grace` to finish if any peer has been called.
+    pub(crate) async fn shutdown_after(&self, grace: Duration) {
+        if !self.0.peers.lock().is_empty() {
+            tokio::time::sleep(grace).await;
+        }
+        self.shutdown().await;
     }
 
     /// Sets this member's identity and the introduction that it joined with. Until then, every peer is unreachable.
@@ -200,6 +225,7 @@ impl Inner {
             append: open().map_err(TransportError::Unreachable)?,
             control: open().map_err(TransportError::Unreachable)?,
             snapshot: open().map_err(TransportError::Unreachable)?,
+            relay: tokio::sync::Mutex::default(),
             last_used: Mutex::new(now),
             removed: Arc::clone(&self.removed),
             metrics: self.settings.metrics.clone(),
@@ -464,6 +490,11 @@ pub(super) fn describe_status(status: &Status) -> String {
 impl Transport for PeerTransport {
     fn was_removed(&self) -> bool {
         self.0.removed.load(Ordering::Relaxed)
+    }
+
+    fn close(&self) {
+        self.0.tasks.stopping().cancel();
+        self.0.peers.lock().clear();
     }
 
     fn call(

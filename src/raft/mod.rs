@@ -3,13 +3,14 @@
 //! watchdog, and the handle to all of these.
 //!
 //! Each part imports only from those listed before it (`tests/tidy.rs` checks this): `protocol` and `settings`, `log`,
-//! `state`, `snapshots`, `proposals`, `link`, `handle`.
+//! `state`, `snapshots`, `proposals`, `link`, `handle`, `groups`.
 //!
 //! Invariants: an acknowledged write is durable on a quorum and applied; a proposal is reported as not proposed only if
 //! it was refused before the append; state never runs ahead of the log on this disk; the log is purged only up to the
 //! second-newest verified snapshot. It must not know HTTP, gRPC, sockets, or what a command means, and it does not
 //! expose openraft's types.
 
+mod groups;
 mod handle;
 mod link;
 mod log;
@@ -24,6 +25,12 @@ pub(crate) mod tests;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::raft::*;
+pub(crate) use crate::storage::mutant::GroupMutant;
+#[doc(hidden)]
+pub use groups::Groups;
+pub(crate) use groups::{
+    GroupTransport, MembershipStep, build_replica_node, member_of_replica, plan_membership_step, take_membership_step,
+};
 pub use handle::consensus::{Consensus, Parts, StartError};
 pub use handle::integrity::Integrity;
 pub use handle::leadership::Leadership;

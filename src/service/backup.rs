@@ -175,6 +175,7 @@ impl Backups<'_> {
             let problem = "keeping leases requires all members to run 0.3 or later".to_owned();
             return Err(Rejection::Invalid { field: "keep_leases".to_owned(), problem }.into());
         }
+        self.ensure_covers_all_namespaces()?;
         let Upload { import, tasks, _alone } = upload;
         let verified = match run_blocking(&tasks, move || import.verify()).await {
             Ok(verified) => verified,
@@ -197,6 +198,7 @@ impl Backups<'_> {
             }
             // Check again, because staging may have taken minutes.
             self.ensure_auth_stays_on(context, may_open).await?;
+            self.ensure_covers_all_namespaces()?;
             Ok(missing)
         };
         let missing = match stage_on_others.await {
@@ -211,6 +213,16 @@ impl Backups<'_> {
         let revision = activate.ask_leader(self.core, context.timeout.max(ACTIVATE_TIMEOUT)).await?;
         self.core.wait_for_revision(revision, ACTIVATE_TIMEOUT).await.map_err(mark_outcome_unknown)?;
         Ok(Answer::new(self.core.header_at(revision), Restored { revision, backup_ms, left_out, missing }))
+    }
+
+    /// A restore of the whole cluster is one entry of group 0, which cannot replace another group's data.
+    fn ensure_covers_all_namespaces(self) -> Result<(), Failure> {
+        if !self.core.is_default() || self.core.group_table().placements.is_empty() {
+            return Ok(());
+        }
+        let problem = "the whole cluster cannot be restored while it has namespaces in groups other than 0: restore \
+                       one namespace at a time, or into a new cluster";
+        Err(Rejection::Invalid { field: "ns".to_owned(), problem: problem.to_owned() }.into())
     }
 
     async fn ensure_auth_stays_on(self, context: &Context, may_open: bool) -> Result<(), Failure> {

@@ -5,13 +5,14 @@ use super::{
     NewMember, to_millis,
 };
 use crate::machine::OWNERS_FEATURE_LEVEL;
+use crate::model::group::GROUP_0;
 use crate::model::{Failure, Outcome, Rejection, Why, limits};
-use crate::raft::{About, Change, Incarnation, Member, MemberState};
+use crate::raft::{About, Change, Incarnation, Member, MemberState, member_of_replica};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long a member may take to report its status.
-const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for the membership change itself, once the learner has caught up.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -39,7 +40,7 @@ impl Membership<'_> {
     /// The members that this one knows, ordered by id. Asks no other member.
     #[must_use]
     pub fn list(self) -> Vec<KnownMember> {
-        let voters = self.core.parts().consensus.roster().voters();
+        let voters = self.core.cluster().roster().voters();
         let known = |(id, member): (u64, Member)| KnownMember {
             id,
             name: member.name,
@@ -47,13 +48,14 @@ impl Membership<'_> {
             peer_url: member.peer_url,
             client_url: member.client_url,
         };
-        self.core.parts().consensus.roster().list().into_iter().map(known).collect()
+        self.core.cluster().roster().list().into_iter().map(known).collect()
     }
 
-    /// The leader, as far as this member knows.
+    /// The member that leads this namespace's group, as far as this member knows.
     #[must_use]
     pub fn leader_id(self) -> Option<u64> {
-        self.core.parts().consensus.state().leader
+        let state = self.core.parts().consensus.state();
+        if self.core.group_id() == GROUP_0 { state.leader } else { state.leader_member.as_ref().map(member_of_replica) }
     }
 
     /// # Errors
@@ -66,7 +68,7 @@ impl Membership<'_> {
     }
 
     async fn describe_all(self) -> Vec<ClusterMember> {
-        let consensus = &self.core.parts().consensus;
+        let consensus = self.core.cluster();
         let (states, about) = tokio::join!(
             consensus.roster().fetch_states(DESCRIBE_TIMEOUT),
             consensus.roster().describe_all(DESCRIBE_TIMEOUT)
@@ -83,7 +85,7 @@ impl Membership<'_> {
     }
 
     fn find(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
-        let found = self.core.parts().consensus.roster().find(id_or_name);
+        let found = self.core.cluster().roster().find(id_or_name);
         found.ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()).into())
     }
 
@@ -134,7 +136,7 @@ impl Membership<'_> {
     }
 
     /// # Errors
-    /// If too few of the other members are reachable, unless `force` is set.
+    /// If too few of the other members are reachable, or the member is in another group, unless `force` is set.
     pub async fn remove(
         self,
         context: &Context,
@@ -143,8 +145,11 @@ impl Membership<'_> {
     ) -> Result<Answer<ClusterMember>, Failure> {
         context.audit_member_change(id_or_name)?;
         let before = self.describe(id_or_name).await?.body;
+        if !force {
+            self.service.groups().ensure_holds_no_replica(before.id)?;
+        }
         let change = Change::Remove { id: before.id, force };
-        self.core.parts().consensus.membership().change(change, context.timeout).await?;
+        self.core.cluster().membership().change(change, context.timeout).await?;
         Ok(Answer::new(self.core.header(), before))
     }
 
@@ -157,8 +162,8 @@ impl Membership<'_> {
             context.audit_member_change(name)?;
         }
         let to = to.map(|name| self.find(name)).transpose()?.map(|(id, _)| id);
-        let id = self.core.parts().consensus.membership().change(Change::Lead { to }, context.timeout).await?;
-        let name = self.core.parts().consensus.roster().get(id).map_or_else(|| format!("{id:x}"), |member| member.name);
+        let id = self.core.cluster().membership().change(Change::Lead { to }, context.timeout).await?;
+        let name = self.core.cluster().roster().get(id).map_or_else(|| format!("{id:x}"), |member| member.name);
         Ok(Answer::new(self.core.header(), name))
     }
 
@@ -167,7 +172,7 @@ impl Membership<'_> {
         change: Change,
         timeout: Duration,
     ) -> Result<Answer<ClusterMember>, Failure> {
-        let consensus = &self.core.parts().consensus;
+        let consensus = self.core.cluster();
         let id = consensus.membership().change(change, timeout).await?;
         // The leader made the change, and this member may apply it a moment later.
         let known = async {

@@ -7,6 +7,7 @@
 use super::questions::Question;
 use super::{Answer, Context, ContinuousBackup, Point, ReadOptions, to_millis};
 use crate::machine::View;
+use crate::model::group::GROUP_0;
 use crate::model::{Failure, KeyRange, NamespaceId, Rejection, Revision, Why};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -233,6 +234,12 @@ impl<'a> ContinuousBackup<'a> {
         range: KeyRange,
     ) -> Result<Answer<RestoreDryRun>, RestoreDryRunError> {
         let reader = Arc::clone(self.state.reader.get().ok_or(RestoreDryRunError::NotSetUp)?);
+        if self.core.group_id() != GROUP_0 {
+            let problem = "continuous backups cover only group 0: save this namespace with `tenure snapshot save`";
+            return Err(
+                Failure::from(Rejection::Invalid { field: "ns".to_owned(), problem: problem.to_owned() }).into()
+            );
+        }
         self.service.disk().ensure_local_space().map_err(Failure::from)?;
         let (header, current) = self.core.read_view(context, ReadOptions::default()).await?;
         let permit = Arc::clone(&self.state.dry_run_permit).try_acquire_owned();

@@ -1,4 +1,5 @@
-//! What every topic builds on: the member's parts, one namespace, and the ways to read and to propose.
+//! What every topic builds on: the parts of one Raft group on this member, one namespace of that group, and the ways to
+//! read and to propose.
 //!
 //! Invariant: a core reads, writes and watches only its own namespace. It must not know any topic.
 
@@ -9,6 +10,7 @@ use super::trial::DryRun;
 use super::{Answer, Consistency, Context, Header, ReadOptions, to_millis};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::machine::{Reader, View};
+use crate::model::group::{GROUP_0, GroupId, GroupTable, ReplicaId};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Caller, Command, Failure, Idempotency, NamespaceId, Proposal, Rejection, Reply, Revision, Why};
 use crate::net::tls::MemberKey;
@@ -19,6 +21,7 @@ use crate::telemetry::Metrics;
 use crate::watch::{Hub, Hubs};
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -46,10 +49,23 @@ pub struct Parts {
     pub audit: Audit,
 }
 
+/// What a replica of a group other than 0 has besides its `Parts`.
+#[derive(Debug)]
+pub(super) struct GroupReplica {
+    pub(super) group: GroupId,
+    pub(super) id: ReplicaId,
+    /// Group 0.
+    pub(super) cluster: Consensus,
+}
+
 #[derive(Debug)]
 struct Shared {
     parts: Parts,
     member: Member,
+    /// `None` in group 0.
+    replica: Option<GroupReplica>,
+    /// Set in group 0 once this member has run a replica of another group.
+    has_other_groups: AtomicBool,
     /// The start time of the last read barrier that confirmed the rights.
     rights_confirmed_at: Mutex<Option<Duration>>,
 }
@@ -70,8 +86,10 @@ pub(super) struct Core {
 }
 
 impl Core {
-    pub(super) fn new(parts: Parts, member: Member, namespace: Namespace) -> Self {
-        Self { shared: Arc::new(Shared { parts, member, rights_confirmed_at: Mutex::default() }), namespace }
+    pub(super) fn new(parts: Parts, member: Member, replica: Option<GroupReplica>, namespace: Namespace) -> Self {
+        let shared =
+            Shared { parts, member, replica, has_other_groups: false.into(), rights_confirmed_at: Mutex::default() };
+        Self { shared: Arc::new(shared), namespace }
     }
 
     pub(super) fn with_namespace(&self, namespace: Namespace) -> Self {
@@ -90,10 +108,34 @@ impl Core {
         self.namespace.id == DEFAULT_ID
     }
 
-    /// Returns the newest state of `default`, which also holds the cluster's accounts, feature level and table of
-    /// namespaces.
+    pub(super) fn group_id(&self) -> GroupId {
+        self.shared.replica.as_ref().map_or(GROUP_0, |replica| replica.group)
+    }
+
+    /// This member's node id in the group's Raft.
+    pub(super) fn raft_id(&self) -> u64 {
+        self.shared.replica.as_ref().map_or(self.member().id, |replica| replica.id)
+    }
+
+    /// Returns group 0, which knows the cluster's members.
+    pub(super) fn cluster(&self) -> &Consensus {
+        self.shared.replica.as_ref().map_or(&self.parts().consensus, |replica| &replica.cluster)
+    }
+
+    /// Returns the cluster's accounts, feature level and namespaces as this group knows them. In group 0 that is the
+    /// newest state of `default`. Another group has a copy that lists only the roots and its own namespaces.
     pub(super) fn cluster_view(&self) -> View {
         self.parts().consensus.reader().view()
+    }
+
+    /// Returns the newest state of `default`, which has the tables of all namespaces and groups. A read barrier in
+    /// another group does not bring it up to date.
+    pub(super) fn table_view(&self) -> View {
+        self.cluster().reader().view()
+    }
+
+    pub(super) fn group_table(&self) -> Arc<GroupTable> {
+        Arc::clone(self.table_view().group_table())
     }
 
     /// Answers a read with what `read` finds in the view.
@@ -119,7 +161,7 @@ impl Core {
 
     pub(super) fn header_at(&self, revision: Revision) -> Header {
         let (term, leader) = self.parts().consensus.leader().term_and_leader();
-        let leader_name = if leader == Some(self.member().id) {
+        let leader_name = if leader == Some(self.raft_id()) {
             Some(Arc::clone(&self.member().name))
         } else {
             self.parts().consensus.leader().name()
@@ -247,7 +289,7 @@ impl Core {
             true => command,
             false => Command::Fenced { fences: context.fences.clone(), command: Box::new(command) },
         };
-        // A dry run uses the namespace's own state. Everything else goes into the log that all namespaces share.
+        // A dry run uses the namespace's own state. Everything else goes into the group's log.
         let command = if context.dry_run.is_some() { command } else { command.in_namespace(self.namespace.id) };
         crate::machine::validate(&command)?;
         let idempotency = idempotency.filter(|_| !mutant::is_active(Mutant::RequestIdForgotten));
@@ -294,6 +336,11 @@ impl Core {
     /// Whether other namespaces compete with this one for the member's budgets.
     pub(super) fn has_other_namespaces(&self) -> bool {
         self.parts().consensus.readers().has_multiple_namespaces()
+            || self.shared.has_other_groups.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn record_other_group(&self) {
+        self.shared.has_other_groups.store(true, Ordering::Relaxed);
     }
 
     pub(super) fn is_leader(&self) -> bool {

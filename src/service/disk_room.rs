@@ -6,7 +6,9 @@
 
 use super::questions::{Question, Room};
 use super::{Disk, DiskSpace, Service};
+use crate::model::group::GROUP_0;
 use crate::model::{Rejection, codec};
+use crate::raft::member_of_replica;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -85,12 +87,28 @@ impl Disk<'_> {
 
     /// Call this before a write that grows the store.
     pub(super) fn ensure_cluster_has_space(self) -> Result<(), Rejection> {
+        if self.core.group_id() != GROUP_0 {
+            return self.ensure_group_has_space();
+        }
         let is_needed = || {
             let voters = self.core.parts().consensus.roster().voters();
             voters.len() <= 2 && voters.contains(&self.core.member().id)
         };
         let is_reported = self.state.reports.lock().values().any(|(room, _)| *room == Room::TooFewVoters);
         if is_reported || (self.is_low() && is_needed()) { Err(Rejection::DiskFull) } else { Ok(()) }
+    }
+
+    /// The verdicts in the reports are about group 0, so another group counts its own voters.
+    fn ensure_group_has_space(self) -> Result<(), Rejection> {
+        let reports = self.state.reports.lock();
+        if reports.is_empty() {
+            return Ok(());
+        }
+        let roster = self.core.parts().consensus.roster();
+        let voters = roster.voters();
+        let nodes = voters.iter().filter_map(|voter| roster.get(*voter));
+        let with_room = nodes.filter(|node| !reports.contains_key(&member_of_replica(node))).count();
+        if with_room > voters.len() / 2 { Ok(()) } else { Err(Rejection::DiskFull) }
     }
 
     /// Call this before writing a large file on this member.

@@ -4,6 +4,7 @@
 
 use super::certificates::CERTIFICATE;
 use super::{Certificates, Check, Context, Health, Status, certificates, to_millis};
+use crate::model::group::GROUP_0;
 use crate::raft::DivergenceStatus;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -163,10 +164,11 @@ impl<'a> Health<'a> {
         *self.state.missing_voters.lock() = names;
     }
 
-    /// Returns the voters whose absence costs the quorum. Empty if there is a quorum, or if that is not known yet.
+    /// Returns the voters whose absence costs the quorum. Empty if there is a quorum, or if that is not known, as
+    /// in any group other than 0.
     #[must_use]
     pub fn missing_voters(self) -> Vec<String> {
-        self.state.missing_voters.lock().clone()
+        if self.core.group_id() == GROUP_0 { self.state.missing_voters.lock().clone() } else { Vec::new() }
     }
 
     pub(crate) fn set_wrong_cluster_alarm(self, is_on: bool) {

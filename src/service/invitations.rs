@@ -121,7 +121,7 @@ impl Membership<'_> {
     #[must_use]
     pub fn invite(self, place: MemberId) -> Option<String> {
         let (parts, cluster_id) = (self.core.parts(), self.core.member().cluster_id);
-        let members = parts.consensus.roster().list();
+        let members = self.core.cluster().roster().list();
         // List this member first, because it is sure to know of the new member.
         let own = members.get(&self.core.member().id)?.incarnation.key_hash()?;
         let others = members.values().filter_map(|member| member.incarnation.key_hash()).filter(|key| *key != own);

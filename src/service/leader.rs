@@ -40,9 +40,11 @@ pub(super) fn register_handlers(service: &Service) {
                 Question::RestoreWithLeases(digest) => {
                     service.backup().activate_as_leader(LeasePolicy::Keep, digest).await
                 }
-                Question::Watched(_) | Question::Room { .. } | Question::NamespacePorts | Question::Report(_) => {
-                    Err(Fault::Invariant("that is asked of every member".to_owned()).into())
-                }
+                Question::Watched(_)
+                | Question::Room { .. }
+                | Question::NamespacePorts
+                | Question::Report(_)
+                | Question::Replica { .. } => Err(Fault::Invariant("that is asked of every member".to_owned()).into()),
                 Question::BackupAlarm => Ok(codec::encode(&service.health().backup_alarm())?.into()),
                 Question::Left(ids) => {
                     let left: Vec<Option<u64>> = ids.into_iter().map(|id| service.lease().remaining_ms(id)).collect();
@@ -71,6 +73,10 @@ pub(super) fn register_handlers(service: &Service) {
             Question::Report(request) => {
                 let service = service.ok_or_else(|| Fault::Invariant("this member has stopped".to_owned()))?;
                 service.reports().build_own_report(request)
+            }
+            Question::Replica { group, namespaces } => {
+                Ok(codec::encode(&service.and_then(|service| service.groups().build_report(group, &namespaces)))?
+                    .into())
             }
             Question::Watched(keys) => {
                 let watched =

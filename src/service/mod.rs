@@ -7,6 +7,7 @@
 //!
 //! `Service` is a handle on one namespace. Operations are grouped by topic, as in `service.lease().grant(..)`. A topic
 //! borrows the `Core` and its own state, so getting one is free. Topics call each other in one direction only.
+//! Each Raft group on a member has a `State` of its own, and shares the topics that describe the member.
 
 mod admission;
 pub mod audit;
@@ -19,6 +20,8 @@ pub mod compactor;
 pub(crate) mod continuous_backup;
 mod core;
 pub(crate) mod disk_room;
+#[doc(hidden)]
+pub mod groups;
 mod health;
 mod invitations;
 mod key_renewal;
@@ -52,6 +55,7 @@ pub use self::core::{Member, Parts};
 pub use crate::compat::renamed::service::*;
 pub(crate) use crate::machine::{Coverage, NarrowRight, RequiredRights, UserResources};
 pub use crate::machine::{NamedTokenInfo, UserInfo};
+pub(crate) use crate::storage::mutant::GroupMutant;
 pub use crate::watch::{SlowWatch, Watched};
 pub use admission::Admission;
 pub use auth::{Admits, AuthStatus, KeyHolder, Password, PresentedCredentials, RoleInfo, StoredRole, Token, Verdict};
@@ -73,7 +77,7 @@ pub use types::*;
 pub use watch::{WatchGroup, WatchStream};
 pub use watchers::Watchers;
 
-use self::core::{Core, Namespace};
+use self::core::{Core, GroupReplica, Namespace};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{Failure, limits};
 use admission::Budget;
@@ -82,6 +86,7 @@ use auth::{AuthState, PasswordState, PlanLock, TokenState};
 use backup::BackupState;
 use continuous_backup::ContinuousBackupState;
 use disk_room::DiskState;
+use groups::LocalGroups;
 use health::HealthState;
 use namespace_ports::KnownPorts;
 use renewals::Renewals;
@@ -117,11 +122,14 @@ macro_rules! topics {
     ($(
         $(#[$doc:meta])* $vis:vis $name:ident => $topic:ident $(($service:ident))? $({ $field:ident: $state:ty })?;
     )*) => {
-        /// The state of all topics. Every handle of a member shares it.
+        /// The state of all topics. Every handle on a namespace of one group shares it.
         #[derive(Debug)]
         struct State {
-            /// Kept so that a handle on `default` needs no allocation.
-            default: Arc<Core>,
+            /// The core of the group's root store, which is `default` in group 0. Kept so that a handle on it needs no
+            /// allocation.
+            root: Arc<Core>,
+            /// The handle on `default`, unless this is group 0.
+            cluster: Option<Service>,
             $($($field: $state,)?)*
         }
         $(
@@ -149,19 +157,22 @@ topics! {
     /// Admits requests by the bytes that they hold in flight.
     pub admission => Admitter { admission: Arc<Budget> };
     /// Tracks disk space on this member and in the cluster.
-    pub disk => Disk { disk: DiskState };
+    pub disk => Disk { disk: Arc<DiskState> };
     /// Changes the replicated settings and the feature level.
     pub settings => ClusterSettings(service);
+    /// Finds the Raft groups and their replicas, and changes the table of groups.
+    #[doc(hidden)]
+    pub groups => Groups(service) { groups: Arc<LocalGroups> };
     /// Looks up and manages namespaces.
     pub namespace_table => NamespaceTable(service) { shares: Shares };
     /// Lists and changes the members of the cluster.
-    pub membership => Membership;
+    pub membership => Membership(service);
     /// Knows the ports on which members serve single namespaces.
-    pub(crate) ports => Ports(service) { ports: KnownPorts };
+    pub(crate) ports => Ports(service) { ports: Arc<KnownPorts> };
     /// Reports whether authentication is on, and what a caller may do.
     pub auth => Auth(service) { auth: AuthState };
     /// Checks and hashes passwords.
-    pub(crate) passwords => PasswordChecker { passwords: PasswordState };
+    pub(crate) passwords => PasswordChecker { passwords: Arc<PasswordState> };
     /// Reads and writes keys.
     pub kv => Kv(service);
     /// Reads, reverts and compacts the history of keys.
@@ -185,53 +196,89 @@ topics! {
     /// Identifies callers, and issues tokens for passwords.
     pub login => Login(service);
     /// Takes and restores backups.
-    pub backup => Backups(service) { backups: BackupState };
+    pub backup => Backups(service) { backups: Arc<BackupState> };
     /// Shows what the member is busy with.
     pub activity => Activity(service) { sums: PrefixSizeCache };
     /// Reports the member's status and alarms.
-    pub health => Health(service) { health: HealthState };
+    pub health => Health(service) { health: Arc<HealthState> };
     /// Shows the continuous backups, and tries a restore from them.
-    pub(crate) continuous_backup => ContinuousBackup(service) { continuous_backup: ContinuousBackupState };
+    pub(crate) continuous_backup => ContinuousBackup(service) { continuous_backup: Arc<ContinuousBackupState> };
     /// Collects what each member reports about itself.
-    pub(crate) reports => Reports(service) { reports: ReportState };
+    pub(crate) reports => Reports(service) { reports: Arc<ReportState> };
 }
 
 impl Service {
     #[must_use]
     pub fn new(parts: Parts, options: Options) -> Self {
         let (started, shares) = (parts.clock.monotonic(), Shares::default());
-        let share = shares.get_or_insert(DEFAULT_ID, |_| true);
-        let default = Namespace { id: DEFAULT_ID, name: DEFAULT_NAME.into(), reader: parts.consensus.reader(), share };
+        let root = build_root_namespace(&parts, &shares);
         parts.audit.set_namespace_reader(parts.consensus.reader());
-        let service = Self::from_state(Arc::new(State {
+        Self::start(State {
             admission: Arc::new(Budget::new(options.admission_bytes)),
             auth: AuthState::new(options.signed),
-            backups: BackupState::default(),
-            continuous_backup: ContinuousBackupState::default(),
-            disk: DiskState::default(),
-            health: HealthState::new(started),
-            passwords: PasswordState::new(&parts),
-            ports: KnownPorts::default(),
+            backups: Arc::default(),
+            cluster: None,
+            continuous_backup: Arc::default(),
+            disk: Arc::default(),
+            groups: Arc::default(),
+            health: Arc::new(HealthState::new(started)),
+            passwords: Arc::new(PasswordState::new(&parts)),
+            ports: Arc::default(),
             renewals: Renewals::default(),
-            reports: ReportState::default(),
+            reports: Arc::default(),
             role_plans: PlanLock::default(),
             shares,
             sums: PrefixSizeCache::default(),
             tokens: TokenState::new(options.token_ttl, started),
             watch_buffers: Arc::new(Budget::new(limits::WATCH_BUFFERED_BYTES_MAX)),
-            default: Arc::new(Core::new(parts, options.member, default)),
-        }));
+            root: Arc::new(Core::new(parts, options.member, None, root)),
+        })
+    }
+
+    /// Builds the service of another group on this member, and returns the handle on its root store.
+    fn start_group(&self, parts: Parts, replica: GroupReplica) -> Self {
+        let (member, shares) = (&self.state, Shares::default());
+        let root = build_root_namespace(&parts, &shares);
+        Self::start(State {
+            admission: Arc::clone(&member.admission),
+            auth: AuthState::new(member.auth.jwt_config.clone()),
+            backups: Arc::clone(&member.backups),
+            cluster: Some(self.default_namespace_handle()),
+            continuous_backup: Arc::clone(&member.continuous_backup),
+            disk: Arc::clone(&member.disk),
+            groups: Arc::clone(&member.groups),
+            health: Arc::clone(&member.health),
+            passwords: Arc::clone(&member.passwords),
+            ports: Arc::clone(&member.ports),
+            renewals: Renewals::default(),
+            reports: Arc::clone(&member.reports),
+            role_plans: PlanLock::default(),
+            shares,
+            sums: PrefixSizeCache::default(),
+            tokens: TokenState::new(member.tokens.idle_ttl, parts.clock.monotonic()),
+            watch_buffers: Arc::clone(&member.watch_buffers),
+            root: Arc::new(Core::new(parts, self.core.member().clone(), Some(replica), root)),
+        })
+    }
+
+    fn start(state: State) -> Self {
+        let service = Self::from_state(Arc::new(state));
         leader::register_handlers(&service);
         service
     }
 
     fn from_state(state: Arc<State>) -> Self {
-        Self { core: Arc::clone(&state.default), state }
+        Self { core: Arc::clone(&state.root), state }
+    }
+
+    /// Returns a handle on the root store of this handle's group.
+    fn root_handle(&self) -> Self {
+        Self::from_state(Arc::clone(&self.state))
     }
 
     /// Returns a handle on `default`, whose users and roles are the cluster's.
     fn default_namespace_handle(&self) -> Self {
-        Self::from_state(Arc::clone(&self.state))
+        self.state.cluster.clone().unwrap_or_else(|| self.root_handle())
     }
 
     /// The name of this handle's namespace, or `None` for `default`.
@@ -269,4 +316,9 @@ impl Service {
     pub async fn read_barrier(&self, context: &Context) -> Result<(), Failure> {
         self.core.read_barrier(context).await
     }
+}
+
+fn build_root_namespace(parts: &Parts, shares: &Shares) -> Namespace {
+    let share = shares.get_or_insert(DEFAULT_ID, |_| true);
+    Namespace { id: DEFAULT_ID, name: DEFAULT_NAME.into(), reader: parts.consensus.reader(), share }
 }

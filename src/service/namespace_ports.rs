@@ -41,7 +41,7 @@ impl Ports<'_> {
         let (Some((_, asked)), Ok(question)) = (asked, codec::encode(&Question::NamespacePorts)) else {
             return BTreeMap::new();
         };
-        let answers = self.core.parts().consensus.questions().ask_others(question.into(), ASK_TIMEOUT).await;
+        let answers = self.core.cluster().questions().ask_others(question.into(), ASK_TIMEOUT).await;
         let (members, mut known) = (self.service.membership().list(), self.state.0.lock());
         known.extend(
             answers

@@ -1,19 +1,24 @@
 //! The table of namespaces: looks them up, and creates, changes and deletes them.
 //!
-//! Invariant: every operation on a handle to a deleted namespace is refused, even if a new one of that name has been
-//! created.
+//! Invariants: every operation on a handle to a deleted namespace is refused, even if a new one of that name has been
+//! created; there are handles only on the namespaces whose group runs on this member; a change to a namespace of another
+//! group is answered once that group has applied it.
 
 use super::core::Namespace;
 use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service};
 use crate::machine::{OWNERS_FEATURE_LEVEL, Stats, View};
+use crate::model::group::{GROUP_0, GroupCommand, GroupId, Placement};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{
-    Caller, Command, Failure, NamespaceCommand, NamespaceId, NamespaceLimits, Need, Rejection, Reply, Revision,
+    Caller, Command, Failure, NamespaceCommand, NamespaceId, NamespaceLimits, Need, Rejection, Reply, Revision, Why,
 };
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A namespace's current usage.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A namespace's current usage. It is all zeros if no member of the namespace's group reports it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NamespaceUsage {
     pub keys: u64,
     pub leases: u64,
@@ -36,8 +41,15 @@ pub struct NamespaceInfo {
 /// A namespace's limits, and the host names by which clients reach it.
 pub type NamespaceSettings = (NamespaceLimits, Vec<String>);
 
-impl NamespaceInfo {
-    fn new(name: Arc<str>, hosts: Vec<String>, view: &View) -> Self {
+/// What only the members that hold a namespace know about it.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(super) struct NamespaceReport {
+    usage: NamespaceUsage,
+    is_stopped: bool,
+}
+
+impl NamespaceReport {
+    pub(super) fn new(view: &View) -> Self {
         let stats = view.stats();
         let usage = NamespaceUsage {
             keys: stats.keys,
@@ -46,7 +58,19 @@ impl NamespaceInfo {
             revision: view.revision(),
             compacted_revision: view.compacted_revision(),
         };
-        Self { name, limits: view.limits(), hosts, usage, is_stopped: view.is_stopped() }
+        Self { usage, is_stopped: view.is_stopped() }
+    }
+}
+
+impl NamespaceInfo {
+    fn new(name: Arc<str>, hosts: Vec<String>, view: &View) -> Self {
+        let NamespaceReport { usage, is_stopped } = NamespaceReport::new(view);
+        Self { name, limits: view.limits(), hosts, usage, is_stopped }
+    }
+
+    /// Whether a member of the namespace's group has reported its usage. Revisions start at 1.
+    pub(crate) fn is_available(&self) -> bool {
+        self.usage.revision != 0
     }
 }
 
@@ -58,39 +82,87 @@ fn audit_namespace(context: &Context, name: &str) {
 }
 
 impl NamespaceTable<'_> {
-    /// Looks up a namespace by name. Tries again after a barrier, since this member may not know a new one yet.
+    /// Looks up a namespace by name. Tries again after barriers, since this member may not know a new one yet.
+    ///
+    /// # Errors
+    /// `NotReady` if the namespace's group does not run on this member.
     pub(super) async fn find(self, name: &str, context: &Context) -> Result<Option<Service>, Failure> {
         if name == DEFAULT_NAME {
             return Ok(Some(self.service.default_namespace_handle()));
         }
-        if let Some(service) = self.find_locally(name) {
+        match self.find_locally(name) {
+            Some(service) => Ok(Some(service)),
+            None => Box::pin(self.find_after_barriers(name, context)).await,
+        }
+    }
+
+    /// The group is asked first, so that it serves even while group 0 has no leader.
+    async fn find_after_barriers(self, name: &str, context: &Context) -> Result<Option<Service>, Failure> {
+        if let Some(service) = self.find_after_group_barrier(name, context).await? {
             return Ok(Some(service));
         }
-        self.core.read_barrier(context).await?;
+        self.core.cluster().read_barrier(context.timeout).await?;
+        match self.find_after_group_barrier(name, context).await? {
+            None if self.group_of(name) != GROUP_0 => Err(Failure::not_proposed(Why::NotReady)),
+            found => Ok(found),
+        }
+    }
+
+    async fn find_after_group_barrier(self, name: &str, context: &Context) -> Result<Option<Service>, Failure> {
+        if let Some(group) = self.service.groups().find_running(self.group_of(name)) {
+            group.core.read_barrier(context).await?;
+        }
         Ok(self.find_locally(name))
     }
 
-    /// Like `find`, but fails with `NamespaceNotFound`.
-    async fn require(self, name: &str, context: &Context) -> Result<Service, Failure> {
-        self.find(name, context).await?.ok_or_else(|| self.not_found_error(name, &context.caller))
+    /// Looks up a namespace's id, wherever the namespace is. Tries again after a barrier.
+    pub(super) async fn find_id(self, name: &str, context: &Context) -> Result<Option<NamespaceId>, Failure> {
+        if let Some(id) = self.find_id_locally(name) {
+            return Ok(Some(id));
+        }
+        self.core.cluster().read_barrier(context.timeout).await?;
+        Ok(self.find_id_locally(name))
+    }
+
+    /// Like `find_id`, but fails with `NamespaceNotFound`.
+    async fn require_id(self, name: &str, context: &Context) -> Result<NamespaceId, Failure> {
+        self.find_id(name, context).await?.ok_or_else(|| self.not_found_error(name, &context.caller))
+    }
+
+    fn find_id_locally(self, name: &str) -> Option<NamespaceId> {
+        if name == DEFAULT_NAME { Some(DEFAULT_ID) } else { self.core.table_view().find_namespace_id(name) }
+    }
+
+    /// Returns a namespace's group, as far as this member knows. An unknown name counts as in group 0.
+    pub(crate) fn group_of(self, name: &str) -> GroupId {
+        self.find_id_locally(name).map_or(GROUP_0, |id| self.core.group_table().group_of_namespace(id))
     }
 
     /// The error for an unknown namespace. Callers without the right to administer get that error first, so they cannot
     /// probe which namespaces exist.
     pub(super) fn not_found_error(self, name: &str, caller: &Caller) -> Failure {
-        let allowed = self.core.cluster_view().check_access(caller, &Need::Administer);
+        let allowed = self.core.table_view().check_access(caller, &Need::Administer);
         allowed.err().unwrap_or_else(|| Rejection::NamespaceNotFound(name.to_owned())).into()
     }
 
     fn find_locally(self, name: &str) -> Option<Service> {
-        let id = self.core.cluster_view().find_namespace_id(name)?;
-        self.make_handle(id, name)
+        self.make_handle(self.core.table_view().find_namespace_id(name)?, name)
     }
 
     fn make_handle(self, id: NamespaceId, name: &str) -> Option<Service> {
         if id == DEFAULT_ID {
             return Some(self.service.default_namespace_handle());
         }
+        self.make_handle_in_own_group(id, name).or_else(|| {
+            let group = match self.core.group_table().group_of_namespace(id) {
+                GROUP_0 => self.service.default_namespace_handle(),
+                group => self.service.groups().find_running(group)?,
+            };
+            group.namespace_table().make_handle_in_own_group(id, name)
+        })
+    }
+
+    fn make_handle_in_own_group(self, id: NamespaceId, name: &str) -> Option<Service> {
         let readers = self.core.parts().consensus.readers();
         let reader = readers.get(id)?;
         let share = self.state.get_or_insert(id, |id| readers.get(id).is_some());
@@ -104,7 +176,9 @@ impl NamespaceTable<'_> {
         if id == DEFAULT_ID {
             return Ok(self.service.default_namespace_handle());
         }
-        let name = self.core.cluster_view().name_of_namespace(id).ok_or_else(missing)?;
+        // A group may have applied a namespace's creation before this member has in group 0.
+        let name = self.core.cluster_view().name_of_namespace(id);
+        let name = name.or_else(|| self.core.table_view().name_of_namespace(id)).ok_or_else(missing)?;
         self.make_handle(id, &name).ok_or_else(missing)
     }
 
@@ -116,32 +190,32 @@ impl NamespaceTable<'_> {
         }
     }
 
-    /// Returns a handle on every namespace, `default` first.
+    /// Returns a handle on every store of this handle's group, the root store first.
     pub(super) fn list_handles(self) -> Vec<Service> {
         let names = self.core.cluster_view().namespaces();
-        let others = names.iter().filter_map(|(name, id)| self.make_handle(*id, name));
-        std::iter::once(self.service.default_namespace_handle()).chain(others).collect()
+        let others = names.iter().filter_map(|(name, id)| self.make_handle_in_own_group(*id, name));
+        std::iter::once(self.service.root_handle()).chain(others).collect()
     }
 
     /// Whether this member knows a namespace of that name.
     #[must_use]
     pub fn contains(self, name: &str) -> bool {
-        self.find_locally(name).is_some()
+        self.core.table_view().find_namespace_id(name).is_some()
     }
 
     /// Returns the name of the namespace that has this lower-case host name.
     #[must_use]
     pub fn find_by_host(self, host: &str) -> Option<Arc<str>> {
-        self.core.cluster_view().namespace_of_host(host)
+        self.core.table_view().namespace_of_host(host)
     }
 
     /// Whether any namespace has host names of its own.
     #[must_use]
     pub fn has_hosts(self) -> bool {
-        self.core.cluster_view().has_namespace_hosts()
+        self.core.table_view().has_namespace_hosts()
     }
 
-    /// Whether any namespace has become read-only because it was found damaged.
+    /// Whether any namespace of this group has become read-only because it was found damaged.
     pub(super) fn is_any_damaged(self) -> bool {
         let readers = self.core.parts().consensus.readers();
         readers.has_multiple_namespaces()
@@ -162,13 +236,37 @@ impl NamespaceTable<'_> {
     pub async fn list(self, context: &Context, read: ReadOptions) -> Result<Answer<Vec<NamespaceInfo>>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
         view.check_access(&context.caller, &Need::Administer)?;
-        let readers = self.core.parts().consensus.readers();
-        let default = NamespaceInfo::new(DEFAULT_NAME.into(), Vec::new(), &view);
-        let others = view.namespaces().into_iter().filter_map(|(name, id)| {
-            let hosts = view.hosts_of_namespace(id);
-            Some(NamespaceInfo::new(name, hosts, &readers.get(id)?.view()))
-        });
+        let (default, namespaces) = (NamespaceInfo::new(DEFAULT_NAME.into(), Vec::new(), &view), view.namespaces());
+        drop(view);
+        let others = self.describe_from_table(namespaces).await;
         Ok(Answer::new(header, std::iter::once(default).chain(others).collect()))
+    }
+
+    /// Describes namespaces of any group, and skips those that have been deleted. This must be a handle on `default`.
+    async fn describe_from_table(self, namespaces: Vec<(Arc<str>, NamespaceId)>) -> Vec<NamespaceInfo> {
+        let table = self.core.group_table();
+        let ids = || namespaces.iter().map(|(_, id)| *id);
+        let groups: BTreeSet<GroupId> = ids().filter_map(|id| Some(table.placements.get(&id)?.group)).collect();
+        let asked = groups.into_iter().map(|group| {
+            let in_group = ids().filter(|id| table.group_of_namespace(*id) == group).collect();
+            self.service.groups().fetch_namespace_reports(group, in_group)
+        });
+        let reports: BTreeMap<NamespaceId, NamespaceReport> = join_all(asked).await.into_iter().flatten().collect();
+        let (view, readers) = (self.core.view(), self.core.parts().consensus.readers());
+        let describe = |(name, id)| {
+            let hosts = view.hosts_of_namespace(id);
+            let Some(Placement { limits, .. }) = table.placements.get(&id).copied() else {
+                return Some(NamespaceInfo::new(name, hosts, &readers.get(id)?.view()));
+            };
+            let NamespaceReport { usage, is_stopped } = reports.get(&id).copied().unwrap_or_default();
+            Some(NamespaceInfo { name, limits, hosts, usage, is_stopped })
+        };
+        namespaces.into_iter().filter_map(describe).collect()
+    }
+
+    async fn describe_one_from_table(self, id: NamespaceId, name: &str) -> Result<NamespaceInfo, Rejection> {
+        let found = self.describe_from_table(vec![(name.into(), id)]).await.pop();
+        found.ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()))
     }
 
     /// Describes a namespace to any of its users. `default` requires the right to administer.
@@ -181,14 +279,24 @@ impl NamespaceTable<'_> {
         read: ReadOptions,
         name: &str,
     ) -> Result<Answer<NamespaceInfo>, Failure> {
-        let service = self.require(name, context).await?;
-        if !self.core.is_default() && self.core.namespace.id != service.core.namespace.id {
-            return Err(Rejection::PermissionDenied(Need::Namespace(service.core.namespace.id)).into());
+        let id = self.require_id(name, context).await?;
+        if !self.core.is_default() && self.core.namespace.id != id {
+            return Err(Rejection::PermissionDenied(Need::Namespace(id)).into());
         }
+        if self.core.group_table().group_of_namespace(id) != self.core.group_id() {
+            let check = |view: &View| view.check_access(&context.caller, &Need::Administer);
+            let header = self.core.read(context, read, check).await?.header;
+            return Ok(Answer::new(header, self.describe_one_from_table(id, name).await?));
+        }
+        let service = self.find(name, context).await?.ok_or_else(|| self.not_found_error(name, &context.caller))?;
         let (header, view) = service.core.read_view(context, read).await?;
         let need = if service.core.is_default() { Need::Administer } else { Need::Grant };
         view.check_access(&context.caller, &need)?;
-        Ok(Answer::new(header, NamespaceInfo::new(name.into(), service.namespace_table().own_hosts(), &view)))
+        // The host names are only in group 0.
+        if service.groups().is_ahead_of_table() {
+            service.groups().try_catch_up().await;
+        }
+        Ok(Answer::new(header, NamespaceInfo::new(name.into(), self.core.table_view().hosts_of_namespace(id), &view)))
     }
 
     /// Creates a namespace. `settings` gets the defaults: the byte quota of `default`, and no other limits.
@@ -198,17 +306,36 @@ impl NamespaceTable<'_> {
         name: &str,
         settings: impl FnOnce(NamespaceSettings) -> NamespaceSettings,
     ) -> Result<Answer<NamespaceInfo>, Failure> {
+        Ok(self.create_in_group(context, name, None, settings).await?.0)
+    }
+
+    /// Like `create`, and also returns the namespace's group. Without `group`, the name decides.
+    #[doc(hidden)]
+    pub async fn create_in_group(
+        self,
+        context: &Context,
+        name: &str,
+        group: Option<GroupId>,
+        settings: impl FnOnce(NamespaceSettings) -> NamespaceSettings,
+    ) -> Result<(Answer<NamespaceInfo>, GroupId), Failure> {
         self.core.view().check_access(&context.caller, &Need::Administer)?;
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
         let bytes = self.core.view().limits().bytes;
         let limits =
             NamespaceLimits { bytes, keys: None, leases: None, history_ms: None, requests: None, watches: None };
         let (limits, hosts) = settings((limits, Vec::new()));
-        let create = NamespaceCommand::Create { name: name.to_owned(), limits, hosts: hosts.clone() };
+        self.service.groups().ensure_name_is_free(name)?;
+        let group = group.unwrap_or_else(|| self.service.groups().choose_for_namespace(name));
+        let create = if group == GROUP_0 {
+            Command::Namespace(NamespaceCommand::Create { name: name.to_owned(), limits, hosts: hosts.clone() })
+        } else {
+            let placement = Placement { group, limits };
+            GroupCommand::CreateNamespace { name: name.to_owned(), hosts: hosts.clone(), placement }.to_command()?
+        };
         audit_namespace(context, name);
-        let header = self.propose_change(context, create).await?;
-        let usage = NamespaceUsage { keys: 0, leases: 0, bytes: 0, revision: 1, compacted_revision: 0 };
-        Ok(Answer::new(header, NamespaceInfo { name: name.into(), limits, hosts, usage, is_stopped: false }))
+        let header = self.propose_change(context, create, group).await?;
+        let usage = NamespaceUsage { revision: 1, ..NamespaceUsage::default() };
+        Ok((Answer::new(header, NamespaceInfo { name: name.into(), limits, hosts, usage, is_stopped: false }), group))
     }
 
     /// Changes a namespace's limits and host names. `settings` gets the current ones.
@@ -219,46 +346,45 @@ impl NamespaceTable<'_> {
         settings: impl FnOnce(NamespaceSettings) -> NamespaceSettings,
     ) -> Result<Answer<NamespaceInfo>, Failure> {
         self.core.view().check_access(&context.caller, &Need::Administer)?;
-        let service = self.require_changeable(name, context).await?;
+        let id = self.require_changeable(name, context).await?;
         // Settings that stay the same must start from their current values.
         self.core.read_barrier(context).await?;
-        let (limits, hosts) = settings((service.core.view().limits(), service.namespace_table().own_hosts()));
+        let current = self.describe_one_from_table(id, name).await?;
+        let (limits, hosts) = settings((current.limits, current.hosts));
         audit_namespace(context, name);
-        let set = NamespaceCommand::Set { id: service.core.namespace.id, limits, hosts: hosts.clone() };
-        let header = self.propose_change(context, set).await?;
-        let info = NamespaceInfo { limits, ..NamespaceInfo::new(name.into(), hosts, &service.core.view()) };
-        Ok(Answer::new(header, info))
+        let set = Command::Namespace(NamespaceCommand::Set { id, limits, hosts: hosts.clone() });
+        let header = self.propose_change(context, set, self.core.group_table().group_of_namespace(id)).await?;
+        Ok(Answer::new(header, NamespaceInfo { limits, hosts, ..current }))
     }
 
     /// Deletes a namespace and everything in it.
     pub async fn delete(self, context: &Context, name: &str) -> Result<Answer<()>, Failure> {
         self.core.view().check_access(&context.caller, &Need::Administer)?;
-        let id = self.require_changeable(name, context).await?.core.namespace.id;
+        let id = self.require_changeable(name, context).await?;
         audit_namespace(context, name);
-        let header = self.propose_change(context, NamespaceCommand::Delete { id }).await?;
-        Ok(Answer::new(header, ()))
+        let (delete, group) = (NamespaceCommand::Delete { id }, self.core.group_table().group_of_namespace(id));
+        Ok(Answer::new(self.propose_change(context, Command::Namespace(delete), group).await?, ()))
     }
 
-    fn own_hosts(self) -> Vec<String> {
-        self.core.cluster_view().hosts_of_namespace(self.core.namespace.id)
-    }
-
-    /// Like `require`, but refuses `default`, which cannot be changed or deleted.
-    async fn require_changeable(self, name: &str, context: &Context) -> Result<Service, Failure> {
-        let service = self.require(name, context).await?;
-        if !service.core.is_default() {
-            return Ok(service);
+    /// Like `require_id`, but refuses `default`, which cannot be changed or deleted.
+    async fn require_changeable(self, name: &str, context: &Context) -> Result<NamespaceId, Failure> {
+        if name != DEFAULT_NAME {
+            return self.require_id(name, context).await;
         }
         let problem =
             "the default namespace cannot be deleted or changed; its limits come from the members' settings".to_owned();
         Err(Rejection::Invalid { field: "name".to_owned(), problem }.into())
     }
 
-    async fn propose_change(self, context: &Context, command: NamespaceCommand) -> Result<Header, Failure> {
-        let answer = self.core.propose(context, Command::Namespace(command), None).await?;
-        match answer.body {
-            Reply::Namespace { .. } => Ok(answer.header),
-            other => Err(Failure::Fault(format!("a change of namespaces was answered with {other:?}"))),
+    /// Changes the table, and waits until the namespace's group has followed.
+    async fn propose_change(self, context: &Context, command: Command, group: GroupId) -> Result<Header, Failure> {
+        let answer = self.core.propose(context, command, None).await?;
+        if !matches!(answer.body, Reply::Namespace { .. }) {
+            return Err(Failure::Fault(format!("a change of namespaces was answered with {:?}", answer.body)));
         }
+        if group != GROUP_0 {
+            self.service.groups().wait_until_applied(context, group).await?;
+        }
+        Ok(answer.header)
     }
 }

@@ -2,6 +2,7 @@
 //! protocol.
 
 use super::core::Core;
+use crate::model::group::GroupId;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Caller, Failure, LeaseId, NamespaceId, Revision, codec};
 use bytes::Bytes;
@@ -42,6 +43,9 @@ pub(super) enum Question {
     Report(ReportRequest),
     /// Asks the leader what is wrong with the backups. The answer is an `Option<String>`.
     BackupAlarm,
+    /// Asks any member about its replica of a group, and these namespaces in it. The answer is an
+    /// `Option<ReplicaReport>`.
+    Replica { group: GroupId, namespaces: Vec<NamespaceId> },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

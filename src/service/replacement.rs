@@ -22,7 +22,7 @@ pub(crate) struct Replacement {
 
 impl Membership<'_> {
     /// Replaces a voter: adds the new member as a learner if needed, waits for it to catch up, and swaps the two in one
-    /// change.
+    /// change. The new member takes the old one's place in the other groups too.
     ///
     /// # Errors
     /// The same as for `add`, `promote` and `remove`.
@@ -35,13 +35,22 @@ impl Membership<'_> {
         max_lag: u64,
     ) -> Result<Answer<ClusterMember>, Failure> {
         let Replacement { old, new: id, .. } = self.prepare_replacement(context, old, new).await?;
+        let clock = &self.core.parts().clock;
+        let until = clock.monotonic() + wait;
+        // While it runs, the old member may be part of a group's majority.
+        if self.service.groups().hand_over_replicas(context, old, id).await?
+            && self.describe(&format!("{old:x}")).await?.body.standing != MemberStanding::Unreachable
+        {
+            self.service.groups().wait_until_member_left(old, wait).await?;
+        }
+        let wait = until.saturating_sub(clock.monotonic());
         self.apply_change(Change::Replace { old, new: id, max_lag, wait_ms: to_millis(wait) }, wait + CHANGE_TIMEOUT)
             .await
     }
 
     /// Finds the voter being replaced, with the name that it had before any replacement began.
     pub(crate) fn find_outgoing_voter(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
-        let consensus = &self.core.parts().consensus;
+        let consensus = self.core.cluster();
         let find_voter =
             |name: &str| consensus.roster().find(name).filter(|(id, _)| consensus.roster().voters().contains(id));
         let Some((id, member)) =
@@ -70,8 +79,9 @@ impl Membership<'_> {
         context.audit_member_change(&new.name)?;
         self.core.read_barrier(context).await?;
         let (old, outgoing) = self.find_outgoing_voter(old)?;
+        self.service.groups().ensure_not_sole_member(old)?;
         let old_id = format!("{old:x}");
-        let namesake = self.core.parts().consensus.roster().find(&new.name);
+        let namesake = self.core.cluster().roster().find(&new.name);
         if let Some((id, known)) = &namesake
             && *id != old
             && known.peer_url == new.peer_url

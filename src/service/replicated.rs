@@ -93,7 +93,7 @@ impl ClusterSettings<'_> {
 
     /// Raises the level to the highest that every member supports. Beyond that, a member could not follow the log.
     async fn raise_feature_level(self) -> Result<(), Failure> {
-        let consensus = &self.core.parts().consensus;
+        let consensus = self.core.cluster();
         let about = consensus.roster().describe_all(DESCRIBE_TIMEOUT).await;
         let members = consensus.roster().list().into_iter();
         let levels = members

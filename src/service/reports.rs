@@ -149,7 +149,7 @@ impl Reports<'_> {
     async fn ask<T: DeserializeOwned>(self, member: u64, request: ReportRequest) -> Result<T, NoReport> {
         let question = codec::encode(&Question::Report(request)).map_err(|_| NoReport::Unsupported)?;
         // The transport gets more time, because its errors do not tell a timeout from a broken connection.
-        let asked = self.core.parts().consensus.questions().ask_member(member, question.into(), ANSWER_TIMEOUT * 2);
+        let asked = self.core.cluster().questions().ask_member(member, question.into(), ANSWER_TIMEOUT * 2);
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, asked).await.map_err(|_| NoReport::TimedOut)?;
         let answer = answer.map_err(|_| NoReport::Unreachable)?.ok_or(NoReport::Unsupported)?;
         codec::decode("a member's report", &answer).map_err(|_| NoReport::Unsupported)

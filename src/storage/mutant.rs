@@ -96,6 +96,42 @@ impl Mutant {
     }
 }
 
+/// The planted bugs of Raft groups. `Mutant` is a released type, so it cannot get more variants.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum GroupMutant {
+    /// A replica that has lost its directory comes back under its old id.
+    BlankReplicaKeepsNumber,
+    /// A change to who is root is answered before every group has applied it.
+    RightsAnsweredEarly,
+    /// A relayed request is served from `default`.
+    RelayForgetsNamespace,
+    /// The peer port takes relayed requests from callers that are not members.
+    RelayAdmitsAnybody,
+}
+
+impl GroupMutant {
+    const ALL: &[Self] = &[
+        Self::BlankReplicaKeepsNumber,
+        Self::RightsAnsweredEarly,
+        Self::RelayForgetsNamespace,
+        Self::RelayAdmitsAnybody,
+    ];
+
+    fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|mutant| format!("{mutant:?}") == name)
+    }
+
+    /// Returns whether this process was started with this bug. That is never so in a release build.
+    pub(crate) fn is_active(self) -> bool {
+        static ACTIVE: std::sync::OnceLock<Option<GroupMutant>> = std::sync::OnceLock::new();
+        cfg!(debug_assertions) && *ACTIVE.get_or_init(|| Self::from_name(&read_selected_name()?)) == Some(self)
+    }
+}
+
+fn read_selected_name() -> Option<String> {
+    std::env::var("TENURE_MUTANT").ok().filter(|name| !name.is_empty())
+}
+
 /// Returns the bug selected by `TENURE_MUTANT`, which is read once.
 ///
 /// # Panics
@@ -105,7 +141,7 @@ impl Mutant {
 pub fn active() -> Option<Mutant> {
     static ACTIVE: std::sync::OnceLock<Option<Mutant>> = std::sync::OnceLock::new();
     *ACTIVE.get_or_init(|| {
-        let name = std::env::var("TENURE_MUTANT").ok().filter(|name| !name.is_empty())?;
+        let name = read_selected_name().filter(|name| GroupMutant::from_name(name).is_none())?;
         let mutant = Mutant::from_name(&name);
         assert!(mutant.is_some(), "TENURE_MUTANT={name} names no mutant");
         mutant

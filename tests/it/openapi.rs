@@ -10,6 +10,7 @@ mod accounts;
 mod backups;
 mod claims;
 mod coordination;
+mod groups;
 mod guards;
 mod lenient;
 mod namespaces;
@@ -312,6 +313,7 @@ fn is_mutating(operation: &Operation) -> bool {
         operation.id.as_str(),
         "roleAdd" | "rolePut" | "rolePatch" | "roleDelete" | "tokenAdd" | "tokenDelete"
     ) || matches!(operation.id.as_str(), "namespaceAdd" | "namespacePatch" | "namespaceDelete")
+        || matches!(operation.id.as_str(), "groupAdd" | "groupPatch" | "groupLeaderMove")
         || coordination::is_claim_mutation(operation)
 }
 
@@ -320,6 +322,7 @@ fn build_minimal_target(operation: &Operation) -> String {
     let path = operation
         .path
         .replace("{key}", "plain")
+        .replace("groups/{id}", "groups/7")
         .replace("{id}", "7f")
         .replace("{name}", "plain")
         .replace("{lease}", "7f");
@@ -360,6 +363,7 @@ async fn every_documented_response_occurs_and_matches_the_spec() {
     backups::check_all_operations(&mut run).await;
     accounts::check_all_operations(&mut run).await;
     namespaces::check_all_operations(&mut run).await;
+    groups::check_all_operations(&mut run).await;
     run.assert_no_violations();
     let documented = CONTRACT.operations.iter().flat_map(|o| o.responses.keys().map(|status| (o.id.clone(), *status)));
     let unseen: Vec<_> = documented

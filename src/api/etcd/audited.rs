@@ -13,7 +13,7 @@ use tonic::Code;
 
 /// Marks a call that came through the JSON gateway.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct ByGateway;
+pub(in crate::api) struct ByGateway;
 
 /// Begins the audit trail of a call. Returns `None` if nothing is audited.
 pub(super) fn begin_audit_trail(service: &Service, method: &MethodDef, request: &mut Request) -> Option<Arc<Trail>> {

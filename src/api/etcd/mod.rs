@@ -25,11 +25,14 @@ mod measured;
 mod methods;
 mod pb;
 mod pieces;
+mod relayed;
 mod watch;
 
+pub(super) use audited::ByGateway;
 pub(super) use measured::read_method_totals;
 
 use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
+use super::relay::Relay;
 use super::until::{OnExpiry, end_stream_after};
 use super::{State, addressed};
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
@@ -78,6 +81,7 @@ pub(super) struct GrpcHandler {
 
 pub(super) struct Etcd {
     handler: GrpcHandler,
+    relay: Option<Arc<Relay>>,
     reflection: Option<Reflection>,
     message_bytes_max: usize,
 }
@@ -109,10 +113,10 @@ macro_rules! answered {
 }
 
 impl Etcd {
-    pub(super) fn new(state: Arc<State>) -> Self {
+    pub(super) fn new(state: Arc<State>, relay: Option<Arc<Relay>>) -> Self {
         let message_bytes_max = state.options.request_bytes_max.saturating_add(MESSAGE_OVERHEAD_BYTES);
         let door = GrpcHandler { service: state.service.clone(), state, url: None, trail: None };
-        Self { handler: door, reflection: build_reflection_services(), message_bytes_max }
+        Self { handler: door, relay, reflection: build_reflection_services(), message_bytes_max }
     }
 
     /// Handles a gRPC call to any service.
@@ -174,6 +178,13 @@ impl Etcd {
         let Some(method) = find_method(request.uri().path()) else {
             return self.dispatch_to_service(request, UNKNOWN_METHOD_ACCESS).await;
         };
+        if let Some(relay) = self.relay.as_ref().filter(|_| self.handler.service.groups().has_others()) {
+            request =
+                match Box::pin(relayed::try_relay(&self.handler.state, relay, request, method.required_access)).await {
+                    ControlFlow::Break(response) => return response,
+                    ControlFlow::Continue(request) => request,
+                };
+        }
         let counted = measured::begin_call_metrics(metrics, method);
         let trail = audited::begin_audit_trail(self.handler.service(), method, &mut request);
         let answer =

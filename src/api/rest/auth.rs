@@ -5,7 +5,7 @@ use super::query::AllowedParams;
 use super::ttl::format_expiry_time;
 use super::{accounts, rules};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply};
-use crate::api::credentials::{Credentials, SESSION_COOKIE, client_ip};
+use crate::api::credentials::{Credentials, SESSION_COOKIE, client_ip, find_certified_name};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::model::auth::ON_CALL;
@@ -14,7 +14,6 @@ use crate::model::namespace::DEFAULT_NAME;
 use crate::model::reserved::SEPARATOR;
 use crate::model::rule::Action;
 use crate::model::{Access, Caller, Need, ROOT};
-use crate::net::tls::Certificate;
 use crate::service::auth::Grant;
 use crate::service::auth::jwt;
 use crate::service::{Coverage, Header, NarrowRight, Password, RequiredRights};
@@ -47,8 +46,7 @@ pub(crate) async fn set_enabled(call: &mut Call) -> Outcome {
     let enabled = fields.take_bool("enabled")?.ok_or_else(|| accounts::missing_field_error("enabled"))?;
     fields.reject_unknown_fields()?;
     if enabled {
-        let certificate = call.parts.extensions.get::<Certificate>();
-        let name = certificate.and_then(|certificate| certificate.name(call.state.options.client_naming));
+        let name = find_certified_name(&call.parts.extensions, call.state.options.client_naming);
         let user = name.and_then(|name| call.service.login().parse_certified_name(name));
         call.service.accounts().enable_auth_safely(&context, user == Some(ROOT)).await?;
     } else {

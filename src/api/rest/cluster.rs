@@ -8,13 +8,13 @@ use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::model::quote;
-use crate::service::{ClusterMember, ClusterReply, MemberPatch, NewMember};
+use crate::service::{Answer, ClusterMember, ClusterReply, Context, MemberPatch, NewMember};
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, LOCATION};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
+pub(super) const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 const MEMBER: AllowedParams = AllowedParams { allowed: &[&["name", "peer_url", "client_url"], ALWAYS] };
 const PROMOTE: AllowedParams = AllowedParams { allowed: &[&["wait", "max_lag"], ALWAYS] };
 const REPLACE: AllowedParams =
@@ -200,6 +200,13 @@ fn format_join_command(call: &Call, member: &ClusterMember, keeps_client_url: bo
 }
 
 pub(crate) async fn transfer_leadership(call: &mut Call) -> Outcome {
+    let (context, to) = read_leader_request(call).await?;
+    let answer = call.service.membership().transfer_leadership(&context, to.as_deref()).await?;
+    respond_with_leader(call, answer)
+}
+
+/// Returns the context, and the member that should lead.
+pub(super) async fn read_leader_request(call: &mut Call) -> Result<(Context, Option<String>), Problem> {
     let query: Query = call.parse_query(&LEADER)?;
     super::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
@@ -208,7 +215,10 @@ pub(crate) async fn transfer_leadership(call: &mut Call) -> Outcome {
     let mut scalars = QueryOrBodyParams::new(&query, &body)?;
     let to = scalars.take_string("to")?;
     scalars.reject_unknown_fields()?;
-    let answer = call.service.membership().transfer_leadership(&context, to.as_deref()).await?;
+    Ok((context, to))
+}
+
+pub(super) fn respond_with_leader(call: &mut Call, answer: Answer<String>) -> Outcome {
     let mut json = Writer::with_capacity(48);
     json.begin_object();
     json.write_string("leader", &answer.body);
@@ -216,7 +226,7 @@ pub(crate) async fn transfer_leadership(call: &mut Call) -> Outcome {
     call.json_response(StatusCode::OK, Some(answer.header), json)
 }
 
-fn respond_with_member(call: &mut Call, answer: crate::service::Answer<ClusterMember>) -> Outcome {
+fn respond_with_member(call: &mut Call, answer: Answer<ClusterMember>) -> Outcome {
     let mut json = Writer::with_capacity(384);
     write_member(&mut json, &answer.body, &[]);
     call.json_response(StatusCode::OK, Some(answer.header), json)
@@ -257,7 +267,10 @@ fn parse_url_param(scalars: &mut QueryOrBodyParams<'_, '_>, name: &'static str) 
 }
 
 fn parse_wait_param(scalars: &mut QueryOrBodyParams<'_, '_>) -> Result<Duration, Problem> {
-    let wait = scalars.take_duration("wait")?.unwrap_or(WAIT_DEFAULT);
+    check_wait(scalars.take_duration("wait")?.unwrap_or(WAIT_DEFAULT))
+}
+
+pub(super) fn check_wait(wait: Duration) -> Result<Duration, Problem> {
     if wait > WAIT_MAX {
         return Err(Problem::invalid_parameter("wait", format!("`wait` must be at most {}s", WAIT_MAX.as_secs())));
     }

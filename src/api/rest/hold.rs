@@ -14,6 +14,7 @@ use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
+use crate::api::relay::HoldTtl;
 use crate::env::{Clock, TaskSet};
 use crate::model::limits::HOLD_TIMEOUT_S;
 use crate::model::{Failure, LeaseId, Rejection};
@@ -70,11 +71,11 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
             context: context.for_follow_up(REVOKE_TIMEOUT),
             id,
             revoke,
+            probe: probe.clone(),
         },
         clock,
         context,
         renews,
-        probe: probe.clone(),
         renew_interval: every,
         renew_at: now + every,
         heartbeat_at: now + HEARTBEAT_INTERVAL,
@@ -88,6 +89,9 @@ pub(crate) async fn hold_lease(call: &mut Call) -> Outcome {
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), NDJSON);
     reply.response.extensions_mut().insert(AckTimeout(ttl.min(Duration::from_secs(HOLD_TIMEOUT_S))));
     reply.response.extensions_mut().insert(probe);
+    if renews {
+        reply.response.extensions_mut().insert(HoldTtl(ttl));
+    }
     Ok(reply)
 }
 
@@ -97,7 +101,6 @@ struct LeaseHoldStream {
     context: Context,
     /// False if the client renews by itself. The stream then only checks whether the lease has ended.
     renews: bool,
-    probe: ClientProbe,
     renew_interval: Duration,
     renew_at: Duration,
     heartbeat_at: Duration,
@@ -130,7 +133,9 @@ impl LeaseHoldStream {
             self.sleep_until(self.renew_at).await;
             let id = self.guard.id;
             let next_check = self.clock.monotonic() + self.renew_interval;
-            if !self.renews || tokio::time::timeout(self.renew_interval, self.probe.wait_for_client()).await.is_err() {
+            if !self.renews
+                || tokio::time::timeout(self.renew_interval, self.guard.probe.wait_for_client()).await.is_err()
+            {
                 if self.has_lease_ended().await {
                     return self.end_with_code("lease-not-found");
                 }
@@ -201,11 +206,12 @@ struct RevokeOnDrop {
     context: Context,
     id: LeaseId,
     revoke: bool,
+    probe: ClientProbe,
 }
 
 impl Drop for RevokeOnDrop {
     fn drop(&mut self) {
-        if !self.revoke || self.service.stopping().is_cancelled() {
+        if !self.revoke || self.service.stopping().is_cancelled() || self.probe.is_relay_lost() {
             return;
         }
         let (service, id, context) = (self.service.clone(), self.id, self.context.clone());

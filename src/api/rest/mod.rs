@@ -13,6 +13,7 @@ pub(crate) mod cursor;
 pub(crate) mod dto;
 pub(crate) mod fence;
 pub(crate) mod fields;
+pub(crate) mod groups;
 pub(crate) mod history;
 pub(crate) mod hold;
 pub(crate) mod idempotency;

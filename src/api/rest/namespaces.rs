@@ -11,7 +11,8 @@ use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::status::Code;
 use crate::model::NamespaceLimits;
-use crate::service::{NamespaceInfo, NamespaceSettings};
+use crate::model::group::GroupId;
+use crate::service::{Answer, KnownMember, NamespaceInfo, NamespaceSettings};
 use hyper::StatusCode;
 use std::time::Duration;
 
@@ -90,7 +91,9 @@ fn format_duration(ms: u64) -> String {
     whole.map_or_else(|| format!("{ms}ms"), |(unit_ms, name)| format!("{}{name}", ms / unit_ms))
 }
 
-fn write_namespace(json: &mut Writer, NamespaceInfo { name, limits, hosts, usage, is_stopped }: &NamespaceInfo) {
+/// `holders` are the members that answer without relaying. A list leaves them out.
+fn write_namespace(json: &mut Writer, info: &NamespaceInfo, group: GroupId, holders: Option<&[KnownMember]>) {
+    let NamespaceInfo { name, limits, hosts, usage, is_stopped } = info;
     let maybe = |json: &mut Writer, name: &str, count: Option<u64>| match count {
         Some(count) => json.write_u64(name, count),
         None => json.write_raw_json(name, b"null"),
@@ -112,14 +115,42 @@ fn write_namespace(json: &mut Writer, NamespaceInfo { name, limits, hosts, usage
     if *is_stopped {
         json.write_bool("stopped", true);
     }
+    if !info.is_available() {
+        json.write_bool("unavailable", true);
+    }
+    json.write_u64("group", group);
+    if let Some(holders) = holders {
+        json.write_field_name("members");
+        json.begin_array();
+        for holder in holders {
+            json.begin_object();
+            json.write_string("name", &holder.name);
+            json.write_string("client_url", &holder.client_url);
+            json.end_object();
+        }
+        json.end_array();
+    }
     json.end_object();
+}
+
+fn respond_with_namespace(
+    call: &mut Call,
+    status: StatusCode,
+    answer: Answer<NamespaceInfo>,
+    group: GroupId,
+) -> Outcome {
+    let holders = call.service.groups().list_holders(group);
+    respond_with_json(call, status, answer.header, |json| write_namespace(json, &answer.body, group, Some(&holders)))
 }
 
 pub(crate) async fn list_namespaces(call: &mut Call) -> Outcome {
     let query = call.parse_query(&GET_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.namespace_table().list(&call.build_context(&query)?, parse_read_options(&query)?).await?;
-    respond_with_list(call, "namespaces", &answer, write_namespace)
+    let service = call.service.clone();
+    respond_with_list(call, "namespaces", &answer, |json, info| {
+        write_namespace(json, info, service.namespace_table().group_of(&info.name), None);
+    })
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
@@ -131,7 +162,8 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
         .namespace_table()
         .describe(&call.build_context(&query)?, parse_read_options(&query)?, &name)
         .await?;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_namespace(json, &answer.body))
+    let group = call.service.namespace_table().group_of(&name);
+    respond_with_namespace(call, StatusCode::OK, answer, group)
 }
 
 pub(crate) async fn add(call: &mut Call) -> Outcome {
@@ -139,10 +171,12 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let mut fields = parse_body_fields(&body)?;
     let name = fields.take_string("name")?.ok_or_else(|| missing_field_error("name"))?.into_owned();
     let wanted = SettingsPatch::from_fields(&mut fields)?;
+    let wrong = fields.invalid_field_error("group", "a group's number, such as 1");
+    let group = fields.take_int("group")?.map(GroupId::try_from).transpose().map_err(|_| wrong)?;
     fields.reject_unknown_fields()?;
-    let answer = call.service.namespace_table().create(&context, &name, |now| wanted.apply_to(now)).await?;
-    let reply =
-        respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_namespace(json, &answer.body))?;
+    let (answer, group) =
+        call.service.namespace_table().create_in_group(&context, &name, group, |now| wanted.apply_to(now)).await?;
+    let reply = respond_with_namespace(call, StatusCode::CREATED, answer, group)?;
     Ok(with_location_header(reply, "namespaces", &name))
 }
 
@@ -153,7 +187,8 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let wanted = SettingsPatch::from_fields(&mut fields)?;
     fields.reject_unknown_fields()?;
     let answer = call.service.namespace_table().update(&context, &name, |now| wanted.apply_to(now)).await?;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_namespace(json, &answer.body))
+    let group = call.service.namespace_table().group_of(&name);
+    respond_with_namespace(call, StatusCode::OK, answer, group)
 }
 
 pub(crate) async fn delete(call: &mut Call) -> Outcome {

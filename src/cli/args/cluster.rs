@@ -84,7 +84,8 @@ pub(in crate::cli) struct MemberRemove {
     /// Name or id of the member to remove
     #[arg(value_name = "MEMBER")]
     pub(in crate::cli) member: String,
-    /// Remove the member even if too few of the remaining voters are reachable for a quorum
+    /// Remove the member even if too few of the remaining voters are reachable for a quorum, or if it holds a
+    /// replica of a group
     #[arg(long)]
     pub(in crate::cli) force: bool,
 }

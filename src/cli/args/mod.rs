@@ -10,6 +10,7 @@ mod claims;
 mod cluster;
 mod copy;
 mod global;
+mod groups;
 mod keys;
 mod leases;
 mod namespaces;
@@ -29,6 +30,7 @@ pub(super) use claims::*;
 pub(super) use cluster::*;
 pub(super) use copy::*;
 pub(super) use global::*;
+pub(super) use groups::*;
 pub(super) use keys::*;
 pub(super) use leases::*;
 pub(super) use namespaces::*;
@@ -169,6 +171,9 @@ pub(super) enum Command {
     Member(MemberCommand),
     /// Show the cluster's leader, or transfer leadership
     Leader(Leader),
+    /// Manage Raft groups, which spread namespaces over the members
+    #[command(subcommand)]
+    Group(GroupCommand),
     /// Discard old versions of keys to free space
     Compact(Compact),
     /// Show a hash of each endpoint's data, to compare members
@@ -300,6 +305,11 @@ mod tests {
             &["run", "--prefix", "p/", "--debounce", "1s", "--", "true"],
             &["compact"],
             &["compact", "3", "--keep", "1h"],
+            &["group", "add"],
+            &["group", "add", "--on", "n1,,n2"],
+            &["group", "add", "--on", "n1", "--wait", "18446744073709551615"],
+            &["group", "set", "one", "--on", "n1"],
+            &["ns", "set", "a", "--group", "1"],
             &["txn", "-i", "-f", "x"],
             &["completion", "cmd.exe"],
             &["bench", "put", "--txn", "129"],

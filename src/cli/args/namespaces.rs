@@ -10,7 +10,7 @@ pub(in crate::cli) enum NamespaceCommand {
     #[command(visible_alias = "ls")]
     List,
     /// Create a namespace, which is a separate store within the cluster
-    Create(NamespaceSet),
+    Create(NamespaceCreate),
     /// Show a namespace's usage and limits
     Show(NamespaceName),
     /// Change a namespace's limits or host names; settings that you leave out are kept
@@ -25,6 +25,16 @@ pub(in crate::cli) struct NamespaceName {
     /// Name of the namespace: lower-case letters, digits and hyphens
     #[arg(value_name = "NAME")]
     pub(in crate::cli) name: String,
+}
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct NamespaceCreate {
+    #[command(flatten)]
+    pub(in crate::cli) settings: NamespaceSet,
+    /// Number of the group that stores the namespace; you cannot change it later [default: one of the groups above 0,
+    /// or group 0 if none has formed]
+    #[arg(long, value_name = "GROUP")]
+    pub(in crate::cli) group: Option<u64>,
 }
 
 #[derive(Debug, Args)]

@@ -1,5 +1,6 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
+use super::groups::warn_about_unsaved_namespaces;
 use super::transfer::{AtomicFile, open_upload};
 use crate::cli::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::cli::exit::CliError;
@@ -33,6 +34,9 @@ pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &Snapshot
     }
     let mut stream = session.open_stream(&request).await?;
     let revision: Option<i64> = stream.header("tenure-revision").and_then(|text| text.parse().ok());
+    // A token, port or host name can also select a namespace. The server then names the file after it, not `tenure`.
+    let is_whole_cluster = session.client.namespace().is_none_or(|name| name == "default")
+        && stream.header("content-disposition").is_none_or(|text| text.contains("filename=\"tenure-"));
     let mut target = AtomicFile::create(&args.file)?;
     let mut progress = Progress::for_bytes("saving", stream.content_length());
     let mut trailer = DigestVerifier::default();
@@ -46,6 +50,9 @@ pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &Snapshot
     let bytes = progress.amount_done();
     drop(progress);
     target.commit()?;
+    if is_whole_cluster {
+        warn_about_unsaved_namespaces(session).await;
+    }
     if mode != Mode::Human {
         return session
             .out

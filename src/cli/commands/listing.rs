@@ -24,17 +24,28 @@ pub(super) async fn send_and_print_list(
     columns: &[&str],
     row: impl Fn(&Value) -> Vec<String>,
 ) -> Result<(), CliError> {
+    let Some(items) = fetch_or_print_items(session, request, name).await? else { return Ok(()) };
+    session.out.print_table(columns, items.iter().map(row).collect())
+}
+
+/// Returns the items of the response's field `name`, for the caller to show as a table. Returns `None` if everything is
+/// printed already: the curl line, or the items as JSON.
+pub(super) async fn fetch_or_print_items(
+    session: &mut Session,
+    request: &Request,
+    name: &str,
+) -> Result<Option<Vec<Value>>, CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    let Some(answer) = session.send_or_print_curl(request).await? else { return Ok(()) };
+    let Some(answer) = session.send_or_print_curl(request).await? else { return Ok(None) };
     if mode == Mode::Json {
-        return session.out.print_raw_json(&answer.body);
+        return session.out.print_raw_json(&answer.body).map(|()| None);
     }
     let found: Value = answer.json()?;
     let items = array_items(&found[name]);
     if mode == Mode::Ndjson {
-        return items.iter().try_for_each(|item| session.out.print_json_line(item));
+        return items.iter().try_for_each(|item| session.out.print_json_line(item)).map(|()| None);
     }
-    session.out.print_table(columns, items.iter().map(row).collect())
+    Ok(Some(items.to_vec()))
 }
 
 /// Whether the member refused the query parameter `name` because its release does not have it.

@@ -8,10 +8,13 @@ use crate::cli::exit::CliError;
 use crate::cli::output::Mode;
 use crate::cli::session::{Session, print_note};
 use crate::client::{Method, Request, format_api_duration, quote};
-use replace::{MEMBER_CHANGE_TIMEOUT, MEMBERS, SYSTEMD_HINT};
+use replace::{MEMBERS, SYSTEMD_HINT};
 use serde_json::Value;
+use std::time::Duration;
 use tenure_dial::Address;
 
+/// Time allowed for a membership change itself, in addition to the wait for learners.
+pub(super) const MEMBER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 

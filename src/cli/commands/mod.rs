@@ -13,6 +13,7 @@ pub(super) mod discover;
 pub(super) mod doctor;
 pub(super) mod edit;
 mod etcd;
+pub(super) mod groups;
 pub(super) mod guards;
 pub(super) mod history;
 pub(super) mod import;

@@ -1,10 +1,10 @@
 //! `namespace`: managing namespaces and their limits.
 
-use super::accounts::{json_request, resource_path, send_and_report};
-use super::listing::{fetch_and_print_list, format_cell, join_cells};
-use crate::cli::args::{NamespaceCommand, NamespaceSet};
+use super::accounts::{json_request, resource_path, send_and_print, send_and_report};
+use super::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
+use crate::cli::args::{NamespaceCommand, NamespaceCreate, NamespaceSet};
 use crate::cli::exit::{CONDITION_FAILED, CliError};
-use crate::cli::session::Session;
+use crate::cli::session::{Session, print_note};
 use crate::client::{Method, Request, format_api_duration};
 use serde_json::{Value, json};
 
@@ -19,16 +19,24 @@ fn format_usage(namespace: &Value, name: &str) -> String {
 }
 
 fn namespace_table_row(namespace: &Value) -> Vec<String> {
-    let [keys, bytes, leases] = ["keys", "bytes", "leases"].map(|name| format_usage(namespace, name));
+    // The server reports zeros if no member of the namespace's group responds.
+    let is_unavailable = namespace["unavailable"] == true;
+    let [revision, keys, bytes, leases] = ["revision", "keys", "bytes", "leases"]
+        .map(|name| if is_unavailable { "unavailable".to_owned() } else { format_usage(namespace, name) });
     vec![
         format_cell(&namespace["name"]),
-        format_cell(&namespace["revision"]),
+        revision,
         keys,
         bytes,
         leases,
         format_cell(&namespace["max_history"]),
         join_cells(&namespace["hosts"]),
     ]
+}
+
+/// Members before 0.3.0 do not report a group.
+fn is_outside_group_zero(namespace: &Value) -> bool {
+    namespace["group"].as_u64().is_some_and(|group| group > 0)
 }
 
 fn settings_to_json(set: &NamespaceSet) -> Value {
@@ -62,16 +70,8 @@ pub(in crate::cli) async fn run_namespace_command(
     command: &NamespaceCommand,
 ) -> Result<(), CliError> {
     match command {
-        NamespaceCommand::List => {
-            let columns = ["NAME", "REVISION", "KEYS", "BYTES", "LEASES", "HISTORY", "HOSTS"];
-            fetch_and_print_list(session, NAMESPACES, "namespaces", &columns, namespace_table_row).await
-        }
-        NamespaceCommand::Create(set) => {
-            let mut body = settings_to_json(set);
-            body["name"] = json!(set.of.name);
-            let said = format!("namespace {0} is there: --ns {0}, or TENURE_NAMESPACE, works in it", set.of.name);
-            send_and_report(session, &json_request(Method::Post, NAMESPACES, &body), &said).await
-        }
+        NamespaceCommand::List => list_namespaces(session).await,
+        NamespaceCommand::Create(create) => create_namespace(session, create).await,
         NamespaceCommand::Show(of) => {
             send_and_print_namespace(session, &Request::new(Method::Get, resource_path(NAMESPACES, &of.name))).await
         }
@@ -95,11 +95,61 @@ pub(in crate::cli) async fn run_namespace_command(
     }
 }
 
+async fn list_namespaces(session: &mut Session) -> Result<(), CliError> {
+    let request = Request::new(Method::Get, NAMESPACES);
+    let Some(namespaces) = fetch_or_print_items(session, &request, "namespaces").await? else { return Ok(()) };
+    let mut columns = vec!["NAME", "REVISION", "KEYS", "BYTES", "LEASES", "HISTORY", "HOSTS"];
+    let mut rows: Vec<_> = namespaces.iter().map(namespace_table_row).collect();
+    if namespaces.iter().any(is_outside_group_zero) {
+        // HOSTS stays last, because a narrow terminal truncates the last column.
+        let at = columns.len() - 1;
+        columns.insert(at, "GROUP");
+        for (row, namespace) in rows.iter_mut().zip(&namespaces) {
+            row.insert(at, format_cell(&namespace["group"]));
+        }
+    }
+    session.out.print_table(&columns, rows)
+}
+
+async fn create_namespace(session: &mut Session, create: &NamespaceCreate) -> Result<(), CliError> {
+    let name = &create.settings.of.name;
+    let mut body = settings_to_json(&create.settings);
+    body["name"] = json!(name);
+    if let Some(group) = create.group {
+        body["group"] = json!(group);
+    }
+    let said = format!("namespace {name} is there: --ns {name}, or TENURE_NAMESPACE, works in it");
+    let created = send_and_print(session, &json_request(Method::Post, NAMESPACES, &body), |_| vec![said]).await?;
+    if let Some(namespace) = created.filter(is_outside_group_zero) {
+        print_note(&format!(
+            "warning: it is in group {}, which backups of the whole cluster do not cover. Save it with `tenure --ns \
+             {name} snapshot save FILE`",
+            namespace["group"]
+        ));
+    }
+    Ok(())
+}
+
 async fn send_and_print_namespace(session: &mut Session, request: &Request) -> Result<(), CliError> {
     let Some(found) = session.fetch_or_print_json::<Value>(request).await? else { return Ok(()) };
     let names = ["name", "revision", "keys", "bytes", "leases", "history", "hosts"];
-    names
-        .iter()
-        .zip(namespace_table_row(&found))
-        .try_for_each(|(name, value)| session.out.print_line(format!("{name:<10} {value}")))
+    let mut lines: Vec<_> = names.into_iter().zip(namespace_table_row(&found)).collect();
+    if is_outside_group_zero(&found) {
+        let members = array_items(&found["members"]).iter().map(|member| member["name"].clone()).collect();
+        lines.extend([("group", format_cell(&found["group"])), ("members", join_cells(&members))]);
+    }
+    lines.iter().try_for_each(|(name, value)| session.out.print_line(format!("{name:<10} {value}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unavailable_namespace_is_not_shown_as_empty() {
+        let mut namespace = json!({"name": "a", "revision": 0, "keys": 0, "max_keys": 9, "bytes": 0, "leases": 0});
+        assert_eq!(namespace_table_row(&namespace)[1..5], ["0", "0 of 9", "0", "0"]);
+        namespace["unavailable"] = json!(true);
+        assert_eq!(namespace_table_row(&namespace)[1..5], ["unavailable"; 4]);
+    }
 }

@@ -30,6 +30,9 @@ impl Machine {
         }
         let before = root.auth.clone();
         root.auth.apply_command(command, numbers, &mut root.sum).map_err(Rejection::from)?;
+        if !root.namespaces.groups().groups.is_empty() && root.auth.has_changed_root_access(&before, command) {
+            root.namespaces.mark_all_groups_changed(true, &mut root.sum);
+        }
         for change in command.list_changes() {
             // Adding a user counts too: a user of the same name may have been deleted before this feature level.
             if let AuthCommand::UserAdd { name, .. } | AuthCommand::UserDelete { name } = change

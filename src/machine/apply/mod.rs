@@ -7,6 +7,7 @@
 mod auth;
 mod compare;
 mod fence;
+mod groups;
 mod guard;
 mod lease;
 mod ops;
@@ -29,6 +30,7 @@ use crate::machine::state::numbers::{FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::{Limits, QuotaRejection, Root};
 use crate::machine::stop::MachineError;
 use crate::machine::writer::{LeaseChange, Machine};
+use crate::model::group::GroupCommand;
 use crate::model::{
     Batch, Command, Fault, LogPosition, NamespaceCommand, NamespaceLimits, Proposal, Rejection, Reply, Revision,
     RevisionEvents,
@@ -173,7 +175,10 @@ impl Machine {
         match command.get() {
             Command::Txn(_) | Command::Fenced { .. } => Err(MachineError::invariant("not a command of its own")),
             Command::In { .. } => Err(MachineError::invariant("a command of another namespace")),
-            Command::Namespace(command) => self.apply_namespace_command(command),
+            Command::Namespace(command) => match GroupCommand::from_command(command)? {
+                Some(command) => self.apply_group_command(command),
+                None => self.apply_namespace_command(command),
+            },
             Command::SetLimits(limits) => Ok(self.set_limits(*limits)),
             Command::Restore { .. } => Err(MachineError::invariant("a restore stands alone in its entry")),
             Command::LeaseRevoke { id, reason } => self.revoke_lease(*id, *reason, events),
@@ -194,6 +199,7 @@ impl Machine {
             }
             Command::SetValueLimit { bytes } => {
                 self.root.set_max_value_size(Some(*bytes));
+                self.root.namespaces.mark_all_groups_changed(false, &mut self.root.sum);
                 Ok(Reply::ValueLimit { bytes: *bytes })
             }
         }
@@ -223,8 +229,9 @@ impl Machine {
         }
         let id = match command {
             NamespaceCommand::Create { name, hosts, .. } => namespaces.create(name, hosts, sum)?,
-            NamespaceCommand::Set { id, hosts, .. } if namespaces.find_name(*id).is_some() => {
+            NamespaceCommand::Set { id, limits, hosts } if namespaces.find_name(*id).is_some() => {
                 namespaces.set_hosts(*id, hosts, sum)?;
+                namespaces.set_placed_limits(*id, *limits, sum);
                 *id
             }
             NamespaceCommand::Set { id, .. } => return Err(Rejection::NamespaceNotFound(id.to_string()).into()),
@@ -254,8 +261,9 @@ impl Machine {
             ))
             .into());
         }
-        let numbers = &mut self.root.numbers;
+        let Root { numbers, namespaces, sum, .. } = &mut self.root;
         numbers.feature_level = numbers.feature_level.max(level);
+        namespaces.mark_all_groups_changed(false, sum);
         Ok(Reply::FeatureLevel { level: numbers.feature_level })
     }
 }

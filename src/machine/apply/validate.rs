@@ -1,7 +1,7 @@
 //! Validation that does not depend on the state. It runs before a command is proposed, and again in apply.
 
 use crate::model::failure::TooMany;
-use crate::model::namespace::{check_hosts, check_name};
+use crate::model::namespace::{DEFAULT_ID, check_hosts, check_name};
 use crate::model::{
     AuthCommand, AuthRefusal, Command, Fence, KeyRange, LeaseChoice, LeaseId, LeaseLabel, NamespaceCommand, Op,
     Rejection, Revert, Txn, limits,
@@ -50,6 +50,8 @@ pub fn validate(command: &Command) -> Result<(), Rejection> {
             check_name(name)?;
             check_hosts(hosts)
         }
+        // This is a `GroupCommand`, which apply checks.
+        Command::Namespace(NamespaceCommand::Set { id: DEFAULT_ID, .. }) => Ok(()),
         Command::Namespace(NamespaceCommand::Set { hosts, .. }) => check_hosts(hosts),
         Command::Namespace(NamespaceCommand::Delete { .. })
         | Command::SetLimits(_)

@@ -19,6 +19,7 @@ use crate::machine::state::numbers::Numbers;
 use crate::machine::state::root::{Limits, Root};
 use crate::machine::state::timeline::Timeline;
 use crate::machine::writer::Machine;
+use crate::model::group::GroupTable;
 use crate::model::{Fault, LeaseId, LeaseLabel, LogPosition, Revision, codec, limits};
 use crate::storage::blocks::{Pin, WalkedBlock, WalkedContent, next_place};
 #[cfg(debug_assertions)]
@@ -56,6 +57,8 @@ pub(super) const NAMESPACE: u8 = 15;
 pub(super) const STOPPED: u8 = 16;
 /// The highest revision of any deleted namespace.
 pub(super) const REVISION_FLOOR: u8 = 17;
+/// The table of Raft groups. Written only if there are groups besides 0.
+pub(super) const GROUPS: u8 = 18;
 
 /// The target size of a block. One huge record may take a block of its own.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -200,6 +203,9 @@ impl Image {
         }
         if root.namespaces.revision_floor() != 0 {
             emit(&encode_image_block(REVISION_FLOOR, &root.namespaces.revision_floor())?)?;
+        }
+        if **root.namespaces.groups() != GroupTable::default() {
+            emit(&encode_image_block(GROUPS, root.namespaces.groups())?)?;
         }
         let leases = write_table(LEASES, leases, PortableLease::estimate_bytes, emit)?;
         let owners = root.leases.owners().map(|(id, user)| (id, user.to_string()));

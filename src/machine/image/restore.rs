@@ -7,7 +7,7 @@ pub(in crate::machine) mod verify;
 
 use super::file::BlockOffsets;
 use crate::machine::image::{
-    ATTACHMENTS, AUTH, BLOCK_LENGTH_BYTES, CLOCK_OFFSET, END, End, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS,
+    ATTACHMENTS, AUTH, BLOCK_LENGTH_BYTES, CLOCK_OFFSET, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS,
     NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
 };
 use crate::machine::state::auth::PortableAuth;
@@ -192,6 +192,10 @@ impl ImageLoader {
             REVISION_FLOOR => {
                 let floor = codec::decode("the image's revision floor", &content)?;
                 self.root.namespaces.raise_revision_floor(floor, &mut self.root.sum);
+                Ok(())
+            }
+            GROUPS => {
+                self.root.namespaces.set_groups(codec::decode("the image's groups", &content)?, &mut self.root.sum);
                 Ok(())
             }
             ATTACHMENTS => self.load_attachments(codec::decode("the image's attachments", &content)?),

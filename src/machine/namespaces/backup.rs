@@ -84,6 +84,10 @@ impl Machines {
 
     /// Takes all stores out of a backup, `default` first, and gives each the id that it will have here.
     fn map_backup_namespaces(&mut self, backup: &mut Self) -> Result<Vec<(NamespaceId, Machine)>, Fault> {
+        backup.forget_groups();
+        // The service refuses a restore while other groups have namespaces, so these were created during the upload.
+        self.update_store(DEFAULT_ID, |Machine { root, .. }| root.namespaces.delete_placed(&mut root.sum));
+        self.reload_cluster_state();
         let mut default = backup.remove_store(DEFAULT_ID).ok_or_else(default_detached_error)?;
         let theirs = Arc::clone(&backup.cluster);
         let dropped = self.cluster.namespaces.iter().filter(|(name, _)| theirs.namespaces.find_id(name).is_none());
@@ -148,7 +152,9 @@ impl Machines {
     }
 
     fn find_store(&self, name: &str) -> Result<NamespaceId, Rejection> {
-        let found = self.cluster.namespaces.find_id(name).or((self.stores.len() == 1).then_some(DEFAULT_ID));
+        let has_one_store = self.cluster.namespaces.iter().next().is_none();
+        let found = self.cluster.namespaces.find_id(name).or(has_one_store.then_some(DEFAULT_ID));
+        let found = found.filter(|id| self.stores.contains_key(id));
         found.ok_or_else(|| Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}")))
     }
 

@@ -8,6 +8,7 @@ use crate::machine::apply::Outcome;
 use crate::machine::state::cluster::NamespaceScope;
 use crate::machine::state::root::Root;
 use crate::machine::writer::{LeaseChange, Machine, require_increasing_index};
+use crate::model::group::GroupCommand;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
     Batch, Command, Fault, LogPosition, NamespaceCommand, NamespaceId, Proposal, Rejection, Reply, Revision,
@@ -232,37 +233,18 @@ impl Machines {
         reply: &Reply,
         entry: &mut Entry<'_>,
     ) -> Result<(), Fault> {
-        let cluster = Arc::clone(&self.cluster);
         match (command, reply) {
+            (Command::Namespace(command), _) if let Some(command) = GroupCommand::from_command(command)? => {
+                if let GroupCommand::Follow(update) = command {
+                    self.update_hosted_stores(&update, &mut entry.retired)?;
+                }
+            }
             (Command::Namespace(NamespaceCommand::Create { limits, .. }), Reply::Namespace { id }) => {
-                let mut machine = self.create_store()?;
-                machine.copy_cluster_settings(&cluster);
-                machine.set_limits(*limits);
-                machine.publish();
-                self.readers.insert(*id, machine.reader());
-                self.insert_store(*id, machine);
+                self.add_empty_store(*id, *limits)?;
             }
-            (Command::Namespace(NamespaceCommand::Set { id, limits, .. }), _) => {
-                self.update_store(*id, |machine| {
-                    machine.set_limits(*limits);
-                    machine.publish();
-                });
-            }
-            (Command::Namespace(NamespaceCommand::Delete { id }), _) => {
-                if let Some(machine) = self.remove_store(*id) {
-                    self.raise_revision_floor(machine.root.numbers.revision);
-                    entry.retired.push((*id, machine));
-                    self.readers.remove(*id);
-                }
-            }
-            (Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. }, _) => {
-                for (_, id) in cluster.namespaces.iter() {
-                    self.update_store(id, |machine| {
-                        machine.copy_cluster_settings(&cluster);
-                        machine.publish();
-                    });
-                }
-            }
+            (Command::Namespace(NamespaceCommand::Set { id, limits, .. }), _) => self.set_store_limits(*id, *limits),
+            (Command::Namespace(NamespaceCommand::Delete { id }), _) => self.retire_store(*id, &mut entry.retired),
+            (Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. }, _) => self.copy_settings_to_stores(),
             _ => {}
         }
         Ok(())

@@ -158,6 +158,10 @@ impl ClusterState {
             (Caller::System, _) => Ok(true),
             (Caller::Anonymous, _) => Err(AuthRefusal::NobodyGiven),
             (Caller::External { roles, .. }, _) => Ok(User::from_external_roles(roles).is_root()),
+            // A group's copy lists only the roots.
+            (_, Some(account)) if self.namespaces.is_group_copy() && self.auth.user(account.name).is_none() => {
+                Ok(false)
+            }
             (_, Some(account)) if account.namespace == DEFAULT_ID => Ok(find_user(&self.auth, account)?.is_root()),
             _ => Ok(false),
         }

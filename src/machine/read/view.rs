@@ -11,6 +11,7 @@ use crate::machine::state::leases::Lease;
 use crate::machine::state::numbers::OWNERS_FEATURE_LEVEL;
 use crate::machine::state::root::{PublishedRoot, Root};
 use crate::model::event::PrevRef;
+use crate::model::group::GroupTable;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::reserved::Author;
 use crate::model::{
@@ -213,6 +214,16 @@ impl View {
     #[must_use]
     pub fn name_of_namespace(&self, id: NamespaceId) -> Option<Arc<str>> {
         self.root.namespaces.find_name(id).cloned()
+    }
+
+    /// Returns the table of Raft groups. Only group 0's `default` has one.
+    pub(crate) fn group_table(&self) -> &Arc<GroupTable> {
+        self.root.namespaces.groups()
+    }
+
+    /// Returns the highest revision of any deleted namespace.
+    pub(crate) fn revision_floor(&self) -> Revision {
+        self.root.namespaces.revision_floor()
     }
 
     /// Returns the namespace that a host name belongs to. `host` must be in lower case.

@@ -54,6 +54,7 @@ pub(in crate::machine) enum ItemKind {
     Limits,
     Stopped,
     Login,
+    Groups,
 }
 
 /// The encoding of one hashed item. Each table defines the hash of its own entries.
@@ -85,6 +86,7 @@ impl ItemHasher {
             ItemKind::Limits => 14,
             ItemKind::Stopped => 15,
             ItemKind::Login => 16,
+            ItemKind::Groups => 17,
         };
         let mut bytes = Vec::with_capacity(1 + room);
         bytes.push(kind);

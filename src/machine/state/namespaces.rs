@@ -1,10 +1,12 @@
-//! The table of namespaces: their names, ids and host names.
+//! The table of namespaces: their names, ids and host names, and the Raft groups that hold them. In a group other
+//! than 0 it lists only that group's namespaces.
 //!
 //! Invariants: an id is never reused. A table that never had a namespace adds nothing to the hash, so such states match
 //! those of releases without namespaces. This module must not know the contents of a namespace.
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
-use crate::model::{NamespaceId, Rejection, Revision, failure::TooMany, limits};
+use crate::model::group::{GroupTable, GroupUpdate, HostedNamespace, Placement};
+use crate::model::{NamespaceId, NamespaceLimits, Rejection, Revision, codec, failure::TooMany, limits};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -22,6 +24,8 @@ pub(crate) struct Namespaces {
     last_id: NamespaceId,
     /// The highest revision of any deleted namespace, or 0. New namespaces start above it.
     revision_floor: Revision,
+    /// It is small and changes rarely, so a change copies and hashes all of it.
+    groups: Arc<GroupTable>,
 }
 
 /// The image format of the table.
@@ -47,6 +51,14 @@ fn hash_last_id(last: NamespaceId) -> u128 {
 
 fn hash_revision_floor(floor: Revision) -> u128 {
     if floor == 0 { 0 } else { ItemHasher::new(ItemKind::Namespace).add_number(floor).finish() }
+}
+
+fn hash_groups(table: &GroupTable) -> u128 {
+    if *table == GroupTable::default() {
+        return 0;
+    }
+    // Plain data always encodes.
+    ItemHasher::new(ItemKind::Groups).add_bytes(&codec::encode(table).unwrap_or_default()).finish()
 }
 
 impl Namespaces {
@@ -134,6 +146,9 @@ impl Namespaces {
         self.by_name.remove(&name);
         sum.remove(hash_name(&name, id));
         self.remove_hosts(id, sum);
+        if self.groups.placements.contains_key(&id) {
+            self.remove_placement(id, &name, sum);
+        }
         Ok(())
     }
 
@@ -210,7 +225,104 @@ impl Namespaces {
         let hosts = self.by_host.iter().map(|(host, id)| hash_host(host, *id));
         names
             .chain(hosts)
-            .chain([hash_revision_floor(self.revision_floor)])
+            .chain([hash_revision_floor(self.revision_floor), hash_groups(&self.groups)])
             .fold(hash_last_id(self.last_id), u128::wrapping_add)
+    }
+}
+
+/// Raft groups.
+impl Namespaces {
+    pub(crate) fn groups(&self) -> &Arc<GroupTable> {
+        &self.groups
+    }
+
+    pub(crate) fn set_groups(&mut self, table: GroupTable, sum: &mut HashSum) {
+        sum.remove(hash_groups(&self.groups));
+        sum.add(hash_groups(&table));
+        self.groups = Arc::new(table);
+    }
+
+    /// Changes the table of groups. A rejected change leaves no trace.
+    pub(crate) fn change_groups<T>(
+        &mut self,
+        sum: &mut HashSum,
+        change: impl FnOnce(&mut GroupTable) -> Result<T, Rejection>,
+    ) -> Result<T, Rejection> {
+        let mut table = GroupTable::clone(&self.groups);
+        let result = change(&mut table)?;
+        self.set_groups(table, sum);
+        Ok(result)
+    }
+
+    /// Whether this is the table of a group other than 0.
+    pub(crate) fn is_group_copy(&self) -> bool {
+        self.groups.copied_version != 0
+    }
+
+    pub(crate) fn set_placement(&mut self, id: NamespaceId, placement: Placement, sum: &mut HashSum) {
+        let mut table = GroupTable::clone(&self.groups);
+        table.placements.insert(id, placement);
+        table.mark_changed(placement.group);
+        self.set_groups(table, sum);
+    }
+
+    fn remove_placement(&mut self, id: NamespaceId, name: &str, sum: &mut HashSum) {
+        let mut table = GroupTable::clone(&self.groups);
+        let Some(Placement { group, .. }) = table.placements.remove(&id) else { return };
+        table.mark_changed(group);
+        if let Some(group) = table.groups.get_mut(&group) {
+            group.pending_deletions.insert(name.to_owned(), group.version);
+        }
+        self.set_groups(table, sum);
+    }
+
+    /// Records a namespace's limits if it is in another group. In group 0, its store has them.
+    pub(crate) fn set_placed_limits(&mut self, id: NamespaceId, limits: NamespaceLimits, sum: &mut HashSum) {
+        if let Some(placement) = self.groups.placements.get(&id).copied() {
+            self.set_placement(id, Placement { limits, ..placement }, sum);
+        }
+    }
+
+    /// Gives every group a new version to follow. Does nothing while there are no groups.
+    pub(crate) fn mark_all_groups_changed(&mut self, has_changed_rights: bool, sum: &mut HashSum) {
+        if self.groups.groups.is_empty() {
+            return;
+        }
+        let mut table = GroupTable::clone(&self.groups);
+        table.last_version += 1;
+        table.groups.values_mut().for_each(|group| group.version = table.last_version);
+        if has_changed_rights {
+            table.rights_version = table.last_version;
+        }
+        self.set_groups(table, sum);
+    }
+
+    /// Deletes the namespaces that are in other groups, and returns their names.
+    pub(crate) fn delete_placed(&mut self, sum: &mut HashSum) -> Vec<Arc<str>> {
+        let mut table = GroupTable::clone(&self.groups);
+        let placements = std::mem::take(&mut table.placements);
+        placements.values().for_each(|placement| table.mark_changed(placement.group));
+        self.set_groups(table, sum);
+        let delete = |id: NamespaceId| {
+            let name = self.find_name(id).cloned();
+            self.delete(id, sum).ok().and(name)
+        };
+        placements.into_keys().filter_map(delete).collect()
+    }
+
+    /// Applies an update to a group's own table.
+    pub(crate) fn follow_cluster(&mut self, update: &GroupUpdate, sum: &mut HashSum) {
+        for id in &update.deleted {
+            // The update was planned against this table, so the namespace exists.
+            self.delete(*id, sum).ok();
+        }
+        for HostedNamespace { id, name, .. } in &update.hosted {
+            if self.find_name(*id).is_none() {
+                self.set_last_id(self.last_id.max(*id), sum);
+                self.put(name.as_str().into(), *id, sum);
+            }
+        }
+        self.raise_revision_floor(update.revision_floor, sum);
+        self.set_groups(GroupTable { copied_version: update.to_version, ..GroupTable::default() }, sum);
     }
 }

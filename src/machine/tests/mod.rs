@@ -11,6 +11,7 @@ mod auth;
 mod cases;
 mod cost;
 mod generate;
+mod groups;
 mod guards;
 mod model;
 mod namespaces;

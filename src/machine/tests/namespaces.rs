@@ -15,10 +15,10 @@ use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
-const LIMITS: NamespaceLimits =
+pub(super) const LIMITS: NamespaceLimits =
     NamespaceLimits { bytes: 1 << 20, keys: None, leases: None, history_ms: None, requests: None, watches: None };
 
-fn image_blocks(machines: &Machines) -> Vec<Bytes> {
+pub(super) fn image_blocks(machines: &Machines) -> Vec<Bytes> {
     collect_blocks(|keep| machines.image().write_to(&|| Ok(()), keep))
 }
 
@@ -33,7 +33,7 @@ fn collect_blocks(write: impl FnOnce(&mut dyn FnMut(&[u8]) -> Result<(), Fault>)
 }
 
 /// Restores machines from blocks in memory and from a file, and checks that both agree.
-fn restore_machines(options: &Options, blocks: &[Bytes]) -> Result<Machines, Fault> {
+pub(super) fn restore_machines(options: &Options, blocks: &[Bytes]) -> Result<Machines, Fault> {
     let file = write_snapshot_file(blocks);
     assert_verify_agrees_with_restore(options, blocks);
     let from_memory = Machines::restore(new_block_store(), options, blocks.iter().cloned().map(Ok));
@@ -236,7 +236,7 @@ impl Fixture {
     }
 }
 
-fn system_proposal(command: Command) -> Proposal {
+pub(super) fn system_proposal(command: Command) -> Proposal {
     Proposal { caller: Caller::System, idempotency: None, command }
 }
 
@@ -358,7 +358,7 @@ fn trim_random_namespace(world: &mut Fixture, dice: &mut TestRng) {
     }
 }
 
-fn put_in_namespace(namespace: NamespaceId, keys: &[&str]) -> Proposal {
+pub(super) fn put_in_namespace(namespace: NamespaceId, keys: &[&str]) -> Proposal {
     let success: Vec<Op> = keys.iter().map(|key| put_op(key, "v")).collect();
     system_proposal(Command::Txn(Txn { success, ..Txn::default() }).in_namespace(namespace))
 }

@@ -27,7 +27,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const RECONCILE_EVERY: Duration = Duration::from_secs(1);
 /// How many entries a learner may lag behind and still be promoted automatically.
-const LAG_MAX: u64 = 1_000;
+pub(in crate::raft) const LAG_MAX: u64 = 1_000;
 
 fn require_stable_voters(metrics: &RaftMetrics<Types>) -> Result<BTreeSet<MemberId>, Failure> {
     match metrics.membership_config.membership().get_joint_config().as_slice() {
@@ -107,7 +107,18 @@ impl Membership {
         self.change(Change::TakeIn { id, member }, timeout).await
     }
 
-    pub(super) async fn change_as_leader(&self, change: Change, timeout: Duration) -> Result<MemberId, Failure> {
+    /// On the leader, adds a learner or replaces a member's entry. Names need not be unique, because a member's lost
+    /// replica and its successor are in a group together for a while.
+    pub(in crate::raft) async fn set_node(&self, id: MemberId, member: Member) -> Result<(), Failure> {
+        let _one_at_a_time = self.change_lock.try_lock().map_err(|_| Rejection::ChangeInProgress)?;
+        self.submit_change(ChangeMembers::SetNodes([(id, member)].into())).await
+    }
+
+    pub(in crate::raft) async fn change_as_leader(
+        &self,
+        change: Change,
+        timeout: Duration,
+    ) -> Result<MemberId, Failure> {
         if !self.replica.link.is_leader() {
             return Err(Failure::not_proposed(Why::NoLeader));
         }

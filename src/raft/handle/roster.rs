@@ -1,6 +1,7 @@
 //! The list of members, how far each has replicated, and what each reports about itself. It never changes the
 //! membership.
 
+use crate::model::group::GroupMembership;
 use crate::model::{Failure, Why};
 use crate::raft::handle::replica::Replica;
 use crate::raft::link::to_millis;
@@ -70,6 +71,16 @@ impl Roster {
     #[must_use]
     pub fn committed_index(&self) -> Option<u64> {
         self.replica.link.server_metrics.borrow_watched().committed_membership_config.log_id().map(|at| at.index)
+    }
+
+    /// Returns the membership, unless a change of it is under way.
+    pub(crate) fn settled_membership(&self) -> Option<GroupMembership> {
+        let server = self.replica.link.server_metrics.borrow_watched();
+        let (latest, committed) = (&server.membership_config, &server.committed_membership_config);
+        let membership = latest.membership();
+        let [voters] = membership.get_joint_config().as_slice() else { return None };
+        let index = latest.log_id().filter(|at| Some(*at) == *committed.log_id())?.index;
+        Some(GroupMembership { index, voters: voters.clone(), learners: membership.learner_ids().collect() })
     }
 
     /// The log index of the membership that `list` returns.

@@ -67,6 +67,12 @@ impl Storage {
         written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
     }
 
+    /// Stops writing history to the engine, so that the directory can be deleted. Raft must have shut down.
+    pub(crate) async fn close_history(&self) {
+        let store = self.replica.link.applier.block_store();
+        self.replica.tasks.run_blocking(move || store.close()).await;
+    }
+
     /// Why this member could not write its last snapshot. Its log grows until it can.
     #[must_use]
     pub fn snapshot_failure(&self) -> Option<String> {

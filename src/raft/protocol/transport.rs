@@ -65,6 +65,9 @@ pub trait Transport: Debug + Send + Sync + 'static {
     fn was_removed(&self) -> bool {
         false
     }
+
+    /// Closes all connections for good.
+    fn close(&self) {}
 }
 
 /// The transport of a member that has no peers. Every call fails as unreachable.

@@ -17,7 +17,7 @@ struct Inner {
     write_began_ns: AtomicU64,
     threshold: Duration,
     /// How long a stall may last before the process aborts. 0 means never.
-    abort_after_ms: AtomicU64,
+    abort_after_ms: Arc<AtomicU64>,
 }
 
 impl DiskStall {
@@ -29,10 +29,17 @@ impl DiskStall {
             clock,
             write_began_ns: AtomicU64::new(0),
             threshold: after,
-            abort_after_ms: AtomicU64::new(0),
+            abort_after_ms: Arc::default(),
         }));
         stall.set_abort_after(abort_after);
         stall
+    }
+
+    /// Returns a detector for another log. It shares the abort limit.
+    pub(crate) fn for_another_log(&self) -> Self {
+        let Inner { clock, threshold, abort_after_ms, .. } = &*self.0;
+        let (clock, abort_after_ms) = (Arc::clone(clock), Arc::clone(abort_after_ms));
+        Self(Arc::new(Inner { clock, write_began_ns: AtomicU64::new(0), threshold: *threshold, abort_after_ms }))
     }
 
     /// Changes the abort limit. It also applies to a stall that is in progress.

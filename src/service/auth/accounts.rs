@@ -296,6 +296,7 @@ impl Accounts<'_> {
     ) -> Result<Answer<i64>, Failure> {
         self.core.view().check_access(&context.caller, &Need::Administer)?;
         if changes.is_empty() {
+            self.wait_for_groups(context).await?;
             return Ok(Answer::new(self.core.header(), self.core.view().auth_status().1));
         }
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
@@ -322,14 +323,30 @@ impl Accounts<'_> {
         }
         let preview = self.core.parts().audit.is_on().then(|| view.preview_auth_change(&change)).flatten();
         drop(view);
-        let answer = self.core.propose(context, command, None).await?;
+        let answer = match self.core.propose(context, command, None).await {
+            Err(refusal @ Failure::Rejected(Rejection::Auth(_))) if !refusal.is_access_denied() => {
+                self.wait_for_groups(context).await?;
+                return Err(refusal);
+            }
+            answer => answer?,
+        };
         let Reply::Auth { auth_revision, .. } = answer.body else {
             return Err(Failure::Fault(format!("a change of users was answered with {:?}", answer.body)));
         };
         if let (Some(trail), Some((changes, expected_revision))) = (&context.trail, preview) {
             trail.record_account_changes(changes, expected_revision == auth_revision);
         }
+        self.wait_for_groups(context).await?;
         Ok(Answer::new(answer.header, auth_revision))
+    }
+
+    /// In `default`, waits until the other groups know who is root. A change that turns out to be made already waits
+    /// too, because it may repeat one whose outcome was unknown.
+    async fn wait_for_groups(self, context: &Context) -> Result<(), Failure> {
+        if !self.core.is_default() {
+            return Ok(());
+        }
+        Box::pin(self.service.groups().wait_until_rights_applied(context)).await
     }
 
     /// Raises the feature level for users, after checking that every member supports them. An older member could not

@@ -9,6 +9,7 @@ use super::password::{Attempt, Password};
 use super::tokens::{TOKEN_PREFIX, Token, hash_token, issued_ttl_ms};
 use super::{AUTHENTICATE_TIMEOUT, JwtConfig, PresentedCredentials, jwt, reject_auth};
 use crate::machine::OWNERS_FEATURE_LEVEL;
+use crate::model::group::{GROUP_0, GroupId};
 use crate::model::{AuthCommand, AuthRefusal, Caller, Command, Failure, Need, Rejection, Why};
 use crate::service::audit::{AuthMethod, Trail};
 use crate::service::{Answer, Context, Login, Service, to_millis};
@@ -84,26 +85,38 @@ impl Login<'_> {
         let Some(name) = named else {
             let service = own.unwrap_or_else(|| self.service.default_namespace_handle());
             service.login().check_request_rate()?;
-            let home = home.and_then(|name| table.find_by_id(self.core.cluster_view().find_namespace_id(name)?).ok());
+            let home = home.and_then(|name| table.find_by_id(self.core.table_view().find_namespace_id(name)?).ok());
             let bearer = service.login().identify(shown, from, home.as_ref()).await?;
             let home_id = bearer.caller.account().map(|account| account.namespace);
             let service = home.filter(|home| home_id == Some(home.core.namespace.id)).unwrap_or(service);
             return Ok((bearer, service));
         };
-        let Some(service) = table.find(name, &Context::system(AUTHENTICATE_TIMEOUT)).await? else {
-            let service = own.unwrap_or_else(|| self.service.default_namespace_handle());
-            let bearer = service.login().identify(shown, from, None).await?;
-            return Err(table.not_found_error(name, &bearer.caller).into());
+        let system = Context::system(AUTHENTICATE_TIMEOUT);
+        let service = match own {
+            Some(own) if *own.core.namespace.name == *name => own,
+            Some(own) => {
+                let id = table.find_id(name, &system).await?;
+                let bearer = own.login().identify(shown, from, None).await?;
+                let denied = id.map(|id| Rejection::PermissionDenied(Need::Namespace(id)).into());
+                return Err(denied.unwrap_or_else(|| table.not_found_error(name, &bearer.caller)).into());
+            }
+            None => {
+                let Some(service) = table.find(name, &system).await? else {
+                    let bearer = self.service.default_namespace_handle().login().identify(shown, from, None).await?;
+                    return Err(table.not_found_error(name, &bearer.caller).into());
+                };
+                service
+            }
         };
-        match own {
-            Some(own) if own.core.namespace.id != service.core.namespace.id => {
-                own.login().identify(shown, from, None).await?;
-                Err(Failure::from(Rejection::PermissionDenied(Need::Namespace(service.core.namespace.id))).into())
-            }
-            _ => {
-                service.login().check_request_rate()?;
-                Ok((service.login().identify(shown, from, None).await?, service))
-            }
+        service.login().check_request_rate()?;
+        Ok((service.login().identify(shown, from, None).await?, service))
+    }
+
+    /// Returns the group that must check a token, or `None` unless the token belongs to a known namespace.
+    pub(crate) async fn find_token_group(self, token: &str) -> Option<GroupId> {
+        match parse_token_namespace(token)? {
+            TokenNamespace::Named(name) => self.service.groups().find_group_of(name).await,
+            TokenNamespace::Numbered(id) => Some(self.core.group_table().group_of_namespace(id)),
         }
     }
 
@@ -162,6 +175,7 @@ impl Login<'_> {
                 self.service.tokens().identify(token).await?
             }
             PresentedCredentials::Token(token) => {
+                self.confirm_cluster_token(token).await?;
                 self.service.default_namespace_handle().tokens().identify(token).await?
             }
             PresentedCredentials::Password { user, password } => {
@@ -181,6 +195,16 @@ impl Login<'_> {
         };
         self.service.tokens().queue_login_record(&bearer.caller);
         Ok(bearer)
+    }
+
+    /// In another group, waits for group 0 if a cluster user's token may have been revoked or may have expired there.
+    /// The group's copy of the rights has no tokens, and its read barrier says nothing about group 0.
+    async fn confirm_cluster_token(self, token: &str) -> Result<(), Failure> {
+        let may_have_expired = || self.service.default_namespace_handle().tokens().is_past_idle_time(token);
+        if self.core.group_id() == GROUP_0 || !(self.service.groups().is_ahead_of_table() || may_have_expired()) {
+            return Ok(());
+        }
+        Box::pin(self.core.cluster().read_barrier(AUTHENTICATE_TIMEOUT)).await
     }
 
     /// Records the caller and its token in the audit trail.
@@ -247,7 +271,7 @@ impl Login<'_> {
         let here = || of.core.view().credentials(name).map(|credentials| credentials.since);
         let mut since = here();
         if since.is_none() {
-            self.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await?;
+            of.core.read_barrier(&Context::system(AUTHENTICATE_TIMEOUT)).await?;
             since = here();
         }
         let Some(auth_revision) = since else { return reject_auth(AuthRefusal::NobodyCertified(certified.to_owned())) };

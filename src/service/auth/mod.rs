@@ -107,7 +107,7 @@ pub struct JwtConfig {
 
 #[derive(Debug)]
 pub(super) struct AuthState {
-    jwt_config: JwtConfig,
+    pub(super) jwt_config: JwtConfig,
     /// Follows the state applied here. Streams check their rights again when it changes.
     changes: watch::Sender<RightsVersion>,
 }

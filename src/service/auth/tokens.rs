@@ -49,7 +49,7 @@ impl std::fmt::Debug for Token {
 #[derive(Debug)]
 pub(in crate::service) struct TokenState {
     /// How long a token stays valid after its last use.
-    pub(super) idle_ttl: Duration,
+    pub(in crate::service) idle_ttl: Duration,
     /// The last applied log time, and the monotonic time at which it was seen.
     pub(super) log_time: Mutex<(u64, Duration)>,
     /// Tokens waiting to be renewed, with their namespaces.
@@ -182,14 +182,20 @@ impl Tokens<'_> {
         Ok(Bearer { caller: token.caller, ends_ms })
     }
 
+    /// Whether a login token's time has run out, unless it was renewed in an entry that this member lacks.
+    pub(super) fn is_past_idle_time(self, token: &str) -> bool {
+        let life = self.core.view().token(&hash_token(token)).map(|token| token.life);
+        matches!(life, Some(TokenLife::Renewed { ends_ms, .. }) if ends_ms <= self.estimate_log_time_ms())
+    }
+
     /// Converts a named token's expiry from log time to wall time, and refuses the token if it has expired.
     async fn check_expiry(self, ends_ms: u64) -> Result<u64, Failure> {
         let (wall_ms, is_current) = (self.core.parts().clock.wall_ms(), &self.state.is_time_current);
         // After a restart, log time lacks the downtime until something is written.
         if wall_ms >= ends_ms && !is_current.load(Ordering::Relaxed) {
-            let (cluster, system) = (self.service.default_namespace_handle(), Context::system(AUTHENTICATE_TIMEOUT));
-            Box::pin(cluster.core.propose(&system, Command::Auth(AuthCommand::TokensExpire), None)).await?;
-            cluster.core.read_barrier(&system).await?;
+            let (root, system) = (self.service.root_handle(), Context::system(AUTHENTICATE_TIMEOUT));
+            Box::pin(root.core.propose(&system, Command::Auth(AuthCommand::TokensExpire), None)).await?;
+            root.core.read_barrier(&system).await?;
             is_current.store(true, Ordering::Relaxed);
         }
         match ends_ms.saturating_sub(self.estimate_log_time_ms().max(self.core.view().now_ms())) {
@@ -205,7 +211,7 @@ impl Tokens<'_> {
         if home.tokens().should_record_login(name)
             && home.core.view().credentials(name).is_some_and(|user| user.since <= auth_revision)
         {
-            let mut logins = self.state.pending_logins.lock();
+            let mut logins = home.tokens().state.pending_logins.lock();
             if logins.len() < limits::AUTH_RENEWALS_MAX {
                 logins.insert((home.core.namespace.id, name.to_owned()));
             }

@@ -31,7 +31,7 @@ pub struct Hold {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        if self.held && self.queued.service.stopping().is_cancelled() {
+        if self.held && (self.queued.service.stopping().is_cancelled() || self.probe.is_relay_lost()) {
             self.queued.keep_after_drop();
         }
     }
@@ -66,6 +66,11 @@ impl Hold {
     /// Returns the probe that must get an answer from the client before each renewal.
     pub(crate) fn client_probe(&self) -> ClientProbe {
         self.probe.clone()
+    }
+
+    /// The TTL of the claim's own lease, which this stream renews.
+    pub(crate) fn own_ttl(&self) -> Option<Duration> {
+        self.queued.own_ttl_ms.map(Duration::from_millis)
     }
 
     /// Returns the next status: the first one immediately, then on each change, and again every few seconds. Nothing

@@ -56,7 +56,7 @@ pub(super) async fn check_fenced_writes(run: &mut ContractChecker) {
     let is_elsewhere = |operation: &Operation| {
         let id = operation.id.as_str();
         matches!(id, "leaseKeepalive" | "leaseHold" | "leaderMove" | "restore" | "lockClaimPut" | "semaphoreClaimPut")
-            || ["member", "auth", "user", "role", "token", "namespace"].iter().any(|of| id.starts_with(of))
+            || ["member", "group", "auth", "user", "role", "token", "namespace"].iter().any(|of| id.starts_with(of))
     };
     for operation in CONTRACT.operations.iter().filter(|operation| super::is_mutating(operation)) {
         let fenced = operation.parameters.iter().any(|parameter| parameter["name"] == json!("Tenure-Fence"));

@@ -10,6 +10,7 @@ use crate::api::call::{Call, Outcome};
 use crate::api::json::Writer;
 use crate::api::problem::{Problem, ProblemContext};
 use crate::api::receive;
+use crate::api::relay::HoldTtl;
 use crate::api::rest::idempotency;
 use crate::api::rest::streaming::{NDJSON, reply_with_stream};
 use crate::model::ClaimKind;
@@ -47,7 +48,7 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
         }
         Err(_) => return Err(super::super::kv::unexpected_reply_error("a claim that is none")),
     };
-    let probe = hold.client_probe();
+    let (probe, own_ttl) = (hold.client_probe(), hold.own_ttl());
     let stream = ClaimHoldStream { hold: Some(hold), kind, request_id: call.request_id.clone() };
     let lines = unfold(stream, |mut stream| async move {
         let line = stream.next_line().await?;
@@ -56,6 +57,9 @@ pub(crate) async fn post(call: &mut Call, kind: ClaimKind) -> Outcome {
     let mut reply = reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), NDJSON);
     reply.response.extensions_mut().insert(AckTimeout(Duration::from_secs(HOLD_TIMEOUT_S)));
     reply.response.extensions_mut().insert(probe);
+    if let Some(ttl) = own_ttl {
+        reply.response.extensions_mut().insert(HoldTtl(ttl));
+    }
     idempotency::set_replayed_header(reply.response.headers_mut(), answer.replayed);
     Ok(reply)
 }

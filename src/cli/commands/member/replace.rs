@@ -3,6 +3,7 @@
 //! Invariant: after the first request, the old member is named by id, so a repeated request cannot begin a second
 //! replacement. It keeps no state: running the command again continues where it was interrupted.
 
+use super::MEMBER_CHANGE_TIMEOUT;
 use crate::cli::args::MemberReplace;
 use crate::cli::commands::listing::format_cell;
 use crate::cli::exit::CliError;
@@ -16,8 +17,6 @@ use std::time::Duration;
 pub(super) const MEMBERS: &str = "/v1/cluster/members";
 pub(super) const SYSTEMD_HINT: &str = "with systemd, set TENURE_JOIN and TENURE_JOIN_TOKEN in /etc/default/tenure to \
     the last two values, and start the service instead";
-/// Time allowed for the membership change itself, in addition to the wait for the learner.
-pub(super) const MEMBER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The default wait is long because someone has to go to the host and type the command.
 const DEFAULT_WAIT: Duration = Duration::from_secs(600);
 const WAIT_WITH_NAME: Duration = Duration::from_secs(60);

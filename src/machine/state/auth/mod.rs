@@ -9,6 +9,7 @@ mod hashes;
 mod image;
 mod keys;
 mod ranges;
+mod roots;
 
 pub(in crate::machine) use image::PortableAuth;
 

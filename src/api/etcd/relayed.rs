@@ -1,0 +1,55 @@
+//! Relays a gRPC call to a member of its namespace's group, and reports a lost connection as gRPC clients expect it.
+
+use super::errors::failure_to_status;
+use super::status_response;
+use crate::api::State;
+use crate::api::guard::{Protocol, RequiredAccess};
+use crate::api::relay::{Relay, Route};
+use crate::model::{Failure, Outcome, Why};
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use futures_util::{StreamExt, future};
+use http_body_util::{BodyStream, StreamBody};
+use hyper::body::{Body as _, Frame};
+use hyper::header::HeaderMap;
+use std::convert::Infallible;
+use std::ops::ControlFlow;
+
+/// Answers the call, or gives the request back if this member should answer it.
+pub(super) async fn try_relay(
+    state: &State,
+    relay: &Relay,
+    request: Request,
+    required_access: RequiredAccess,
+) -> ControlFlow<Response, Request> {
+    let (parts, body) = request.into_parts();
+    let route = Route { protocol: Protocol::Etcd, required_access, namespace_in_path: None, group_in_path: None };
+    let Some(destination) = route.find_destination(&parts, state).await else {
+        return ControlFlow::Continue(Request::from_parts(parts, body));
+    };
+    ControlFlow::Break(match relay.pass_on(state, destination, parts, body).await {
+        Ok(response) if response.body().is_end_stream() => response,
+        Ok(response) => response.map(end_with_status_on_error),
+        Err(failure) => status_response(failure_to_status(&failure)),
+    })
+}
+
+/// A reset stream would look like an internal error, after which etcd's clients do not resume a watch.
+fn end_with_status_on_error(body: Body) -> Body {
+    let frames = BodyStream::new(body).scan(false, |has_ended, frame| {
+        let frame = (!*has_ended).then(|| frame.unwrap_or_else(|_| Frame::trailers(connection_lost_trailers())));
+        *has_ended = frame.as_ref().is_none_or(Frame::is_trailers);
+        future::ready(frame.map(Ok::<_, Infallible>))
+    });
+    Body::new(StreamBody::new(frames))
+}
+
+fn connection_lost_trailers() -> HeaderMap {
+    let mut trailers = HeaderMap::new();
+    // This cannot fail, because the message is a known constant.
+    failure_to_status(&Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown })
+        .add_header(&mut trailers)
+        .ok();
+    trailers
+}

@@ -1,0 +1,93 @@
+//! The holder's side: turns a relayed request into an ordinary one, and seals the response.
+//!
+//! Invariant: nothing about the connection between the members reaches a handler. In particular, the relaying member's
+//! certificate is never taken for the client's.
+
+use super::envelope::{self, Headers, RequestHead, ResponseHead};
+use super::holds::{HoldTtl, keep_if_relay_is_lost};
+use crate::api::State;
+use crate::api::addressed::ResolvedNamespace;
+use crate::api::etcd::ByGateway;
+use crate::model::namespace::DEFAULT_NAME;
+use crate::net::relay::{RelayBody, RelayReply};
+use crate::net::{AckTimeout, Client, ClientProbe, Encrypted};
+use crate::service::GroupMutant;
+use axum::BoxError;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use futures_util::future::BoxFuture;
+use hyper::Version;
+
+/// A request extension: another member has relayed this request, and has made the checks for browsers.
+#[derive(Debug, Clone)]
+pub(in crate::api) struct Relayed {
+    pub(in crate::api) certified_name: Option<String>,
+}
+
+/// Answers a relayed request with `handler`. One that is malformed gets an empty response.
+pub(in crate::api) async fn serve_relayed(
+    state: &State,
+    handler: &(dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync),
+    sealed: RelayBody,
+) -> RelayReply {
+    let served = async {
+        let (head, body): (RequestHead, _) = envelope::open(sealed).await?;
+        let group = head.group;
+        let response = handler(build_request(head, body)?).await;
+        seal_response(state, response, !state.service.groups().can_serve(group))
+    };
+    served.await.unwrap_or_else(|error| {
+        tracing::debug!(%error, "a relayed request is malformed");
+        RelayReply { body: RelayBody::default(), probe: None }
+    })
+}
+
+fn build_request(head: RequestHead, body: Body) -> Result<Request, BoxError> {
+    let RequestHead {
+        group: _,
+        method,
+        uri,
+        headers,
+        client,
+        is_encrypted,
+        certified_name,
+        namespace,
+        is_from_gateway,
+    } = head;
+    let mut request = Request::builder().version(Version::HTTP_2).method(&*method).uri(uri).body(body)?;
+    *request.headers_mut() = headers.into_map()?;
+    let extensions = request.extensions_mut();
+    extensions.insert(Relayed { certified_name });
+    if let Some(address) = client {
+        extensions.insert(Client(address));
+    }
+    if is_encrypted {
+        extensions.insert(Encrypted);
+    }
+    if is_from_gateway {
+        extensions.insert(ByGateway);
+    }
+    if let Some(name) = namespace {
+        let name = if GroupMutant::RelayForgetsNamespace.is_active() { DEFAULT_NAME } else { &name };
+        extensions.insert(ResolvedNamespace(name.into()));
+    }
+    Ok(request)
+}
+
+fn seal_response(state: &State, response: Response, should_try_another: bool) -> Result<RelayReply, BoxError> {
+    let (parts, body) = response.into_parts();
+    let head = ResponseHead {
+        status: parts.status.as_u16(),
+        headers: Headers::from_map(&parts.headers),
+        should_try_another,
+        ack_timeout: parts.extensions.get().map(|AckTimeout(timeout)| *timeout),
+        hold_ttl: parts.extensions.get().map(|HoldTtl(ttl)| *ttl),
+    };
+    let probe = parts.extensions.get::<ClientProbe>().cloned();
+    let body = match &probe {
+        Some(probe) => keep_if_relay_is_lost(body, probe.clone(), state.tasks.clone()),
+        None => body,
+    };
+    Ok(RelayReply { body: envelope::seal(head, body)?, probe })
+}

@@ -1,0 +1,71 @@
+//! Makes a relayed `/hold` stream behave like a direct one, although the holder sees only the relaying member.
+//!
+//! Invariants: a lease is revoked when its client goes away, but not when the relaying member does; a client that has
+//! stopped running does not keep its lease for ever, and loses it no earlier than one TTL after it last answered.
+
+use crate::env::TaskSet;
+use crate::net::ClientProbe;
+use axum::body::Body;
+use futures_util::{FutureExt, StreamExt, stream};
+use std::io;
+use std::task::Poll;
+use std::time::Duration;
+
+/// How long the relaying member has to show that it is still there after a stream was dropped.
+const RELAY_PING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A response extension: the TTL of the lease that the stream renews for its client.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::api) struct HoldTtl(pub(in crate::api) Duration);
+
+/// On the relaying member, aborts a stream once its client has not answered a ping for `ttl`.
+pub(super) fn end_when_client_is_silent(body: Body, client: ClientProbe, ttl: Duration) -> Body {
+    let mut silence = Box::pin(
+        async move {
+            loop {
+                tokio::time::sleep(ttl / 3).await;
+                if tokio::time::timeout(ttl, client.wait_for_client()).await.is_err() {
+                    return;
+                }
+            }
+        }
+        .fuse(),
+    );
+    let mut lines = body.into_data_stream();
+    Body::from_stream(stream::poll_fn(move |cx| match silence.poll_unpin(cx) {
+        Poll::Ready(()) => {
+            Poll::Ready(Some(Err(axum::Error::new(io::Error::other("the client does not answer pings")))))
+        }
+        Poll::Pending => lines.poll_next_unpin(cx),
+    }))
+}
+
+/// On the holder, delays dropping a stream until it is known whether the client or the relaying member went away.
+pub(super) fn keep_if_relay_is_lost(body: Body, relay: ClientProbe, tasks: TaskSet) -> Body {
+    let mut guard = DropAfterPing { lines: Some(body.into_data_stream()), relay, tasks };
+    Body::from_stream(stream::poll_fn(move |cx| guard.poll_next_line(cx)))
+}
+
+struct DropAfterPing {
+    lines: Option<axum::body::BodyDataStream>,
+    relay: ClientProbe,
+    tasks: TaskSet,
+}
+
+impl DropAfterPing {
+    fn poll_next_line(&mut self, cx: &mut std::task::Context<'_>) -> Poll<Option<Result<bytes::Bytes, axum::Error>>> {
+        self.lines.as_mut().map_or(Poll::Ready(None), |lines| lines.poll_next_unpin(cx))
+    }
+}
+
+impl Drop for DropAfterPing {
+    fn drop(&mut self) {
+        let (lines, relay) = (self.lines.take(), self.relay.clone());
+        self.tasks.spawn_until_stop("end of a relayed hold", async move {
+            if tokio::time::timeout(RELAY_PING_TIMEOUT, relay.wait_for_client()).await.is_err() {
+                relay.mark_relay_lost();
+            }
+            drop(lines);
+        });
+    }
+}

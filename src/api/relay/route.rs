@@ -1,0 +1,75 @@
+//! Decides whether a request is answered here, or by a member of another group.
+//!
+//! Invariant: a request that cannot be routed stays here, where the guard refuses it as usual. It must not check
+//! credentials: it only reads which namespace they claim.
+
+use super::Relayed;
+use crate::api::credentials::Credentials;
+use crate::api::guard::{Protocol, RequiredAccess, Scope};
+use crate::api::{State, addressed};
+use crate::model::group::GroupId;
+use crate::model::namespace::USER_NAMESPACE_HEADER;
+use crate::net::OverCapacity;
+use crate::service::Admits;
+use hyper::http::request::Parts;
+use std::sync::Arc;
+
+/// What the protocol knows about a request that matters for routing it.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::api) struct Route<'a> {
+    pub(in crate::api) protocol: Protocol,
+    pub(in crate::api) required_access: RequiredAccess,
+    /// The namespace or group that the path is about, for the operations that its holders serve.
+    pub(in crate::api) namespace_in_path: Option<&'a str>,
+    pub(in crate::api) group_in_path: Option<GroupId>,
+}
+
+#[derive(Debug)]
+pub(in crate::api) struct Destination {
+    pub(in crate::api) group: GroupId,
+    pub(super) holders: Vec<u64>,
+    /// The namespace that the request names.
+    pub(super) namespace: Option<Arc<str>>,
+}
+
+impl Route<'_> {
+    /// Returns `None` if this member should answer.
+    pub(in crate::api) async fn find_destination(self, parts: &Parts, state: &State) -> Option<Destination> {
+        let Parts { uri, headers, extensions, .. } = parts;
+        if self.required_access.scope == Scope::Member
+            || extensions.get::<Relayed>().is_some()
+            || extensions.get::<OverCapacity>().is_some()
+        {
+            return None;
+        }
+        let namespace = addressed::resolve_namespace(uri, headers, extensions, state).ok()?;
+        let group = self.find_group(parts, namespace.as_deref(), state).await?;
+        Some(Destination { group, holders: state.service.groups().find_other_holders(group)?, namespace })
+    }
+
+    /// Only a namespace's holders know its users, so their requests go there whatever they are about.
+    async fn find_group(self, parts: &Parts, named: Option<&str>, state: &State) -> Option<GroupId> {
+        let RequiredAccess { admits, scope, .. } = self.required_access;
+        let credentials = match self.protocol {
+            _ if admits == Admits::Anybody => Credentials::Nothing,
+            Protocol::Rest => Credentials::from_rest(&parts.headers).ok()?,
+            Protocol::Etcd => Credentials::from_grpc(&parts.headers).ok()?,
+        };
+        let may_be_namespace_user = admits == Admits::Users || (scope == Scope::Namespace && admits != Admits::Anybody);
+        let home = match &credentials {
+            Credentials::Token(token) | Credentials::Cookie(token) => {
+                if let Some(group) = state.service.login().find_token_group(token).await {
+                    return Some(group);
+                }
+                None
+            }
+            _ if may_be_namespace_user && self.protocol == Protocol::Rest => parts.headers.get(USER_NAMESPACE_HEADER),
+            _ => None,
+        };
+        let named = named.or(self.namespace_in_path).filter(|_| scope == Scope::Namespace);
+        match named.or_else(|| home?.to_str().ok()) {
+            Some(name) => state.service.groups().find_group_of(name).await,
+            None => self.group_in_path,
+        }
+    }
+}

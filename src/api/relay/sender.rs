@@ -1,0 +1,110 @@
+//! The relaying member's side: chooses a holder, sends it the request, and returns its response.
+//!
+//! Invariants: another holder is tried only if the first has certainly not got the request; a group's requests go to the
+//! same holder for as long as it works, so that stale reads rarely go back in time.
+
+use super::envelope::{self, Headers, RequestHead, ResponseHead};
+use super::holds::end_when_client_is_silent;
+use super::route::Destination;
+use crate::api::State;
+use crate::api::credentials::{client_ip, find_certified_name};
+use crate::api::etcd::ByGateway;
+use crate::model::group::GroupId;
+use crate::model::{Failure, Outcome, Why};
+use crate::net::relay::{RelayBody, RelayError, RelayTransport};
+use crate::net::{AckTimeout, ClientProbe, Encrypted};
+use axum::BoxError;
+use axum::body::Body;
+use axum::response::Response;
+use hyper::StatusCode;
+use hyper::header::EXPECT;
+use hyper::http::request::Parts;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub(in crate::api) struct Relay {
+    transport: Arc<dyn RelayTransport>,
+    /// For each group, the turn of the holder that is tried first.
+    turns: Mutex<BTreeMap<GroupId, u64>>,
+}
+
+impl Relay {
+    pub(in crate::api) fn new(transport: Arc<dyn RelayTransport>) -> Self {
+        Self { transport, turns: Mutex::default() }
+    }
+
+    /// # Errors
+    /// `NoLeader`. The outcome is unknown if the connection was lost after the request was sent.
+    pub(in crate::api) async fn pass_on(
+        &self,
+        state: &State,
+        to: Destination,
+        mut parts: Parts,
+        body: Body,
+    ) -> Result<Response, Failure> {
+        let Destination { group, holders, namespace } = to;
+        // This member tells the client to go on when it starts to read the body.
+        parts.headers.remove(EXPECT);
+        let head = RequestHead {
+            group,
+            method: parts.method.to_string(),
+            uri: parts.uri.to_string(),
+            headers: Headers::from_map(&parts.headers),
+            client: client_ip(&parts.extensions),
+            is_encrypted: parts.extensions.get::<Encrypted>().is_some(),
+            certified_name: find_certified_name(&parts.extensions, state.options.client_naming).map(str::to_owned),
+            namespace: namespace.map(|name| name.to_string()),
+            is_from_gateway: parts.extensions.get::<ByGateway>().is_some(),
+        };
+        let mut request = envelope::seal(head, body).map_err(|error| Failure::Fault(error.to_string()))?;
+        // Each member starts with a holder of its own.
+        let first = *self.turns.lock().entry(group).or_insert_with(|| state.entropy.next_u64() >> 32);
+        let in_turn = holders.iter().cycle().skip(usize::try_from(first).unwrap_or(0) % holders.len().max(1));
+        for (turn, holder) in (first..).zip(in_turn).take(holders.len()) {
+            let (why, unsent) = match self.exchange(*holder, request).await {
+                Ok((response, should_try_another)) => {
+                    if should_try_another {
+                        self.end_turn(group, turn);
+                    }
+                    return Ok(response);
+                }
+                Err(RelayError::NotSent { why, body }) => (why, body.ok_or(Outcome::NotProposed)),
+                Err(RelayError::Lost(why)) => (why, Err(Outcome::Unknown)),
+            };
+            tracing::debug!(group, holder = format!("{holder:x}"), why, "failed to relay a request");
+            self.end_turn(group, turn);
+            request = unsent.map_err(|outcome| Failure::Unavailable { why: Why::NoLeader, outcome })?;
+        }
+        Err(Failure::not_proposed(Why::NoLeader))
+    }
+
+    /// Moves on to the next holder, unless another request has done that already.
+    fn end_turn(&self, group: GroupId, turn: u64) {
+        self.turns.lock().entry(group).and_modify(|current| *current = (*current).max(turn + 1));
+    }
+
+    async fn exchange(&self, holder: u64, request: RelayBody) -> Result<(Response, bool), RelayError> {
+        let response = self.transport.send(holder, request).await?;
+        open_response(response).await.map_err(|error| RelayError::Lost(error.to_string()))
+    }
+}
+
+/// Returns the response, and whether the next request should go to another holder.
+async fn open_response(sealed: RelayBody) -> Result<(Response, bool), BoxError> {
+    let (ResponseHead { status, headers, should_try_another, ack_timeout, hold_ttl }, body) =
+        envelope::open(sealed).await?;
+    let mut response = Response::new(body);
+    *response.status_mut() = StatusCode::from_u16(status)?;
+    *response.headers_mut() = headers.into_map()?;
+    if let Some(timeout) = ack_timeout {
+        response.extensions_mut().insert(AckTimeout(timeout));
+    }
+    if let Some(ttl) = hold_ttl {
+        let probe = ClientProbe::default();
+        response.extensions_mut().insert(probe.clone());
+        response = response.map(|body| end_when_client_is_silent(body, probe, ttl));
+    }
+    Ok((response, should_try_another))
+}

@@ -1,0 +1,125 @@
+//! `/v1/groups`: the Raft groups and their members.
+
+use super::accounts::{
+    missing_field_error, parse_body_fields, respond_with_json, respond_with_list, take_string_array,
+    with_location_header, write_string_array, write_string_or_null,
+};
+use super::cluster::{self, BASIC_PARAMS, check_wait};
+use crate::api::call::{Call, Outcome};
+use crate::api::json::Writer;
+use crate::api::problem::Problem;
+use crate::api::receive;
+use crate::api::status::Code;
+use crate::model::group::{GROUP_0, GroupId};
+use crate::service::Context;
+use crate::service::groups::{GroupInfo, GroupState, ReplicaInfo};
+use hyper::StatusCode;
+use std::time::Duration;
+
+const WAIT_DEFAULT: Duration = Duration::from_secs(30);
+
+/// Parses the id at the start of the path's tail.
+pub(crate) fn parse_group_id(path_tail: &str) -> Option<GroupId> {
+    path_tail.split('/').next().filter(|id| id.bytes().all(|byte| byte.is_ascii_digit()))?.parse().ok()
+}
+
+fn group_id_from_path(call: &Call) -> Result<GroupId, Problem> {
+    let wrong = || Problem::invalid_parameter("id", "`id` must be a group's number, such as 1");
+    parse_group_id(call.raw_path_tail()).ok_or_else(wrong)
+}
+
+pub(crate) async fn list(call: &mut Call) -> Outcome {
+    call.parse_query(&BASIC_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let answer = call.service.groups().list().await;
+    respond_with_list(call, "groups", &answer, write_group)
+}
+
+pub(crate) async fn get(call: &mut Call) -> Outcome {
+    call.parse_query(&BASIC_PARAMS)?;
+    call.require_acceptable_type(&["application/json"])?;
+    let answer = call.service.groups().describe(group_id_from_path(call)?).await?;
+    respond_with_json(call, StatusCode::OK, answer.header, |json| write_group(json, &answer.body))
+}
+
+pub(crate) async fn add(call: &mut Call) -> Outcome {
+    let MembersRequest { context, members, wait } = read_members_request(call).await?;
+    let answer = call.service.groups().add(&context, &members, wait).await?;
+    let reply = respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_group(json, &answer.body))?;
+    Ok(with_location_header(reply, "groups", &answer.body.id.to_string()))
+}
+
+pub(crate) async fn patch(call: &mut Call) -> Outcome {
+    let id = group_id_from_path(call)?;
+    let MembersRequest { context, members, wait } = read_members_request(call).await?;
+    let answer = call.service.groups().set_members(&context, id, &members, wait).await?;
+    respond_with_json(call, StatusCode::OK, answer.header, |json| write_group(json, &answer.body))
+}
+
+pub(crate) async fn transfer_leadership(call: &mut Call) -> Outcome {
+    let id = group_id_from_path(call)?;
+    if id == GROUP_0 {
+        return cluster::transfer_leadership(call).await;
+    }
+    let (context, to) = cluster::read_leader_request(call).await?;
+    let moved = call.service.groups().transfer_leadership(&context, id, to.as_deref()).await;
+    let answer = moved.map_err(|failure| match Problem::from(failure) {
+        problem if problem.code() == Code::NotAVoter => {
+            let detail = format!("{} in group {id}", problem.detail());
+            problem.with_detail(detail).with_hint(format!("GET /v1/groups/{id} lists the group's voters"))
+        }
+        problem => problem,
+    })?;
+    cluster::respond_with_leader(call, answer)
+}
+
+struct MembersRequest {
+    context: Context,
+    members: Vec<String>,
+    wait: Duration,
+}
+
+async fn read_members_request(call: &mut Call) -> Result<MembersRequest, Problem> {
+    let query = call.parse_query(&BASIC_PARAMS)?;
+    super::idempotency::reject_if_present(call)?;
+    let context = call.build_context(&query)?;
+    call.require_content_type(&["application/json"])?;
+    let body = receive::read_whole_body(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let members = take_string_array(&mut fields, "members")?;
+    let wait = check_wait(fields.take_duration("wait")?.unwrap_or(WAIT_DEFAULT))?;
+    fields.reject_unknown_fields()?;
+    Ok(MembersRequest { context, members: members.ok_or_else(|| missing_field_error("members"))?, wait })
+}
+
+fn write_group(json: &mut Writer, GroupInfo { id, state, leader, namespaces, members, replicas }: &GroupInfo) {
+    json.begin_object();
+    json.write_u64("id", *id);
+    let state = match state {
+        GroupState::Forming => "forming",
+        GroupState::Changing => "changing",
+        GroupState::Ready => "ready",
+    };
+    json.write_string("state", state);
+    write_string_or_null(json, "leader", leader.as_deref());
+    json.write_u64("namespaces", *namespaces as u64);
+    write_string_array(json, "members", members);
+    json.write_field_name("replicas");
+    json.begin_array();
+    replicas.iter().for_each(|replica| write_replica(json, replica));
+    json.end_array();
+    json.end_object();
+}
+
+fn write_replica(json: &mut Writer, ReplicaInfo { id, member, role, standing, applied_index }: &ReplicaInfo) {
+    json.begin_object();
+    json.write_string("id", &format!("{id:016x}"));
+    json.write_string("member", member);
+    json.write_string("role", role.name());
+    json.write_string("state", standing.name());
+    match applied_index {
+        Some(index) => json.write_u64("applied_index", *index),
+        None => json.write_raw_json("applied_index", b"null"),
+    }
+    json.end_object();
+}

@@ -1,0 +1,93 @@
+//! The transport of a replica in a group other than 0. It finds the member that runs a replica, and addresses each
+//! message to that replica.
+//!
+//! Invariant: addresses and keys come from group 0's membership alone, so a group's log never has an outdated one. It
+//! must not know what the messages mean.
+
+use super::address::{Address, NO_SUCH_REPLICA};
+use crate::model::group::{GroupId, ReplicaId};
+use crate::raft::handle::consensus::Consensus;
+use crate::raft::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError};
+use crate::raft::protocol::types::{Member, MemberId};
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Builds a replica's entry in its group's membership. The member's id takes the place of the incarnation.
+pub(crate) fn build_replica_node(member: MemberId, name: String) -> Member {
+    Member { name, incarnation: member.into(), ..Member::default() }
+}
+
+/// Returns the member that runs the replica with this entry.
+pub(crate) fn member_of_replica(node: &Member) -> MemberId {
+    MemberId::try_from(node.incarnation.0).unwrap_or_default()
+}
+
+pub(crate) struct GroupTransport {
+    pub(crate) group: GroupId,
+    pub(crate) cluster: Consensus,
+    /// Reaches members, and is used by this replica alone.
+    pub(crate) members: Arc<dyn Transport>,
+    /// Whether a member runs another replica in place of this one. A connection carries one stream of appends, which a
+    /// lost replica must not take from its successor while both are in the membership.
+    pub(crate) is_superseded: Box<dyn Fn(MemberId, ReplicaId) -> bool + Send + Sync>,
+}
+
+impl fmt::Debug for GroupTransport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("GroupTransport").field("group", &self.group).finish_non_exhaustive()
+    }
+}
+
+impl GroupTransport {
+    fn find_member(&self, replica: &Peer) -> Result<Peer, TransportError> {
+        let id = member_of_replica(&replica.member);
+        let missing = || TransportError::Unreachable(format!("{} is not a member", replica.member.name));
+        Ok(Peer { id, member: self.cluster.roster().get(id).ok_or_else(missing)? })
+    }
+}
+
+fn not_running_error() -> TransportError {
+    TransportError::Unreachable("the member does not run this replica".to_owned())
+}
+
+fn check_response(response: Result<Bytes, TransportError>) -> Result<Bytes, TransportError> {
+    match response {
+        Ok(bytes) if bytes == NO_SUCH_REPLICA => Err(not_running_error()),
+        response => response,
+    }
+}
+
+impl Transport for GroupTransport {
+    fn call(
+        &self,
+        peer: Peer,
+        lane: Lane,
+        request: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
+        let request = Address { group: self.group, replica: peer.id }.prepend_to(&request);
+        let sent = self.find_member(&peer).map(|member| self.members.call(member, lane, request, timeout));
+        Box::pin(async move { check_response(sent?.await) })
+    }
+
+    fn stream(
+        &self,
+        peer: Peer,
+        lane: Lane,
+        requests: BoxStream<'static, Bytes>,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<ResponseStream, TransportError>> {
+        if (self.is_superseded)(member_of_replica(&peer.member), peer.id) {
+            return Box::pin(std::future::ready(Err(not_running_error())));
+        }
+        let address = Address { group: self.group, replica: peer.id }.prepend_to(&[]);
+        let requests = stream::iter([address]).chain(requests).boxed();
+        let opened = self.find_member(&peer).map(|member| self.members.stream(member, lane, requests, timeout));
+        Box::pin(async move { Ok(opened?.await?.map(check_response).boxed()) })
+    }
+}

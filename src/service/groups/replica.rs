@@ -1,0 +1,145 @@
+//! Starts and stops one replica of a group other than 0: its Raft, its watch hubs, its lessor and its service.
+//!
+//! Invariant: a replica shares none of these with another group, so one group's changes never end another's watches or
+//! leases. It must not know when a replica should run, or where its files are.
+
+use super::duties::TableWatch;
+use crate::env::TaskSet;
+use crate::model::Fault;
+use crate::model::group::{GroupId, ReplicaId};
+use crate::raft::{self, Consensus, GroupTransport, NewStore, StartError, Transport};
+use crate::service::compactor::{self, AutoCompact};
+use crate::service::core::GroupReplica;
+use crate::service::{Lessor, Parts, Service, Watchers, auth, lessor};
+use crate::storage::Fatal;
+use crate::storage::snapshot::SnapshotStore;
+use crate::storage::wal::{Recovered, Wal};
+use crate::telemetry::Metrics;
+use crate::watch::{Hub, HubOptions, Hubs, LateHistory};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How long a replica's tasks may take to end.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Keeps the files of this member's replicas, at most one for each group. The methods block.
+pub trait ReplicaStore: fmt::Debug + Send + Sync + 'static {
+    /// Returns the groups that there are files of.
+    fn list_groups(&self) -> Result<Vec<GroupId>, Fault>;
+
+    /// Opens a group's replica. Returns `None` if there is no usable log, and `create` may then be called.
+    fn open(&self, group: GroupId) -> Result<Option<ReplicaParts>, Fault>;
+
+    /// Creates an empty replica.
+    fn create(&self, group: GroupId, replica: ReplicaId) -> Result<ReplicaParts, Fault>;
+
+    /// Deletes a stopped replica. After a crash, all of it is there or none.
+    fn remove(&self, group: GroupId) -> Result<(), Fault>;
+}
+
+/// A replica's opened files, and the settings to run it with.
+pub struct ReplicaParts {
+    /// `id` is the replica's id.
+    pub options: raft::Options,
+    pub wal: Wal,
+    pub recovered: Recovered,
+    pub snapshots: SnapshotStore,
+    pub new_store: NewStore,
+    pub machine: crate::machine::Options,
+    /// Reaches the other members, and is used by this replica alone.
+    pub transport: Arc<dyn Transport>,
+    pub metrics: Metrics,
+    pub fatal: Fatal,
+}
+
+impl fmt::Debug for ReplicaParts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReplicaParts").field("options", &self.options).finish_non_exhaustive()
+    }
+}
+
+pub(super) struct RunningReplica {
+    /// The handle on the group's root store.
+    pub(super) service: Service,
+    transport: Arc<dyn Transport>,
+}
+
+impl RunningReplica {
+    pub(super) async fn start(
+        cluster: &Service,
+        group: GroupId,
+        parts: ReplicaParts,
+        table: &TableWatch,
+        auto_compact: watch::Receiver<AutoCompact>,
+    ) -> Result<Self, StartError> {
+        let ReplicaParts { options, wal, recovered, snapshots, new_store, machine, transport, metrics, fatal } = parts;
+        let Parts { consensus: group_0, clock, entropy, tasks, key, audit, .. } = cluster.core.parts();
+        let (tasks, history) = (tasks.new_child(), Arc::new(LateHistory::default()));
+        let hubs = Hubs::new(Hub::new(history.clone(), HubOptions::default(), tasks.clone(), metrics.clone()));
+        let lessor = Arc::new(Lessor::new(clock.clone()));
+        let replica = GroupReplica { group, id: options.id, cluster: group_0.clone() };
+        let parts = raft::Parts {
+            wal,
+            recovered,
+            snapshots: snapshots.clone(),
+            new_store,
+            machine,
+            transport: Arc::new(build_group_transport(group, group_0, transport.clone())),
+            publisher: Arc::new(Watchers { hubs: hubs.clone(), lessor: lessor.clone() }),
+            clock: clock.clone(),
+            metrics: metrics.clone(),
+            tasks: tasks.clone(),
+            fatal,
+        };
+        let consensus = Box::pin(Consensus::start(options, parts)).await?;
+        history.set(consensus.reader());
+        let (clock, entropy, key, audit) = (clock.clone(), entropy.clone(), key.clone(), audit.clone());
+        let parts = Parts { consensus, snapshots, hubs, clock, entropy, lessor, tasks, metrics, key, audit };
+        let running = Self { service: cluster.start_group(parts, replica), transport };
+        running.spawn_tasks(table, auto_compact);
+        Ok(running)
+    }
+
+    fn spawn_tasks(&self, table: &TableWatch, auto_compact: watch::Receiver<AutoCompact>) {
+        let Parts { consensus, hubs, lessor, tasks, metrics, audit, .. } = self.service.core.parts();
+        tasks.spawn("watch hub", hubs.default_hub().clone().run());
+        tasks
+            .spawn_until_stop("lessor", lessor::run(lessor.clone(), consensus.clone(), metrics.clone(), audit.clone()));
+        tasks.spawn_until_stop("tokens", auth::run(self.service.clone()));
+        tasks.spawn_until_stop("automatic compaction", compactor::run(self.service.clone(), auto_compact));
+        let (service, table) = (self.service.clone(), table.clone());
+        tasks.spawn_until_stop("group duties", async move {
+            tokio::join!(service.groups().follow_table(table.clone()), service.groups().reconcile_membership(table));
+        });
+    }
+
+    pub(super) fn consensus(&self) -> &Consensus {
+        &self.service.core.parts().consensus
+    }
+
+    fn tasks(&self) -> &TaskSet {
+        &self.service.core.parts().tasks
+    }
+
+    /// Waits for the tasks when the member stops. The member shuts down Raft itself, once its requests are answered.
+    pub(super) async fn wait_for_tasks(&self) {
+        self.tasks().stop(STOP_TIMEOUT).await;
+    }
+
+    /// Stops the replica while the member runs on. Afterwards nothing writes to its files.
+    pub(super) async fn stop(self) {
+        self.tasks().stopping().cancel();
+        self.consensus().shutdown().await;
+        self.transport.close();
+        self.wait_for_tasks().await;
+        self.consensus().storage().close_history().await;
+    }
+}
+
+fn build_group_transport(group: GroupId, cluster: &Consensus, members: Arc<dyn Transport>) -> GroupTransport {
+    let table = cluster.reader();
+    let is_superseded = move |member, replica| table.view().group_table().is_replica_superseded(group, member, replica);
+    GroupTransport { group, cluster: cluster.clone(), members, is_superseded: Box::new(is_superseded) }
+}
