@@ -24,6 +24,7 @@ pub(crate) struct Client {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) rng: Rng,
     pub(crate) is_stopping: Arc<AtomicBool>,
+    pub(crate) caller: Caller,
     name_counter: u64,
 }
 
@@ -37,7 +38,15 @@ pub(crate) enum RequestOutcome<T> {
 
 impl Client {
     pub(crate) fn new(name: String, (net, ledger): (&Net, &Arc<Ledger>), rng: Rng, ending: &Arc<AtomicBool>) -> Self {
-        Self { name, net: net.clone(), ledger: ledger.clone(), rng, is_stopping: ending.clone(), name_counter: 0 }
+        Self {
+            name,
+            net: net.clone(),
+            ledger: ledger.clone(),
+            rng,
+            is_stopping: ending.clone(),
+            caller: Caller::Anonymous,
+            name_counter: 0,
+        }
     }
 
     pub(crate) fn should_stop(&self) -> bool {
@@ -60,7 +69,7 @@ impl Client {
     }
 
     pub(crate) fn random_timeout_context(&mut self) -> Context {
-        Context::new(Caller::Anonymous, Duration::from_millis(self.rng.between(300, 2_500)))
+        Context::new(self.caller.clone(), Duration::from_millis(self.rng.between(300, 2_500)))
     }
 
     /// Sends a request to a member and classifies the outcome. A fault response is a violation.

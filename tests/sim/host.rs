@@ -6,6 +6,7 @@
 
 use super::ledger::Ledger;
 use super::net::{MemberHandles, Net};
+use super::replicas::{ReplicaDisks, SimReplicaStore};
 use super::rng::Rng;
 use super::swarm::RunParameters;
 use parking_lot::Mutex;
@@ -17,13 +18,16 @@ use tenure::machine::{self, Changes, Readers};
 use tenure::model::Fault;
 use tenure::model::namespace::{DEFAULT_ID, NamespaceId};
 use tenure::net::tls::MemberKey;
-use tenure::raft::{Consensus, Incarnation, Member, MemberId, NewStore, Options, Parts, Publisher};
+use tenure::raft::{Consensus, Groups, Incarnation, Member, MemberId, NewStore, Options, Parts, Publisher};
+use tenure::service::compactor::AutoCompact;
+use tenure::service::groups::Supervisor;
 use tenure::service::{self, Lessor, Service, Watchers, lessor};
+use tenure::storage::Fatal;
 use tenure::storage::blocks::{BlockOptions, BlockStore};
 use tenure::storage::memory::MemoryEngine;
 use tenure::storage::simdisk::{SimDisk, Survivors};
 use tenure::storage::snapshot::SnapshotStore;
-use tenure::storage::wal::{Threading, Wal, WalOptions};
+use tenure::storage::wal::{Recovered, Threading, Wal, WalOptions};
 use tenure::telemetry::{Metrics, Registry};
 use tenure::watch::{Hub, HubOptions, Hubs, LateHistory};
 use tokio::runtime::{Builder, Runtime};
@@ -138,6 +142,7 @@ impl Drop for Process {
 pub(crate) struct Host {
     pub(crate) id: MemberId,
     disk: SimDisk,
+    pub(crate) replica_disks: ReplicaDisks,
     pub(crate) process: Option<Process>,
     pub(crate) generation: u64,
     pub(crate) paused_until_us: u64,
@@ -167,7 +172,40 @@ pub(crate) fn build_member(id: MemberId) -> Member {
     }
 }
 
-fn new_store(fatal: Arc<dyn Fn(&Fault) + Send + Sync>) -> NewStore {
+pub(crate) fn build_raft_options(id: MemberId, swarm: &RunParameters) -> Options {
+    Options { cluster_id: CLUSTER_ID, snapshot_log_bytes: swarm.snapshot_log_bytes, ..Options::new(id) }
+}
+
+/// Opens the log on a disk, and starts the task that syncs it.
+pub(crate) fn open_log(
+    disk: &SimDisk,
+    swarm: &RunParameters,
+    (pump, hung): (Rng, Arc<AtomicBool>),
+    fatal: &Fatal,
+) -> Result<(Wal, Recovered), String> {
+    let options = WalOptions {
+        segment_bytes: swarm.segment_bytes,
+        cache_bytes: 32 << 10,
+        threading: Threading::Pumped,
+        ..WalOptions::new("/data/wal", fatal.clone())
+    };
+    let (wal, recovered) = Wal::open(Arc::new(disk.clone()), options).map_err(|error| error.to_string())?;
+    tokio::spawn(simulate_log_syncs(wal.clone(), pump, swarm.sync_us, hung));
+    Ok((wal, recovered))
+}
+
+/// Returns the disk as the next process finds it. Writes by the old process during its teardown are discarded.
+pub(crate) fn crash_disk(old: &SimDisk, survivors: Option<Survivors>) -> SimDisk {
+    let disk = old.fork();
+    match survivors {
+        Some(survivors) => disk.crash(survivors),
+        None => disk.restart_process(),
+    }
+    old.cut_power_after(0);
+    disk
+}
+
+pub(crate) fn new_store(fatal: Fatal) -> NewStore {
     Arc::new(move || {
         Ok(Arc::new(BlockStore::new(Arc::new(MemoryEngine::default()), BlockOptions::new(fatal.clone()))?))
     })
@@ -178,6 +216,7 @@ impl Host {
         Self {
             id,
             disk: SimDisk::new(),
+            replica_disks: ReplicaDisks::default(),
             process: None,
             generation: 0,
             paused_until_us: 0,
@@ -201,10 +240,12 @@ impl Host {
         let pump = self.rng.fork();
         let hung = Arc::new(AtomicBool::new(false));
         let started = runtime.block_on(self.build_components(setting, began_us, (pump, hung.clone())));
-        let (origin, consensus, service, wal) = started?;
+        let (origin, groups, service, wal) = started?;
+        let consensus = groups.cluster().clone();
         let home = MemberHandles {
             runtime: runtime.handle().clone(),
             consensus: consensus.clone(),
+            groups,
             service,
             generation: self.generation,
         };
@@ -226,27 +267,20 @@ impl Host {
         setting: &Environment,
         began_us: u64,
         (pump, hung): (Rng, Arc<AtomicBool>),
-    ) -> Result<(Instant, Consensus, Service, Wal), String> {
+    ) -> Result<(Instant, Groups, Service, Wal), String> {
         let (id, swarm) = (self.id, &setting.swarm);
         let origin = Instant::now();
         let clock: Arc<dyn Clock> =
             Arc::new(SimClock { origin, began_us, wall_offset_ms: self.wall_offset_ms.clone() });
         let tasks = TaskSet::new();
         let metrics = Metrics::new(&mut Registry::default());
-        let fatal: Arc<dyn Fn(&Fault) + Send + Sync> = {
+        let fatal: Fatal = {
             let (ledger, life) = (setting.ledger.clone(), self.generation);
             Arc::new(move |fault: &Fault| ledger.record_fatal_fault(id, life, fault))
         };
-        let wal_options = WalOptions {
-            segment_bytes: swarm.segment_bytes,
-            cache_bytes: 32 << 10,
-            threading: Threading::Pumped,
-            ..WalOptions::new("/data/wal", fatal.clone())
-        };
-        let (wal, recovered) =
-            Wal::open(Arc::new(self.disk.clone()), wal_options).map_err(|error| format!("member {id}: {error}"))?;
+        let (wal, recovered) = open_log(&self.disk, swarm, (pump, hung.clone()), &fatal)
+            .map_err(|error| format!("member {id}: {error}"))?;
         let has_log = recovered.last_index.is_some() || recovered.purged.is_some();
-        tokio::spawn(simulate_log_syncs(wal.clone(), pump, swarm.sync_us, hung));
         let snapshots = SnapshotStore::open(Arc::new(self.disk.clone()), "/data/snapshot")
             .map_err(|fault| format!("member {id}: {fault}"))?;
         let late: Arc<OnceLock<Consensus>> = Arc::default();
@@ -272,10 +306,9 @@ impl Host {
             clock: clock.clone(),
             metrics: metrics.clone(),
             tasks: tasks.clone(),
-            fatal,
+            fatal: fatal.clone(),
         };
-        let options =
-            Options { cluster_id: CLUSTER_ID, snapshot_log_bytes: swarm.snapshot_log_bytes, ..Options::new(id) };
+        let options = build_raft_options(id, swarm);
         let consensus = Consensus::start(options, parts).await.map_err(|error| format!("member {id}: {error}"))?;
         drop(late.set(consensus.clone()));
         history.set(consensus.reader());
@@ -305,7 +338,28 @@ impl Host {
             },
         );
         tasks.spawn_until_stop("lessor", lessor::run(lessor, consensus.clone(), metrics, Default::default()));
-        Ok((origin, consensus, service, wal))
+        let groups = Groups::new(consensus);
+        if swarm.groups {
+            let (disks, rng) = (self.replica_disks.clone(), Mutex::new(self.rng.fork()));
+            let store = SimReplicaStore {
+                member: id,
+                disks,
+                setting: setting.clone(),
+                rng,
+                is_disk_hung: hung,
+                fatal: fatal.clone(),
+            };
+            let auto_compact = tokio::sync::watch::channel(AutoCompact::Off).1;
+            let supervisor = Supervisor {
+                service: service.clone(),
+                groups: groups.clone(),
+                store: Arc::new(store),
+                auto_compact,
+                fatal,
+            };
+            tasks.spawn_until_stop("groups", supervisor.run());
+        }
+        Ok((origin, groups, service, wal))
     }
 
     /// Lets the process run up to now.
@@ -342,14 +396,8 @@ impl Host {
     /// Kills the process abruptly. `survivors` simulates a power cut, and selects which unsynced writes survive.
     pub(crate) fn kill(&mut self, net: &Net, survivors: Option<Survivors>) {
         net.unregister_member(self.id);
-        // Fork the disk, so that writes by the old process during its teardown are discarded.
-        let disk = self.disk.fork();
-        match survivors {
-            Some(survivors) => disk.crash(survivors),
-            None => disk.restart_process(),
-        }
-        self.disk.cut_power_after(0);
-        self.disk = disk;
+        self.disk = crash_disk(&self.disk, survivors);
+        self.replica_disks = self.replica_disks.crash(survivors);
         self.process = None;
         self.hangs_until_us = 0;
         self.paused_until_us = 0;

@@ -34,6 +34,11 @@ pub(crate) struct Records {
     pub(crate) writes: Vec<Write>,
     /// The number of acknowledged writes in other namespaces. Their clients check the results themselves.
     pub(crate) namespace_writes: u64,
+    /// The id of every replica that was created in a group other than 0.
+    pub(crate) created_replicas: BTreeSet<u64>,
+    /// How often a group was given other members, and how often the role root was revoked and then tried.
+    pub(crate) group_changes: u64,
+    pub(crate) revocations: u64,
     pub(crate) reads: Vec<Read>,
     pub(crate) counters: BTreeMap<Bytes, Counter>,
     pub(crate) streams: Vec<Stream>,

@@ -14,6 +14,7 @@
 )]
 
 mod client;
+mod groups;
 mod host;
 mod invariants;
 mod ledger;
@@ -21,6 +22,7 @@ mod nemesis;
 mod net;
 mod operator;
 mod past;
+mod replicas;
 mod rng;
 #[path = "../support/settings.rs"]
 mod settings;
@@ -59,8 +61,8 @@ fn install_panic_recorder() {
     });
 }
 
-fn select_seed_range() -> (u64, u64) {
-    let Ok(text) = std::env::var("TENURE_SIM_SEEDS") else { return (1, settings::short_or_long(4, 50)) };
+fn select_seed_range(count: u64) -> (u64, u64) {
+    let Ok(text) = std::env::var("TENURE_SIM_SEEDS") else { return (1, count) };
     let parsed = match text.split_once("..") {
         Some((first, last)) => first.parse().ok().zip(last.parse().ok()),
         None => text.parse().ok().map(|seed| (seed, seed)),
@@ -68,8 +70,8 @@ fn select_seed_range() -> (u64, u64) {
     parsed.unwrap_or_else(|| panic!("TENURE_SIM_SEEDS={text}: expected a seed or first..last"))
 }
 
-/// Runs the seeds until one fails.
-fn run_seeds(seeds: (u64, u64)) -> Vec<Report> {
+/// Runs the seeds, and panics as soon as one fails.
+fn run_seeds(test: &str, seeds: (u64, u64), run_seed: fn(u64) -> Report) -> Vec<Report> {
     install_panic_recorder();
     let waiting: Mutex<VecDeque<u64>> = Mutex::new((seeds.0..=seeds.1).collect());
     let reports = Mutex::new(Vec::new());
@@ -80,37 +82,38 @@ fn run_seeds(seeds: (u64, u64)) -> Vec<Report> {
                 while !failed.load(Ordering::Relaxed) {
                     let Some(seed) = waiting.lock().pop_front() else { return };
                     let begun = std::time::Instant::now();
-                    let report = world::run_seed(seed);
+                    let report = run_seed(seed);
                     eprintln!("{report}, {:.1} s", begun.elapsed().as_secs_f32());
                     if !report.violations.is_empty() {
                         failed.store(true, Ordering::Relaxed);
-                        print_failure(&report);
+                        print_failure(test, &report);
                     }
                     reports.lock().push(report);
                 }
             });
         }
     });
-    reports.into_inner()
+    let reports = reports.into_inner();
+    let failed: Vec<u64> =
+        reports.iter().filter(|report| !report.violations.is_empty()).map(|report| report.seed).collect();
+    assert!(failed.is_empty(), "VIOLATION in seeds {failed:?}");
+    reports
 }
 
-fn print_failure(report: &Report) {
+fn print_failure(test: &str, report: &Report) {
     for violation in report.violations.iter().take(5) {
         eprintln!("VIOLATION {violation}");
     }
     for line in &report.trace {
         eprintln!("    {line}");
     }
-    eprintln!("repeat it with: TENURE_SIM_SEEDS={} cargo test --test sim seeds", report.seed);
+    eprintln!("repeat it with: TENURE_SIM_SEEDS={} cargo test --test sim {test}", report.seed);
 }
 
 #[test]
 fn seeds_keep_every_invariant() {
-    let reports = run_seeds(select_seed_range());
+    let reports = run_seeds("seeds", select_seed_range(settings::short_or_long(4, 50)), world::run_seed);
     let sum = |count: fn(&Report) -> u64| reports.iter().map(count).sum::<u64>();
-    let failed: Vec<u64> =
-        reports.iter().filter(|report| !report.violations.is_empty()).map(|report| report.seed).collect();
-    assert!(failed.is_empty(), "VIOLATION in seeds {failed:?}");
     // A run in which nothing happened proves nothing.
     let runs = reports.len() as u64;
     assert!(sum(|report| report.acked) > 0 && sum(|report| report.states) > 0, "nothing happened");
@@ -123,4 +126,14 @@ fn seeds_keep_every_invariant() {
     assert!(sum(|report| report.namespace_writes) >= 5 * runs, "too few writes in namespaces");
     assert!(sum(|report| report.states) >= 100 * runs, "too few states were compared");
     assert!(sum(|report| report.log_entries_checked) > 0 && sum(|report| report.events) > 0);
+}
+
+#[test]
+fn groups_keep_every_invariant() {
+    let reports = run_seeds("groups", select_seed_range(settings::short_or_long(2, 12)), groups::run_seed);
+    let sum = |count: fn(&Report) -> u64| reports.iter().map(count).sum::<u64>();
+    assert!(sum(|report| report.namespace_writes) > 0, "nothing happened");
+    if reports.len() >= 10 {
+        assert!(sum(|report| report.revocations) > 0 && sum(|report| report.changes) > 0, "too little happened");
+    }
 }

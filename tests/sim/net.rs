@@ -17,7 +17,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tenure::raft::{Consensus, Lane, MemberId, Peer, Transport, TransportError};
+use tenure::raft::{Consensus, Groups, Lane, MemberId, Peer, Transport, TransportError};
 use tenure::service::Service;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
@@ -31,6 +31,7 @@ pub(crate) const CLIENTS: MemberId = 0;
 pub(crate) struct MemberHandles {
     pub(crate) runtime: Handle,
     pub(crate) consensus: Consensus,
+    pub(crate) groups: Groups,
     pub(crate) service: Service,
     pub(crate) generation: u64,
 }
@@ -316,7 +317,7 @@ impl SimTransport {
             let Some(home) = net.member_handles(to) else { return };
             let back = net.clone();
             home.runtime.clone().spawn(async move {
-                let answered = home.consensus.responder().answer(request).await;
+                let answered = home.groups.answer(request).await;
                 if let Some(answer) = answer {
                     back.send(to, from, 0, move || drop(answer.send(answered)));
                 }
@@ -391,7 +392,7 @@ impl SimTransport {
                         let next = broken.run_until_cancelled(at_peer.recv()).await??;
                         Some((next, (at_peer, broken)))
                     });
-                    let mut answers = home.consensus.responder().answer_stream(lane, requests.boxed());
+                    let mut answers = home.groups.answer_stream(lane, requests.boxed());
                     while let Some(Some(answer)) = broken.run_until_cancelled(answers.next()).await {
                         let down = down.clone();
                         back.send(move || drop(down.send(answer)));

@@ -77,6 +77,8 @@ pub(crate) struct RunParameters {
     pub(crate) compactions: bool,
     /// Whether clients use namespaces. If not, the cluster stays below the feature level that introduced them.
     pub(crate) namespaces: bool,
+    /// Whether the members run replicas of other groups.
+    pub(crate) groups: bool,
 }
 
 /// Returns the faults named in `TENURE_SIM_FAULTS`, which override the seed's choice.
@@ -116,6 +118,7 @@ impl RunParameters {
             snapshots: rng.percent_chance(60),
             compactions: rng.percent_chance(60),
             namespaces: rng.percent_chance(50),
+            groups: false,
         }
     }
 }

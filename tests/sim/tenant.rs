@@ -32,6 +32,16 @@ impl Client {
         }
     }
 
+    /// Increments and checks the counter of a namespace that lasts for the whole run.
+    pub(crate) async fn run_counter_workload(mut self, name: &str) {
+        let mut stay = TenantNamespace { name: name.to_owned(), ..TenantNamespace::default() };
+        while !self.should_stop() {
+            self.increment_namespace_counter(&mut stay).await;
+            self.check_namespace_counter(&stay).await;
+            self.sleep_randomly(0, 20).await;
+        }
+    }
+
     /// Creates a namespace with a new name. Retries, because that fails until all members support namespaces.
     async fn create_namespace(&mut self) -> TenantNamespace {
         loop {

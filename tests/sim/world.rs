@@ -40,7 +40,7 @@ pub(crate) struct World {
     clients_origin: Instant,
     /// Clients that have not finished.
     running_clients: Arc<AtomicU64>,
-    is_stopping: Arc<AtomicBool>,
+    pub(crate) is_stopping: Arc<AtomicBool>,
     orders: Arc<Mutex<MembershipRequests>>,
     trace: Trace,
     last_check_us: u64,
@@ -61,6 +61,7 @@ pub(crate) struct Report {
     pub(crate) events: u64,
     pub(crate) grants: u64,
     pub(crate) changes: u64,
+    pub(crate) revocations: u64,
     pub(crate) revisions: u64,
     pub(crate) messages: u64,
     pub(crate) states: u64,
@@ -90,14 +91,16 @@ impl fmt::Display for Report {
 }
 
 impl World {
-    fn new(seed: u64) -> Self {
+    /// Starts the members. `adjust` changes the parameters that the seed has chosen.
+    pub(crate) fn start(seed: u64, adjust: impl FnOnce(RunParameters) -> RunParameters) -> Self {
+        drop(super::take_panics());
         let mut rng = Rng::new(seed);
-        let swarm = RunParameters::random(&mut rng);
+        let swarm = adjust(RunParameters::random(&mut rng));
         let net = Net::new(&swarm, rng.fork());
         let setting = Environment { swarm, net, ledger: Arc::default() };
         let clients = build_paused_runtime();
         let clients_origin = clients.block_on(async { Instant::now() });
-        Self {
+        let mut world = Self {
             setting,
             rng,
             hosts: BTreeMap::new(),
@@ -108,7 +111,30 @@ impl World {
             orders: Arc::default(),
             trace: Trace::default(),
             last_check_us: 0,
-        }
+        };
+        world.start_members();
+        world
+    }
+
+    pub(crate) fn fork_rng(&mut self) -> Rng {
+        self.rng.fork()
+    }
+
+    pub(crate) fn new_client(&mut self, name: &str) -> Client {
+        Client::new(name.to_owned(), (&self.setting.net, &self.setting.ledger), self.rng.fork(), &self.is_stopping)
+    }
+
+    pub(crate) fn have_clients_ended(&mut self) -> bool {
+        self.running_clients.load(Ordering::Relaxed) == 0
+    }
+
+    /// Deletes a replica's files on a member that is down.
+    pub(crate) fn lose_replica(&self, member: MemberId, replica: u64) {
+        self.hosts[&member].replica_disks.lose(replica);
+    }
+
+    pub(crate) fn count_replica_disks(&self, group: u64) -> usize {
+        self.hosts.values().filter(|host| host.replica_disks.list_groups().contains(&group)).count()
     }
 
     pub(crate) fn now_us(&self) -> u64 {
@@ -224,7 +250,7 @@ impl World {
         }
     }
 
-    fn spawn_client(&self, task: futures_util::future::BoxFuture<'static, ()>) {
+    pub(crate) fn spawn_client(&self, task: futures_util::future::BoxFuture<'static, ()>) {
         let busy = self.running_clients.clone();
         busy.fetch_add(1, Ordering::Relaxed);
         self.clients.spawn(async move {
@@ -234,7 +260,7 @@ impl World {
     }
 
     /// Advances the network, the members and the clients by one tick.
-    fn tick(&mut self) {
+    pub(crate) fn tick(&mut self) {
         let tick_us = self.setting.swarm.tick_us;
         let now_us = self.now_us() + tick_us;
         self.setting.net.deliver_due_messages(now_us);
@@ -294,11 +320,11 @@ impl World {
         found.into_iter().for_each(|violation| self.setting.ledger.record_violation(violation));
     }
 
-    fn has_violations(&self) -> bool {
+    pub(crate) fn has_violations(&self) -> bool {
         self.setting.ledger.has_violations()
     }
 
-    fn run_until(&mut self, what: &str, within_us: u64, mut done: impl FnMut(&mut Self) -> bool) {
+    pub(crate) fn run_until(&mut self, what: &str, within_us: u64, mut done: impl FnMut(&mut Self) -> bool) {
         let until_us = self.now_us() + within_us;
         while !self.has_violations() && !done(self) {
             if self.now_us() > until_us {
@@ -326,21 +352,25 @@ impl World {
         leader.map(|process| process.consensus.roster().list().into_keys().collect()).unwrap_or_default()
     }
 
-    fn heal_and_wait_for_convergence(&mut self) {
+    /// Ends all faults.
+    pub(crate) fn heal(&mut self) {
         self.setting.net.heal();
         for host in self.hosts.values_mut() {
             host.pause(0);
             host.hang_disk(0);
             host.down_until_us = host.down_until_us.min(self.setting.net.now_us());
         }
+    }
+
+    fn heal_and_wait_for_convergence(&mut self) {
+        self.heal();
         self.run_until("a leader", RESPONSE_TIMEOUT_US, |world| {
             world.leader().is_some() && !world.members_known_to_leader().is_empty()
         });
         let answered: Arc<Mutex<Vec<MemberId>>> = Arc::default();
         let asked = self.unremoved_members();
         for id in asked.clone() {
-            let (net, ledger) = (self.setting.net.clone(), self.setting.ledger.clone());
-            let mut client = Client::new(format!("healer{id}"), (&net, &ledger), self.rng.fork(), &self.is_stopping);
+            let mut client = self.new_client(&format!("healer{id}"));
             let answered = answered.clone();
             self.spawn_client(Box::pin(async move {
                 let value = Bytes::from(client.unique_name("healed"));
@@ -364,9 +394,7 @@ impl World {
             !members.is_empty() && members.iter().filter(|id| asked.contains(id)).all(|id| answered.contains(id))
         });
         self.is_stopping.store(true, Ordering::Relaxed);
-        self.run_until("the clients come to their end", RESPONSE_TIMEOUT_US, |world| {
-            world.running_clients.load(Ordering::Relaxed) == 0
-        });
+        self.run_until("the clients come to their end", RESPONSE_TIMEOUT_US, Self::have_clients_ended);
         self.run_until("all leases end and all members agree", CONVERGENCE_TIMEOUT_US, |world| {
             let views = world.member_views();
             views.len() == world.members_known_to_leader().len()
@@ -393,6 +421,15 @@ impl World {
         members.into_iter().filter_map(of).collect()
     }
 
+    /// Reports the run, and stops the members.
+    pub(crate) fn finish(mut self, seed: u64, faults: u64) -> Report {
+        let report = self.build_report(seed, faults);
+        for id in self.running_members() {
+            self.kill(id, None, u64::MAX);
+        }
+        report
+    }
+
     fn build_report(&self, seed: u64, faults: u64) -> Report {
         let mut violations = self.setting.ledger.violations();
         let book = self.setting.ledger.lock_records();
@@ -414,7 +451,8 @@ impl World {
             reads: book.reads.len() as u64,
             events: book.streams.iter().map(|stream| stream.messages.len() as u64).sum(),
             grants: book.grants.len() as u64,
-            changes: self.orders.lock().completed_changes,
+            changes: self.orders.lock().completed_changes + book.group_changes,
+            revocations: book.revocations,
             revisions: book.revisions.len() as u64,
             messages: self.setting.net.delivered_count(),
             states: book.state_machine.compared_state_count() as u64,
@@ -425,9 +463,7 @@ impl World {
 
 /// Runs one seed.
 pub(crate) fn run_seed(seed: u64) -> Report {
-    drop(super::take_panics());
-    let mut world = World::new(seed);
-    world.start_members();
+    let mut world = World::start(seed, |swarm| swarm);
     world.start_clients();
     let mut nemesis = Nemesis::new(world.rng.fork());
     let until_us = world.now_us() + world.swarm().fault_phase_ms * 1000;
@@ -438,9 +474,5 @@ pub(crate) fn run_seed(seed: u64) -> Report {
     if !world.has_violations() {
         world.heal_and_wait_for_convergence();
     }
-    let report = world.build_report(seed, nemesis.injected_count);
-    for id in world.running_members() {
-        world.kill(id, None, u64::MAX);
-    }
-    report
+    world.finish(seed, nemesis.injected_count)
 }
