@@ -28,11 +28,12 @@ planted() {
     echo "caught in process: $1"
 }
 
+# caught BUG TEST [TEST-PROGRAM]
 # Bugs planted in the real binary: the test passes without, and fails with, for a broken promise.
 caught() {
-    run "" --test faults "$2" || fail "$2 fails without any planted bug"
+    run "" --test "${3:-faults}" "$2" || fail "$2 fails without any planted bug"
     grep -q 'test result: ok. [1-9]' "$log" || fail "$2 did not run"
-    if run "$1" --test faults "$2"; then fail "$1 survived $2"; fi
+    if run "$1" --test "${3:-faults}" "$2"; then fail "$1 survived $2"; fi
     grep -q VIOLATION "$log" || fail "$1 failed $2 for another reason"
     echo "caught: $1 by $2"
 }
@@ -46,10 +47,11 @@ caught_by_unit() {
     echo "caught: $1 by $2"
 }
 
+# simulated BUG [VIOLATION [TEST]]
 # Bugs planted in simulated members: found within the first seeds. How it fares without any is the
 # simulation's own test.
 simulated() {
-    if run "$1" --test sim seeds_keep_every_invariant; then fail "$1 survived the simulation"; fi
+    if run "$1" --test sim "${3:-seeds_keep_every_invariant}"; then fail "$1 survived the simulation"; fi
     grep -Eq "VIOLATION (${2:-})" "$log" || fail "$1 failed the simulation for another reason than ${2:-a violation}"
     echo "caught: $1 by the simulation${2:+ ($2)}, $(grep -o 'in seeds .*' "$log")"
 }
@@ -61,10 +63,15 @@ planted raft::tests::order::publication_waits_for_the_log_on_this_disk 1
 caught NoFsyncOnAppend powercut::
 caught FsyncErrorIgnored disk::a_failed_sync_ends_the_process
 caught DamagedMiddleCut damage::damage_in_the_middle
+caught RelayForgetsNamespace groups::relay:: it
+caught RelayAdmitsAnybody groups::auth:: it
 caught_by_unit FormerLeaderExpires former_leader_cannot_expire_or_shorten_leases
 caught_by_unit TermBeginsUnasked first_entry_of_a_term_waits_for_a_quorum_of_clocks
 caught_by_unit ClaimNotConfirmed waiter_on_a_stale_member_is_not_reported_as_holder
 caught_by_unit AppliesToNeighbour each_namespace_behaves_like_a_standalone_store
+export TENURE_SIM_SEEDS=1..40
+simulated BlankReplicaKeepsNumber 'replica number' groups_keep_every_invariant
+simulated RightsAnsweredEarly rights groups_keep_every_invariant
 # A run stops at the first violation, so a wide range costs time only if a bug is hard to find.
 export TENURE_SIM_SEEDS=1..400
 # A stale read can show in `default`, in a claim that it confirms, or in the counter of another namespace.

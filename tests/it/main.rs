@@ -11,7 +11,7 @@
 //! - Claims that a client can find again: `claim_ids`. Holding by a connection, and renewing keys: `holds`.
 //! - Guarded prefixes: `guards`. Requests as generated clients send them: `generated_requests`.
 //! - Connection and open file limits: `connections`. File permissions: `private_files`.
-//! - History and undoing changes: `past`, `backups`. Namespaces: `namespaces`.
+//! - History and undoing changes: `past`, `backups`. Namespaces: `namespaces`. Several Raft groups: `groups`.
 //! - What one member reports about all members: `reports`.
 //! - Status reports to systemd and Kubernetes: `systemd`.
 #![allow(
@@ -45,6 +45,7 @@ mod etcd_kubernetes;
 mod etcd_watches;
 mod follow;
 mod generated_requests;
+mod groups;
 mod guards;
 mod holds;
 mod hostile;

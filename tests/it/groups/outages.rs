@@ -1,0 +1,75 @@
+//! What is kept and what is refused while a group's only replica, or group 0, is gone.
+
+use super::{HOLDER, RELAY, RelayPair, create_namespace, get_with_retries, send_with_retries};
+use crate::api::TIMEOUT;
+use crate::support::eventually;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+const ROOT_USER: &str = r#"{"name":"root","password":"rootpw","roles":["root"]}"#;
+
+async fn wait_for_group_state(pair: &RelayPair, state: &str) {
+    eventually(state, TIMEOUT, async || get_with_retries(&pair.relay, "/v1/groups/1").await["state"] == state).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_replica_is_set_aside_and_serves_again_when_it_is_put_back() {
+    let mut pair = RelayPair::start(&[], &[]).await;
+    pair.relay.expect_status(201, "PUT /v1/kv/k?ns=team", "kept").await;
+    pair.cluster.kill(HOLDER);
+    let data_dir = pair.cluster.data_dir(HOLDER);
+    let directory = data_dir.join("group/1");
+    let identity = fs::read(directory.join("IDENTITY")).unwrap();
+    fs::write(directory.join("IDENTITY"), "damaged").unwrap();
+    fs::set_permissions(&data_dir, fs::Permissions::from_mode(0o755)).unwrap();
+    pair.cluster.restart(HOLDER).await;
+    assert_eq!(fs::metadata(&data_dir).unwrap().permissions().mode() & 0o077, 0, "`group` counts as the member's own");
+    wait_for_group_state(&pair, "changing").await;
+    // The blank replica must not found the group again, which would serve an empty namespace.
+    assert_eq!(pair.holder.send("GET /v1/kv/k?ns=team&timeout=500ms", "").await.0, 503);
+    assert_eq!(create_namespace(&pair.relay, "next", None).await["group"], 0);
+
+    pair.cluster.kill(HOLDER);
+    let paths = fs::read_dir(data_dir.join("group")).unwrap().map(|entry| entry.unwrap().path());
+    let set_aside = paths.into_iter().find(|path| path.to_string_lossy().contains("1.lost.")).unwrap();
+    fs::write(set_aside.join("IDENTITY"), identity).unwrap();
+    fs::remove_dir_all(&directory).ok();
+    fs::rename(set_aside, &directory).unwrap();
+    pair.cluster.restart(HOLDER).await;
+    wait_for_group_state(&pair, "ready").await;
+    assert_eq!(get_with_retries(&pair.relay, "/v1/kv/k?ns=team").await, "kept");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deletion_that_the_group_has_not_applied_holds_up_its_name_and_changes_of_root() {
+    let mut pair = RelayPair::start(&[], &[]).await;
+    pair.relay.expect_status(201, "PUT /v1/kv/k?ns=team", "old").await;
+    pair.cluster.kill(HOLDER);
+    let (api, unknown) = (&pair.relay, (504, "outcome-unknown"));
+    api.expect_problem(unknown, "DELETE /v1/namespaces/team?confirm=team&timeout=2s", "").await;
+    api.wait_until_missing("/v1/namespaces/team").await;
+    api.expect_problem((400, "invalid-parameter"), "POST /v1/namespaces", r#"{"name":"team","group":0}"#).await;
+    api.expect_problem(unknown, "POST /v1/users?timeout=2s", ROOT_USER).await;
+
+    pair.cluster.restart(HOLDER).await;
+    // The repetition is answered only once the group has applied the first attempt, and the deletion before it.
+    assert_eq!(send_with_retries(&pair.relay, "POST /v1/users", ROOT_USER).await.1["code"], "user-exists");
+    create_namespace(&pair.relay, "team", Some(1)).await;
+    pair.relay.expect_status(404, "GET /v1/kv/k?ns=team", "").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn login_of_a_cluster_user_expires_while_group_0_is_down() {
+    let mut pair = RelayPair::start(&[], &[]).await;
+    pair.relay.expect_status(201, "POST /v1/users?timeout=30s", ROOT_USER).await;
+    pair.relay.expect_status(200, "PUT /v1/auth?timeout=30s", r#"{"enabled":true}"#).await;
+    let credentials = r#"{"user":"root","password":"rootpw","ttl":"8s"}"#;
+    let login = pair.relay.expect_status(200, "POST /v1/auth/login", credentials).await;
+    let root = pair.holder.with_header("authorization", &format!("Bearer {}", login["token"].as_str().unwrap()));
+    root.expect_status(201, "PUT /v1/kv/k?ns=team", "v").await;
+    pair.cluster.kill(RELAY);
+    eventually("the token is no longer accepted", 2 * TIMEOUT, async || {
+        matches!(root.send("GET /v1/kv/k?ns=team", "").await.0, 503 | 504)
+    })
+    .await;
+}
