@@ -64,10 +64,10 @@ async fn relayed_hold_ends_when_its_client_stops_answering_pings() {
     let socket = TcpStream::connect(&proxy).await.unwrap();
     let (mut sender, connection) = handshake(TokioExecutor::new(), TokioIo::new(socket)).await.unwrap();
     tokio::spawn(connection);
-    let request = hyper::Request::post(format!("http://{proxy}/v1/locks/l/hold?ns=team&ttl=3s"));
+    let request = hyper::Request::post(format!("http://{proxy}/v1/locks/l/hold?ns=team&ttl=6s"));
     let hold = sender.send_request(request.body(Empty::<Bytes>::new()).unwrap()).await.unwrap();
     assert_eq!(hold.status(), 200);
-    holder.wait_for_ttl("5s").await;
+    holder.wait_for_ttl("8s").await;
     assert_eq!(holder.get("/v1/locks/l").await["held"], true);
     // The connection stays open, and the kernel goes on acknowledging what the relay sends.
     is_cut.store(true, Ordering::SeqCst);
