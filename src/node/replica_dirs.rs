@@ -83,7 +83,7 @@ impl ReplicaDirs {
         let why = match dir.load_identity() {
             Ok(Some(identity)) if identity == self.build_identity(identity.node_id) => {
                 let parts = self.open_files(&dir, identity.node_id)?;
-                if parts.recovered.last_index.is_some() || parts.recovered.purged.is_some() {
+                if parts.recovered.has_log() {
                     return Ok(Some(parts));
                 }
                 parts.wal.close();

@@ -193,7 +193,7 @@ pub(super) async fn wait_for_cluster(
     let settled = restore_forming::found_or_join_restored_cluster(&config.forming, reception, asker);
     supervisor.report_ready_if_slow(lobby::serve_while_forming(listener, tasks, settled)).await?;
     let stores = stores::open(data, WAL_SEGMENT_BYTES, clock, metrics, disk)?;
-    let has_log = stores.recovered.last_index.is_some() || stores.recovered.purged.is_some();
+    let has_log = stores.recovered.has_log();
     if reception.identity().bootstrapped && !has_log {
         return Err(NodeError::LogLost);
     }

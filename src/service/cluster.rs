@@ -84,7 +84,7 @@ impl Membership<'_> {
         consensus.roster().list().into_iter().map(one).collect()
     }
 
-    fn find(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
+    pub(super) fn find(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
         let found = self.core.cluster().roster().find(id_or_name);
         found.ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()).into())
     }

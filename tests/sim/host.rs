@@ -280,7 +280,7 @@ impl Host {
         };
         let (wal, recovered) = open_log(&self.disk, swarm, (pump, hung.clone()), &fatal)
             .map_err(|error| format!("member {id}: {error}"))?;
-        let has_log = recovered.last_index.is_some() || recovered.purged.is_some();
+        let has_log = recovered.has_log();
         let snapshots = SnapshotStore::open(Arc::new(self.disk.clone()), "/data/snapshot")
             .map_err(|fault| format!("member {id}: {fault}"))?;
         let late: Arc<OnceLock<Consensus>> = Arc::default();

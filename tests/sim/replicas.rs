@@ -78,7 +78,7 @@ impl ReplicaStore for SimReplicaStore {
     fn open(&self, group: GroupId) -> Result<Option<ReplicaParts>, Fault> {
         let Some((replica, disk)) = self.disks.0.lock().get(&group).cloned() else { return Ok(None) };
         let parts = self.open_files(replica, &disk)?;
-        if parts.recovered.last_index.is_some() || parts.recovered.purged.is_some() {
+        if parts.recovered.has_log() {
             return Ok(Some(parts));
         }
         self.remove(group).map(|()| None)

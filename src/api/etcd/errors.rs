@@ -2,6 +2,7 @@
 //! identify errors by them. Every match is exhaustive, so a new rejection does not compile without a row.
 
 use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
+use hyper::header::HeaderMap;
 use tonic::{Code, Status};
 
 /// A code and a message that etcd clients recognize.
@@ -69,6 +70,14 @@ pub(super) const NO_DOWNGRADE: EtcdError = (Code::FailedPrecondition, "etcdserve
 
 pub(super) fn etcd_error_to_status((code, text): EtcdError) -> Status {
     Status::new(code, text)
+}
+
+/// Returns the trailers that end a stream with this failure, whose message must be a known constant.
+pub(super) fn failure_to_trailers(failure: &Failure) -> HeaderMap {
+    let mut trailers = HeaderMap::new();
+    // This cannot fail for a known message.
+    failure_to_status(failure).add_header(&mut trailers).ok();
+    trailers
 }
 
 pub(super) fn failure_to_status(failure: &Failure) -> Status {

@@ -43,7 +43,7 @@ use crate::service::{Admission, Context, Service};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use errors::{NO_LEADER, etcd_error_to_status, failure_to_status, translate_size_error};
+use errors::{NO_LEADER, etcd_error_to_status, failure_to_status, failure_to_trailers, translate_size_error};
 use futures_util::stream::BoxStream;
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
@@ -207,7 +207,8 @@ impl Etcd {
         };
         let Some(ends_ms) = token_ends_ms else { return answer };
         let left = Duration::from_millis(ends_ms.saturating_sub(self.handler.state.clock.wall_ms()));
-        answer.map(|body| end_stream_after(body, left, OnExpiry::Trailers(token_expired_trailers())))
+        let token_expired = failure_to_trailers(&AuthRefusal::InvalidToken.into());
+        answer.map(|body| end_stream_after(body, left, OnExpiry::Trailers(token_expired)))
     }
 
     async fn serve_with_tonic(&self, handler: GrpcHandler, request: Request) -> Response {
@@ -270,14 +271,6 @@ pub(super) fn tls_required_status() -> Status {
 
 pub(super) fn unavailable_status(why: &str) -> Status {
     Status::unavailable(format!("etcdserver: {why}"))
-}
-
-/// Returns the trailers that end a stream whose token has expired.
-fn token_expired_trailers() -> http::HeaderMap {
-    let mut trailers = http::HeaderMap::new();
-    // This cannot fail, because the message is a known constant.
-    failure_to_status(&AuthRefusal::InvalidToken.into()).add_header(&mut trailers).ok();
-    trailers
 }
 
 /// Returns true for a gRPC request. `is_gateway_path` detects requests for the JSON gateway.

@@ -1,6 +1,8 @@
 //! Relays a gRPC call to a member of its namespace's group, and reports a lost connection as gRPC clients expect it.
+//!
+//! This module must not know which member is chosen, or how it is reached.
 
-use super::errors::failure_to_status;
+use super::errors::{failure_to_status, failure_to_trailers};
 use super::status_response;
 use crate::api::State;
 use crate::api::guard::{Protocol, RequiredAccess};
@@ -9,10 +11,10 @@ use crate::model::{Failure, Outcome, Why};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
+use bytes::Bytes;
 use futures_util::{StreamExt, future};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::body::{Body as _, Frame};
-use hyper::header::HeaderMap;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
@@ -38,18 +40,13 @@ pub(super) async fn try_relay(
 /// A reset stream would look like an internal error, after which etcd's clients do not resume a watch.
 fn end_with_status_on_error(body: Body) -> Body {
     let frames = BodyStream::new(body).scan(false, |has_ended, frame| {
-        let frame = (!*has_ended).then(|| frame.unwrap_or_else(|_| Frame::trailers(connection_lost_trailers())));
+        let frame = (!*has_ended).then(|| frame.unwrap_or_else(|_| connection_lost_frame()));
         *has_ended = frame.as_ref().is_none_or(Frame::is_trailers);
         future::ready(frame.map(Ok::<_, Infallible>))
     });
     Body::new(StreamBody::new(frames))
 }
 
-fn connection_lost_trailers() -> HeaderMap {
-    let mut trailers = HeaderMap::new();
-    // This cannot fail, because the message is a known constant.
-    failure_to_status(&Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown })
-        .add_header(&mut trailers)
-        .ok();
-    trailers
+fn connection_lost_frame() -> Frame<Bytes> {
+    Frame::trailers(failure_to_trailers(&Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }))
 }

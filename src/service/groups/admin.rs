@@ -57,16 +57,12 @@ impl Groups<'_> {
         let mut members = BTreeSet::new();
         for name in names {
             context.audit_member_change(name)?;
-            if !members.insert(self.find_member(name)?) {
+            let (member, _) = self.service.membership().find(name)?;
+            if !members.insert(member) {
                 return Err(invalid("members", format!("{name} is listed twice: name each member once")));
             }
         }
         Ok(members)
-    }
-
-    fn find_member(self, id_or_name: &str) -> Result<u64, Rejection> {
-        let found = self.core.cluster().roster().find(id_or_name);
-        found.map(|(id, _)| id).ok_or_else(|| Rejection::MemberNotFound(id_or_name.to_owned()))
     }
 
     async fn change_and_describe(
@@ -77,7 +73,7 @@ impl Groups<'_> {
     ) -> Result<Answer<GroupInfo>, Failure> {
         let id = self.propose(&command, context.timeout).await?;
         self.core.cluster().read_barrier(context.timeout).await.map_err(mark_outcome_unknown)?;
-        // If the time runs out, the description says that the change is still under way.
+        // A timeout is not an error: the change is committed, and the group's `state` shows that it has not finished.
         self.wait_for_table(wait, |table| table.groups.get(&id).is_some_and(Group::is_settled)).await.ok();
         self.describe(id).await
     }
@@ -105,9 +101,10 @@ impl Groups<'_> {
         to.map_or(Ok(()), |name| context.audit_member_change(name))?;
         self.try_catch_up().await;
         let group = self.core.group_table().require_group(id)?.clone();
-        let find_voter = |name: &str| {
-            let replica = group.replicas.get(&self.find_member(name)?).filter(|replica| group.voters.contains(replica));
-            replica.copied().ok_or_else(|| Rejection::NotAVoter(name.to_owned()))
+        let find_voter = |name: &str| -> Result<u64, Failure> {
+            let (member, _) = self.service.membership().find(name)?;
+            let replica = group.replicas.get(&member).filter(|replica| group.voters.contains(replica));
+            replica.copied().ok_or_else(|| Rejection::NotAVoter(name.to_owned()).into())
         };
         let to = to.map(find_voter).transpose()?;
         let running = self.find_running(id).ok_or(Failure::not_proposed(Why::NotReady))?;

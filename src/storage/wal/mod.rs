@@ -158,6 +158,14 @@ pub struct Recovered {
     pub torn_bytes: u64,
 }
 
+impl Recovered {
+    /// Returns true if the log holds entries, or has purged some.
+    #[must_use]
+    pub fn has_log(&self) -> bool {
+        self.last_index.is_some() || self.purged.is_some()
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Shared {
     state: Mutex<State>,
