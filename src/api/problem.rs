@@ -258,7 +258,7 @@ impl From<Failure> for Problem {
         let detail = match &failure {
             // Internal details belong in the log, not in the response.
             Failure::Fault(_) => "this member has failed".to_owned(),
-            // The field only stands in for a variant.
+            // In these two, `field` marks the kind of rejection. It is not a field of the request, so it is left out.
             Failure::Rejected(rejection @ Rejection::Invalid { problem, .. })
                 if rejection.is_group_not_found() || rejection.is_member_holds_replica() =>
             {

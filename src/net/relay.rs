@@ -25,7 +25,7 @@ use tokio::sync::Semaphore;
 pub(crate) const RELAYED_REQUESTS_MAX: u32 = 16_384;
 /// How much of a response waits here for a slow client.
 const STREAM_WINDOW: u32 = 64 << 10;
-/// Large enough for all streams to stall at once.
+/// Larger than all stream windows together, so that slow clients cannot block other requests on the connection.
 const CONNECTION_WINDOW: u32 = RELAYED_REQUESTS_MAX * STREAM_WINDOW + (1 << 20);
 
 pub(crate) type RelayBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;

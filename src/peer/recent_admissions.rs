@@ -16,7 +16,7 @@ const ADMISSION_TTL: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(super) struct RecentAdmissions {
     clock: Arc<dyn Clock>,
-    /// When each admission expires, by the hash of the caller's TLS key.
+    /// Maps the hash of a caller's TLS key to the time at which its admission expires.
     expiries: Mutex<BTreeMap<u128, Duration>>,
 }
 

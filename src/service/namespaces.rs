@@ -96,7 +96,7 @@ impl NamespaceTable<'_> {
         }
     }
 
-    /// The group is asked first, so that it serves even while group 0 has no leader.
+    /// Looks in the namespace's own group before waiting for group 0, so that it works while group 0 has no leader.
     async fn find_after_barriers(self, name: &str, context: &Context) -> Result<Option<Service>, Failure> {
         if let Some(service) = self.find_after_group_barrier(name, context).await? {
             return Ok(Some(service));

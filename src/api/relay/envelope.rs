@@ -75,7 +75,7 @@ struct Envelope<H> {
     head: H,
     /// The body's length, if it is known in advance.
     length: Option<u64>,
-    /// There is neither data nor a trailer. gRPC tells an immediate error from a response by that.
+    /// The body has no data and no trailers. gRPC clients need this to recognize an error that is sent in the headers.
     is_empty: bool,
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Invariant: nothing about the connection between the members reaches a handler. In particular, the relaying member's
 //! certificate is never taken for the client's.
+//!
+//! This module must not know what a request asks for.
 
 use super::envelope::{self, Headers, RequestHead, ResponseHead};
 use super::holds::{HoldTtl, keep_if_relay_is_lost};

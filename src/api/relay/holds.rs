@@ -2,6 +2,8 @@
 //!
 //! Invariants: a lease is revoked when its client goes away, but not when the relaying member does; a client that has
 //! stopped running does not keep its lease for ever, and loses it no earlier than one TTL after it last answered.
+//!
+//! This module must not know how a lease is renewed or revoked.
 
 use crate::env::TaskSet;
 use crate::net::ClientProbe;

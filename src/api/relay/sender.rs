@@ -2,6 +2,8 @@
 //!
 //! Invariants: another holder is tried only if the first has certainly not got the request; a group's requests go to the
 //! same holder for as long as it works, so that stale reads rarely go back in time.
+//!
+//! This module must not know how members connect to each other.
 
 use super::envelope::{self, Headers, RequestHead, ResponseHead};
 use super::holds::end_when_client_is_silent;
@@ -45,7 +47,7 @@ impl Relay {
         body: Body,
     ) -> Result<Response, Failure> {
         let Destination { group, holders, namespace } = to;
-        // This member tells the client to go on when it starts to read the body.
+        // This member answers `Expect: 100-continue` itself, when it starts to read the body.
         parts.headers.remove(EXPECT);
         let head = RequestHead {
             group,
@@ -59,7 +61,7 @@ impl Relay {
             is_from_gateway: parts.extensions.get::<ByGateway>().is_some(),
         };
         let mut request = envelope::seal(head, body).map_err(|error| Failure::Fault(error.to_string()))?;
-        // Each member starts with a holder of its own.
+        // The first holder is chosen at random, so that members do not all relay to the same one.
         let first = *self.turns.lock().entry(group).or_insert_with(|| state.entropy.next_u64() >> 32);
         let in_turn = holders.iter().cycle().skip(usize::try_from(first).unwrap_or(0) % holders.len().max(1));
         for (turn, holder) in (first..).zip(in_turn).take(holders.len()) {

@@ -1,4 +1,6 @@
 //! `/v1/groups`: the Raft groups and their members.
+//!
+//! This module must not know how a group is changed.
 
 use super::accounts::{
     missing_field_error, parse_body_fields, respond_with_json, respond_with_list, take_string_array,

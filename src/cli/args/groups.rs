@@ -1,4 +1,6 @@
 //! The arguments of `tenure group`.
+//!
+//! This module must not know which requests the commands send.
 
 use crate::node::config::parse;
 use clap::builder::NonEmptyStringValueParser;

@@ -1,4 +1,6 @@
 //! `group`: showing and changing the Raft groups that store namespaces.
+//!
+//! This module must not know how the server changes a group.
 
 use super::accounts::{fetch_or_null, json_request, send_and_print};
 use super::listing::{array_items, fetch_and_print_list, format_cell, join_cells};

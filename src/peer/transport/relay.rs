@@ -17,7 +17,7 @@ use tonic::metadata::MetadataMap;
 
 #[derive(Debug)]
 pub(crate) struct PeerRelay {
-    /// It is used for nothing else.
+    /// Has its own connections, which carry no Raft messages.
     pub(crate) transport: PeerTransport,
     /// Group 0, which knows the members' addresses.
     pub(crate) cluster: Consensus,

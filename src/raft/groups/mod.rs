@@ -105,7 +105,7 @@ impl Groups {
         stream::once(open).flatten().boxed()
     }
 
-    /// Hands over the leadership of every group, and declines it from now on.
+    /// Transfers the leadership of every group to another member, and declines later transfers to this one.
     pub(crate) async fn resign(&self) {
         join_all(self.list_all().iter().map(|consensus| consensus.leader().resign())).await;
     }

@@ -26,7 +26,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Keeps the files of this member's replicas, at most one for each group. The methods block.
 pub trait ReplicaStore: fmt::Debug + Send + Sync + 'static {
-    /// Returns the groups that there are files of.
+    /// Returns the groups whose files are on this member.
     fn list_groups(&self) -> Result<Vec<GroupId>, Fault>;
 
     /// Opens a group's replica. Returns `None` if there is no usable log, and `create` may then be called.

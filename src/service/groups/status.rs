@@ -1,6 +1,8 @@
 //! Describes groups, from the table and from what their members report.
 //!
 //! Invariant: it works without any leader, and a member that does not answer affects only its own entry.
+//!
+//! This module must not know how the description is shown to a client.
 
 use crate::model::group::{GROUP_0, Group, GroupId, ReplicaId, Stage};
 use crate::model::{Failure, NamespaceId, codec};

@@ -117,7 +117,7 @@ impl Supervisor {
         loop {
             let is_wanted =
                 |table: &Arc<GroupTable>| table.groups.get(&group).is_some_and(|group| group.members.contains(&member));
-            let replaces = wait_for(table, is_wanted).await.groups[&group].replicas.get(&member).copied();
+            let replaces = wait_for_table(table, is_wanted).await.groups[&group].replicas.get(&member).copied();
             let enrolled = match replaces {
                 Some(old) if GroupMutant::BlankReplicaKeepsNumber.is_active() => Ok(old),
                 _ => {
@@ -155,7 +155,7 @@ async fn run_until_removed(running: &RunningReplica, mut is_blank: bool, table: 
         let is_due = |table: &Arc<GroupTable>| {
             table.is_replica_removed(group, id) || table.groups.get(&group).is_some_and(has_work)
         };
-        let table = wait_for(table, is_due).await;
+        let table = wait_for_table(table, is_due).await;
         if table.is_replica_removed(group, id) {
             return Ok(());
         }
@@ -173,8 +173,8 @@ async fn run_until_removed(running: &RunningReplica, mut is_blank: bool, table: 
     }
 }
 
-/// Returns the first table that meets a condition. Waits forever once the member stops.
-async fn wait_for(table: &mut TableWatch, is_met: impl FnMut(&Arc<GroupTable>) -> bool) -> Arc<GroupTable> {
+/// Waits until the group table meets a condition, and returns it. Never returns if the table's sender is dropped.
+async fn wait_for_table(table: &mut TableWatch, is_met: impl FnMut(&Arc<GroupTable>) -> bool) -> Arc<GroupTable> {
     match table.wait_for(is_met).await.map(|table| Arc::clone(&table)) {
         Ok(table) => table,
         Err(_) => std::future::pending().await,

@@ -286,7 +286,7 @@ impl SixMembers {
         for (status, problem) in <[_; 3]>::from(refusals) {
             assert!(matches!(status, 503 | 504), "{status} {problem}");
         }
-        // The relay may first send the write on a connection that it does not know to be dead.
+        // Until the relaying member notices that its connection is dead, the outcome is reported as unknown.
         eventually("a write without a holder is refused as not applied", TIMEOUT, async || {
             let (_, problem) = api.send("PUT /v1/kv/k?ns=stranded&timeout=500ms", "v").await;
             pick(&problem, &["status", "code", "applied"]) == json!([503, "no-leader", "no"])
