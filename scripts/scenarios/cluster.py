@@ -147,6 +147,11 @@ class Cluster:
         for network in list(self.networks.values()):
             await network.update_listeners(set(MEMBERS) - self.processes.keys())
 
+    async def stop(self, member: str) -> None:
+        self.processes[member].terminate()
+        await asyncio.to_thread(self.processes[member].wait)
+        await self.kill(member)
+
     async def kill(self, name: str) -> None:
         process = self.processes.pop(name)
         process.kill()

@@ -154,6 +154,9 @@ class Steps:
         for name in as_list(names):
             await self.cluster.kill(name)
 
+    async def step_stop(self, member: str) -> None:
+        await self.cluster.stop(member)
+
     async def step_restart(self, members: str | list[str]) -> None:
         await self.cluster.start_members(as_list(members))
 

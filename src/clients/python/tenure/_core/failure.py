@@ -60,6 +60,9 @@ class Failure(Exception):
     def from_problem(problem: Json, is_read: bool) -> Failure:
         if is_read:
             problem["applied"] = "no"
+            # A request that waits for a claim gets this from a member that shuts down.
+            if problem.get("code") == "outcome-unknown":
+                problem["retryable"] = True
         status, code = problem.setdefault("status", 500), problem.get("code")
         if problem.get("applied") == "unknown" and status >= 500:
             kind = Kind.OUTCOME_UNKNOWN

@@ -334,6 +334,9 @@ export class Cluster {
     if (head.status >= 502 && head.status <= 504 && !head.header('tenure-served-by') && !problem.retryable) {
       throw fail(`a proxy answered with status ${head.status}`);
     }
-    throw Failure.fromProblem(isRead(request) ? { ...problem, applied: 'no' } : problem);
+    if (!isRead(request)) throw Failure.fromProblem(problem);
+    // A request that waits for a claim gets `outcome-unknown` from a member that shuts down.
+    const retryable = problem.retryable === true || problem.code === 'outcome-unknown';
+    throw Failure.fromProblem({ ...problem, applied: 'no', retryable });
   }
 }

@@ -299,6 +299,8 @@ impl Client {
         }
         if request.read_only {
             problem.applied = Some(Applied::No);
+            // A request that waits for a claim gets this from a member that shuts down.
+            problem.retryable |= problem.code == "outcome-unknown";
         }
         Err(Error::Refused(Box::new(problem)))
     }
