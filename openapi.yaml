@@ -6059,7 +6059,7 @@ paths:
         A new namespace is empty and at revision 1. The request is rejected until every member runs a release that
         supports namespaces.
 
-        The namespace is stored in `group`, and cannot be moved. After 504 `outcome-unknown`, the cluster may still
+        The namespace is stored in `group` until you move it. After 504 `outcome-unknown`, the cluster may still
         finish creating it.
       x-curl: |
         curl --json '{"name":"team-a","max_keys":1000}' localhost:2379/v1/namespaces   # → 201 {"name":"team-a"…
@@ -6248,6 +6248,66 @@ paths:
         '404': { $ref: '#/components/responses/NamespaceNotFound' }
         '405': { $ref: '#/components/responses/MethodNotAllowed' }
         '412': { $ref: '#/components/responses/PreconditionFailed' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
+  /v1/namespaces/{name}/move:
+    parameters:
+      - name: name
+        in: path
+        required: true
+        description: The namespace's name.
+        schema: { $ref: '#/components/schemas/NamespaceName' }
+        example: team-a
+    post:
+      operationId: namespaceMove
+      tags: [namespaces]
+      summary: Move a namespace to another group
+      description: |
+        Moves the namespace with its revisions, history, leases, locks, users and idempotency keys, and responds once
+        `group` serves it. Its requests wait while its data is copied. One namespace moves at a time.
+
+        The cluster finishes or undoes a move by itself, even if you disconnect. It is safe to repeat this request: it
+        waits for the same move, and does nothing if the namespace is in `group` already.
+      x-curl: |
+        curl --json '{"group":0}' localhost:2379/v1/namespaces/nowhere/move   # → 404 {…"code":"namespace-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: { $ref: '#/components/schemas/MoveRequest' }
+            examples:
+              fields: { value: { group: 2, max_pause: 30s } }
+      responses:
+        '200':
+          description: The namespace is in the group.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/Namespace' }
+              examples:
+                one: { value: { name: team-a, revision: 21, compacted_revision: 0, keys: 12, bytes: 1630, leases: 1, max_keys: null, max_bytes: 2147483648, max_leases: null, max_history: null, max_requests: null, max_watches: null, hosts: [], group: 2, members: [{ name: n4, client_url: 'http://10.0.0.4:2379' }] } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/NamespaceNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '408': { $ref: '#/components/responses/RequestTimeout' }
+        '409': { $ref: '#/components/responses/MoveConflict' }
+        '413': { $ref: '#/components/responses/TooLarge' }
+        '415': { $ref: '#/components/responses/UnsupportedMediaType' }
         '429': { $ref: '#/components/responses/Throttled' }
         '431': { $ref: '#/components/responses/HeadTooLarge' }
         '500': { $ref: '#/components/responses/Internal' }
@@ -7893,6 +7953,39 @@ components:
                 title: 'Group not found'
                 status: 404
                 detail: 'group 9 does not exist'
+                applied: 'no'
+                retryable: false
+                revision: 21
+                request_id: '01KABV7Y3N5T8W2M4P6R9S1D3F'
+    MoveConflict:
+      description: |
+        The namespace is still in its group. `code` is `change-in-progress` if another move is under way, or
+        `move-undone` if the other group did not take the namespace in time.
+      headers:
+        Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+        Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+        Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+        Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+        X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+        X-Content-Type-Options: { $ref: '#/components/headers/X-Content-Type-Options' }
+        Retry-After:
+          description: The number of seconds to wait before you retry. Sent with `change-in-progress`.
+          schema: { type: integer, minimum: 0 }
+      content:
+        application/problem+json:
+          schema: { $ref: '#/components/schemas/Problem' }
+          x-tenure-refinements:
+            - properties:
+                status: { const: 409 }
+                code: { enum: [change-in-progress, move-undone] }
+          examples:
+            move-undone:
+              value:
+                type: urn:tenure:problem:move-undone
+                code: move-undone
+                title: 'Move undone'
+                status: 409
+                detail: 'the move was undone, because group 2 did not take team-a in time; it stays in group 1'
                 applied: 'no'
                 retryable: false
                 revision: 21
@@ -10683,6 +10776,34 @@ components:
           description: Where the group runs now.
           type: array
           items: { $ref: '#/components/schemas/Replica' }
+        move: { $ref: '#/components/schemas/Move' }
+      additionalProperties: false
+    Move:
+      description: A namespace that is moving. Both of its groups show it until the move is finished or undone.
+      type: object
+      required: [namespace, from, to, stage]
+      properties:
+        namespace:
+          description: The namespace's name. It is null unless you have the role `root`.
+          type: [string, 'null']
+        from: { type: integer, minimum: 0 }
+        to: { type: integer, minimum: 0 }
+        stage:
+          description: The namespace still serves while the move is `preparing`. Its requests wait during `copying`.
+          type: string
+          enum: [preparing, copying]
+      additionalProperties: false
+    MoveRequest:
+      type: object
+      required: [group]
+      properties:
+        group:
+          description: The group that should store the namespace.
+          type: integer
+          minimum: 0
+        max_pause:
+          description: The move is undone if copying takes longer than this. The default is 30s, and the maximum is 600s.
+          $ref: '#/components/schemas/DurationOrSeconds'
       additionalProperties: false
     Replica:
       description: One member's copy of a group.
@@ -12004,7 +12125,7 @@ components:
             disk-stalled, timeout, revision-not-reached, outcome-unknown, storage-full, fenced, cost-over-burst, rate-limited, lock-held, leader-exists, not-leader, limit-mismatch, claim-not-found,
             member-not-found, member-exists, change-in-progress, learner-behind, would-lose-quorum, not-a-voter, bad-snapshot, user-not-found, role-not-found, token-not-found, user-exists, role-exists,
             namespace-not-found, namespace-exists, limit-reached, root-needed, auth-off, claim-lost, fence-required,
-            group-not-found, member-holds-replica]
+            group-not-found, member-holds-replica, move-undone]
         title: { type: string, minLength: 1 }
         status: { type: integer, minimum: 400, maximum: 599 }
         detail: { type: string, minLength: 1 }

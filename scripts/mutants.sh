@@ -72,6 +72,8 @@ caught_by_unit AppliesToNeighbour each_namespace_behaves_like_a_standalone_store
 export TENURE_SIM_SEEDS=1..40
 simulated BlankReplicaKeepsNumber 'replica number' groups_keep_every_invariant
 simulated RightsAnsweredEarly rights groups_keep_every_invariant
+simulated FrozenAcceptsWrites 'two places' moves_keep_every_invariant
+simulated CopyOpensEarly 'two places' moves_keep_every_invariant
 # A run stops at the first violation, so a wide range costs time only if a bug is hard to find.
 export TENURE_SIM_SEEDS=1..400
 # A stale read can show in `default`, in a claim that it confirms, or in the counter of another namespace.

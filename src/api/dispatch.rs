@@ -8,7 +8,7 @@ use super::etcd::{self, Etcd};
 use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, Scope};
 use super::operation::OperationDef;
 use super::problem::{Problem, ProblemContext};
-use super::relay::{self, Destination, Relay, Relayed, Route};
+use super::relay::{self, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
 use super::request_id::{self, X_REQUEST_ID};
 use super::routes::{Operation, ROUTES, RouteMatch};
 use super::status::Code;
@@ -233,8 +233,48 @@ fn report_handler_panic(state: &State, operation: &str, answer: Response) -> Res
     answer
 }
 
-/// Handles one request. It never fails: a panic in a handler becomes a 500.
+/// Handles one request, and follows its namespace if that moves.
 async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Request) -> Response {
+    let RouteMatch::Operation { operation, rest } = found else {
+        return answer_rest_request(api, found, request).await;
+    };
+    // A watch may outlast the time in which the cluster has only one group.
+    let may_move = operation == Operation::WatchGet || api.state.service.groups().has_others();
+    if !may_move || request.extensions().get::<Relayed>().is_some() {
+        return answer_rest_request(api, found, request).await;
+    }
+    let (response, parts) = answer_with_repeats(Arc::clone(&api), operation, rest, request).await;
+    if Reroute::from_response(&response) != Some(Reroute::Resume) {
+        return response;
+    }
+    let send =
+        move |request| answer_with_repeats(Arc::clone(&api), operation, rest, request).map(|(next, _)| next).boxed();
+    response.map(|body| relay::resume_after_moves(body, parts, send))
+}
+
+/// Also returns the request's head.
+fn answer_with_repeats(
+    api: Arc<RestApi>,
+    operation: Operation,
+    rest: usize,
+    request: Request,
+) -> BoxFuture<'static, (Response, Parts)> {
+    Box::pin(async move {
+        let mut request = RepeatableRequest::new(request);
+        loop {
+            let found = RouteMatch::Operation { operation, rest };
+            let response = answer_rest_request(Arc::clone(&api), found, request.next_attempt()).await;
+            if Reroute::from_response(&response) != Some(Reroute::Repeat)
+                || !request.prepare_repeat(|parts| route_rest_request(parts, operation, rest), &api.state).await
+            {
+                return (response, request.into_parts());
+            }
+        }
+    })
+}
+
+/// Answers a request here, or relays it. It never fails: a panic in a handler becomes a 500.
+async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Request) -> Response {
     let state = &api.state;
     let started = state.clock.monotonic();
     let waits = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("wait=")));
@@ -295,7 +335,7 @@ async fn handle_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
     }
     let took = (!waits).then(|| state.clock.monotonic().saturating_sub(started));
     state.http.observe(operation.map_or(ROUTES.len(), Operation::index), response.status().as_u16(), took);
-    let response = response.map(axum::body::Body::new);
+    let response = relay::append_resume_trailer(response.map(axum::body::Body::new));
     let Some(ends_ms) = token_ends_ms else { return response };
     let left = Duration::from_millis(ends_ms.saturating_sub(state.clock.wall_ms()));
     response.map(|body| end_stream_after(body, left, OnExpiry::Abort))

@@ -2,6 +2,7 @@
 
 use super::body::Body;
 use super::json::{Writer, pretty_print};
+use super::relay::Reroute;
 use super::status::{Applied, Code, classify_failure};
 use crate::model::{Failure, Rejection, Revision};
 use crate::service::{Admission, Header};
@@ -26,6 +27,8 @@ struct Inner {
     retry_after_s: Option<u64>,
     admission: Option<Admission>,
     cause: Option<Failure>,
+    /// Whether the request should be sent to its namespace's group again.
+    should_repeat: bool,
 }
 
 /// Request context that the dispatcher adds to every problem.
@@ -51,6 +54,7 @@ impl Problem {
             retry_after_s: None,
             admission: None,
             cause: None,
+            should_repeat: false,
         };
         Self(Box::new(inner))
     }
@@ -116,6 +120,13 @@ impl Problem {
 
     pub(crate) fn with_applied(mut self, applied: Applied) -> Self {
         self.0.applied = Some(applied);
+        self.0.should_repeat &= applied == Applied::No;
+        self
+    }
+
+    /// Has the request sent to its namespace's new group, whatever it has changed so far.
+    pub(crate) fn with_repeat(mut self) -> Self {
+        self.0.should_repeat = true;
         self
     }
 
@@ -248,6 +259,9 @@ impl Problem {
         {
             headers.insert(header, all);
         }
+        if self.0.should_repeat {
+            response.extensions_mut().insert(Reroute::Repeat);
+        }
         response
     }
 }
@@ -258,9 +272,12 @@ impl From<Failure> for Problem {
         let detail = match &failure {
             // Internal details belong in the log, not in the response.
             Failure::Fault(_) => "this member has failed".to_owned(),
-            // In these two, `field` marks the kind of rejection. It is not a field of the request, so it is left out.
+            // In these, `field` marks the kind of rejection. It is not a field of the request, so it is left out.
             Failure::Rejected(rejection @ Rejection::Invalid { problem, .. })
-                if rejection.is_group_not_found() || rejection.is_member_holds_replica() =>
+                if rejection.is_group_not_found()
+                    || rejection.is_member_holds_replica()
+                    || rejection.is_namespace_closed()
+                    || rejection.is_move_undone() =>
             {
                 problem.clone()
             }
@@ -268,6 +285,7 @@ impl From<Failure> for Problem {
         };
         let mut problem = Self::new(verdict.code, detail).with_applied(verdict.applied);
         problem.0.extra_fields = verdict.extra_fields;
+        problem.0.should_repeat = Reroute::may_help_with(&failure);
         problem.0.cause = Some(failure);
         problem
     }

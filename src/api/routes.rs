@@ -195,6 +195,8 @@ operations! {
     NamespacePatch PATCH "/v1/namespaces/{name}" "namespacePatch": WritesUnfenced, Root, Cluster => namespaces::patch;
     NamespaceDelete DELETE "/v1/namespaces/{name}" "namespaceDelete":
         WritesUnfenced, Root, Cluster => namespaces::delete;
+    NamespaceMove POST "/v1/namespaces/{name}/move" "namespaceMove":
+        WritesUnfenced, Root, Cluster => namespaces::move_to_group;
 
     StatusGet GET "/v1/status" "statusGet": Reads, Users, Namespace, is_monitoring = true => maintenance::get_status;
     // Needs root, because it reveals every user's keys.

@@ -79,6 +79,7 @@ codes! {
     NotAVoter,
     GroupNotFound,
     MemberHoldsReplica,
+    MoveUndone,
     BadSnapshot,
     Unauthenticated,
     UserNotFound,
@@ -237,6 +238,8 @@ impl Code {
             }
             Self::MemberHoldsReplica => new_code_info(409, "member-holds-replica", "Member holds a replica")
                 .with_hint("first give its groups other members, with PATCH /v1/groups/ID, and wait until they are ready"),
+            Self::MoveUndone => new_code_info(409, "move-undone", "Move undone")
+                .with_hint("check with GET /v1/groups that both groups have a leader; for a large namespace, raise `max_pause`"),
             Self::StorageFull => new_code_info(507, "storage-full", "Storage full"),
             Self::CostOverBurst => new_code_info(400, "cost-over-burst", "Cost over burst")
                 .with_hint("a request cannot acquire more than `burst` permits at once: raise `burst` or lower `cost`"),
@@ -429,6 +432,8 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
         Rejection::Invalid { .. } if rejection.is_missing_fence() => Code::FenceRequired,
         Rejection::Invalid { .. } if rejection.is_group_not_found() => Code::GroupNotFound,
         Rejection::Invalid { .. } if rejection.is_member_holds_replica() => Code::MemberHoldsReplica,
+        Rejection::Invalid { .. } if rejection.is_move_undone() => Code::MoveUndone,
+        Rejection::Invalid { .. } if rejection.is_namespace_closed() => Code::ChangeInProgress,
         Rejection::Invalid { field, problem: _ } => {
             members.write_string("parameter", field);
             Code::InvalidParameter
@@ -529,6 +534,7 @@ mod tests {
 409 not-a-voter
 404 group-not-found
 409 member-holds-replica
+409 move-undone
 400 bad-snapshot
 401 unauthenticated
 404 user-not-found

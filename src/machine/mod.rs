@@ -35,6 +35,7 @@ pub use crate::compat::renamed::machine::*;
 pub use apply::{Applied, Outcome, validate};
 pub(crate) use image::Image;
 pub(crate) use image::restore::verify::{Spill, Verified};
+pub(crate) use namespaces::find_adoption;
 pub use namespaces::{
     AppliedEntry, Changes, DetachedEntry, DetachedResult, Images, Machines, Readers, affects_namespace,
 };

@@ -10,10 +10,12 @@ mod backup;
 mod detached;
 mod entry;
 mod follow;
+mod moves;
 mod readers;
 
 pub use detached::{DetachedEntry, DetachedResult, affects_namespace};
 pub use entry::{AppliedEntry, Changes};
+pub(crate) use moves::find_adoption;
 pub use readers::Readers;
 
 use super::image::restore::RestoredMachines;
@@ -137,6 +139,8 @@ impl Machines {
         machines.for_each(|(id, machine)| all.insert_store(id, machine));
         let mut listed: Vec<_> = all.cluster.namespaces.iter().map(|(_, id)| id).chain([DEFAULT_ID]).collect();
         listed.retain(|id| !all.cluster.namespaces.groups().placements.contains_key(id));
+        let incoming = all.cluster.namespaces.groups().incoming_move();
+        listed.extend(incoming.map(|incoming| incoming.namespace).filter(|id| all.stores.contains_key(id)));
         listed.sort_unstable();
         if !listed.iter().eq(all.stores.keys()) {
             return Err(Fault::corrupt("the image", "it has other namespaces than its table"));
@@ -257,7 +261,7 @@ impl Machines {
         });
     }
 
-    /// Moves a deleted namespace's store to `retired`.
+    /// Puts the store of a namespace that was deleted, or has moved away, into `retired`.
     fn retire_store(&mut self, namespace: NamespaceId, retired: &mut Vec<(NamespaceId, Machine)>) {
         if let Some(machine) = self.remove_store(namespace) {
             self.raise_revision_floor(machine.root.numbers.revision);
@@ -278,6 +282,9 @@ impl Machines {
 
     /// Removes the other Raft groups and their namespaces from the table of a backup, which has none of their data.
     fn forget_groups(&mut self) {
+        if let Some(unfinished) = self.cluster.namespaces.groups().current_move {
+            self.forget_move(unfinished);
+        }
         let names = self.update_store(DEFAULT_ID, |Machine { root, .. }| {
             let names = root.namespaces.delete_placed(&mut root.sum);
             root.namespaces.set_groups(GroupTable::default(), &mut root.sum);

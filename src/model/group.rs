@@ -3,6 +3,7 @@
 //! Invariants: group and replica ids are never reused. A member has at most one replica of a group in the table. This
 //! module must not know how replicas are started, or how they reach each other.
 
+use super::moves::{Move, MoveId};
 use super::namespace::DEFAULT_ID;
 use super::{Command, Fault, NamespaceCommand, NamespaceId, NamespaceLimits, Rejection, Revision, codec};
 use base64::Engine;
@@ -38,6 +39,10 @@ pub(crate) struct GroupTable {
     pub(crate) rights_version: u64,
     /// Set only in the state of a group other than 0, which has no table: the version that the group has applied.
     pub(crate) copied_version: u64,
+    /// The group whose state has this table.
+    pub(crate) own_group: GroupId,
+    /// A group other than 0 has it only if it takes part.
+    pub(crate) current_move: Option<Move>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,7 +169,8 @@ pub(crate) struct GroupMembership {
     pub(crate) learners: BTreeSet<ReplicaId>,
 }
 
-/// New variants must be appended. `Follow` goes into the log of the group, and all others into that of group 0.
+/// New variants must be appended. `Follow` and `Adopt` go into the log of the group, and all others into that of
+/// group 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum GroupCommand {
     /// Replies with the new group's id.
@@ -207,11 +213,30 @@ pub(crate) enum GroupCommand {
         member: u64,
         replica: ReplicaId,
     },
+    /// Replies with the move's id. It is refused while another move is under way.
+    BeginMove {
+        namespace: NamespaceId,
+        to: GroupId,
+        max_pause_ms: u64,
+    },
+    /// Turns the restore before it, in the same log entry, into the adoption of this move's copy.
+    Adopt {
+        id: MoveId,
+    },
+    /// Decides a move for the target, which must have adopted its copy. It is refused if the move is over.
+    FinishMove {
+        id: MoveId,
+    },
+    /// Decides a move for the source. It is refused if the move is over.
+    UndoMove {
+        id: MoveId,
+    },
 }
 
 /// Brings a group from one version of the table to a later one. It is refused unless the group is at `from_version`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupUpdate {
+    pub(crate) group: GroupId,
     pub(crate) from_version: u64,
     pub(crate) to_version: u64,
     pub(crate) feature_level: u32,
@@ -221,6 +246,7 @@ pub(crate) struct GroupUpdate {
     pub(crate) deleted: Vec<NamespaceId>,
     /// The namespaces that are new, or whose limits have changed.
     pub(crate) hosted: Vec<HostedNamespace>,
+    pub(crate) current_move: Option<Move>,
 }
 
 /// What a group needs to know of the cluster's users.
@@ -243,10 +269,8 @@ pub(crate) struct HostedNamespace {
 /// `default`, which no client can ask for, encoded in the only host name.
 impl GroupCommand {
     pub(crate) fn to_command(&self) -> Result<Command, Fault> {
-        let limits =
-            NamespaceLimits { bytes: 0, keys: None, leases: None, history_ms: None, requests: None, watches: None };
         let hosts = vec![STANDARD_NO_PAD.encode(codec::encode(self)?)];
-        Ok(Command::Namespace(NamespaceCommand::Set { id: DEFAULT_ID, limits, hosts }))
+        Ok(Command::Namespace(NamespaceCommand::Set { id: DEFAULT_ID, limits: NamespaceLimits::EMPTY, hosts }))
     }
 
     /// Returns `None` for an ordinary namespace command.

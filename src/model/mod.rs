@@ -18,6 +18,7 @@ pub mod group;
 pub mod guard;
 pub mod key;
 pub mod limits;
+pub(crate) mod moves;
 pub mod namespace;
 mod pattern;
 pub mod position;

@@ -27,6 +27,12 @@ pub struct NamespaceLimits {
     pub watches: Option<u64>,
 }
 
+impl NamespaceLimits {
+    /// A placeholder: no room, and no other limits.
+    pub(crate) const EMPTY: Self =
+        Self { bytes: 0, keys: None, leases: None, history_ms: None, requests: None, watches: None };
+}
+
 /// A change to the set of namespaces. New variants must be appended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NamespaceCommand {

@@ -12,7 +12,7 @@ use crate::env::{Clock, Entropy, TaskSet};
 use crate::machine::{Reader, View};
 use crate::model::group::{GROUP_0, GroupId, GroupTable, ReplicaId};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Caller, Command, Failure, Idempotency, NamespaceId, Proposal, Rejection, Reply, Revision, Why};
+use crate::model::{Caller, Command, Failure, Idempotency, NamespaceId, Proposal, Reply, Revision, Why};
 use crate::net::tls::MemberKey;
 use crate::raft::{Consensus, Progress};
 use crate::storage::mutant::{self, Mutant};
@@ -20,8 +20,8 @@ use crate::storage::snapshot::SnapshotStore;
 use crate::telemetry::Metrics;
 use crate::watch::{Hub, Hubs};
 use parking_lot::Mutex;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -76,6 +76,14 @@ pub(super) struct Namespace {
     pub(super) name: Arc<str>,
     pub(super) reader: Reader,
     pub(super) share: Arc<NamespaceShare>,
+    /// See `Core::shutdown_token`. Only streams and waits need it.
+    pub(super) departure: OnceLock<CancellationToken>,
+}
+
+impl Namespace {
+    pub(super) fn new(id: NamespaceId, name: &str, reader: Reader, share: Arc<NamespaceShare>) -> Self {
+        Self { id, name: name.into(), reader, share, departure: OnceLock::new() }
+    }
 }
 
 /// One member, as one namespace sees it.
@@ -179,7 +187,8 @@ impl Core {
 
     /// Waits until this member has applied everything that a linearizable read must see.
     pub(super) async fn read_barrier(&self, context: &Context) -> Result<(), Failure> {
-        self.parts().consensus.read_barrier_in(self.namespace.id, context.timeout).await
+        self.parts().consensus.read_barrier_in(self.namespace.id, context.timeout).await?;
+        self.wait_until_open(context.timeout).await
     }
 
     /// Returns the view to answer a read from, and the header that goes with it.
@@ -211,11 +220,12 @@ impl Core {
             return Err(Failure::not_proposed(Why::NotReady));
         }
         self.ensure_not_diverged()?;
-        let age = state.millis_since_leader_heard;
+        // A closed store may be older than its group's leader, because another group may be serving the namespace.
+        let age = state.millis_since_leader_heard.filter(|_| self.is_open());
         match bound {
             Some(bound) if age.is_none_or(|age| age > to_millis(bound)) => match self.read_barrier(context).await {
                 Ok(()) => Ok(Some(0)),
-                Err(_) => Err(Failure::not_proposed(Why::TooStale)),
+                Err(failure) => Err(self.explain_unconfirmed(failure)),
             },
             _ => Ok(age),
         }
@@ -235,10 +245,15 @@ impl Core {
         if confirmed.lock().is_some_and(|at| began.saturating_sub(at) <= consensus.election_max()) {
             return Ok(());
         }
-        self.read_barrier(context).await.map_err(|_| Failure::not_proposed(Why::TooStale))?;
+        self.read_barrier(context).await.map_err(|failure| self.explain_unconfirmed(failure))?;
         let mut confirmed = confirmed.lock();
         *confirmed = (*confirmed).max(Some(began));
         Ok(())
+    }
+
+    /// Returns the error of a stale read whose barrier has failed.
+    fn explain_unconfirmed(&self, failure: Failure) -> Failure {
+        if self.has_moved() { failure } else { Failure::not_proposed(Why::TooStale) }
     }
 
     /// Refuses even stale reads if the state is known to be wrong.
@@ -248,14 +263,6 @@ impl Core {
             true => Ok(()),
             false => Err(Failure::not_proposed(Why::Diverged)),
         }
-    }
-
-    /// Fails if the namespace has been deleted since this handle was made.
-    fn ensure_exists(&self) -> Result<(), Failure> {
-        if self.parts().consensus.readers().contains(self.namespace.id) {
-            return Ok(());
-        }
-        Err(Rejection::NamespaceNotFound(self.namespace.name.to_string()).into())
     }
 
     pub(super) async fn wait_for_revision(&self, revision: Revision, within: Duration) -> Result<(), Failure> {
@@ -298,7 +305,7 @@ impl Core {
             return self.simulate_proposal(context, &proposal, dry_run).await;
         }
         context.ensure_command_auditable(&proposal.command)?;
-        let outcome = self.parts().consensus.propose(&proposal, context.timeout).await;
+        let outcome = self.propose_when_open(context, &proposal).await;
         let revision = |reply: &Reply| reply_revision(reply).unwrap_or_else(|| self.view().revision());
         if let Some(trail) = &context.trail {
             let reply = outcome.as_ref().ok().and_then(|outcome| outcome.result.as_ref().ok());
@@ -328,9 +335,10 @@ impl Core {
     }
 
     pub(super) fn watch_hub(&self) -> Result<Hub, Failure> {
+        self.ensure_exists()?;
         let Parts { hubs, consensus, .. } = self.parts();
         let hub = hubs.get_or_create(self.namespace.id, consensus.readers());
-        hub.map_err(|_| Rejection::NamespaceNotFound(self.namespace.name.to_string()).into())
+        hub.map_err(|missing| self.ensure_exists().err().unwrap_or_else(|| missing.into()))
     }
 
     /// Whether other namespaces compete with this one for the member's budgets.
@@ -345,11 +353,6 @@ impl Core {
 
     pub(super) fn is_leader(&self) -> bool {
         self.parts().consensus.state().is_leader
-    }
-
-    /// Cancelled when shutdown begins.
-    pub(super) fn shutdown_token(&self) -> &CancellationToken {
-        self.parts().tasks.stopping()
     }
 }
 

@@ -21,11 +21,12 @@ pub(super) fn register_handlers(service: &Service) {
             let mut service = service.ok_or(Failure::not_proposed(Why::ShuttingDown))?;
             let mut question = codec::decode("question to the leader", &question)?;
             if let Question::In { namespace, question: inner } = question {
-                if service.namespace_table().find_by_id(namespace).is_err() {
+                if service.namespace_table().find_in_own_group(namespace).is_err() {
                     // The asking member may have applied the namespace's creation before this one.
                     service.core.read_barrier(&Context::system(timeout)).await?;
                 }
-                (service, question) = (service.namespace_table().find_by_id(namespace)?, *inner);
+                (service, question) = (service.namespace_table().find_in_own_group(namespace)?, *inner);
+                service.core.wait_until_open(timeout).await?;
             }
             match question {
                 Question::In { .. } => Err(Fault::Invariant("a question within two namespaces".to_owned()).into()),

@@ -217,6 +217,11 @@ impl Leases<'_> {
     async fn try_renew_once(self, context: &Context, id: LeaseId) -> Result<RenewalAttempt, Failure> {
         self.confirm_leadership(context.timeout).await?;
         let (reads, namespace) = (self.core.parts().consensus.reads(), self.core.namespace.id);
+        if !self.core.is_open() {
+            // The lease gets its whole TTL when the store opens, here or in another group.
+            self.core.wait_until_open(context.timeout).await?;
+            return self.core.ensure_exists().map(|()| RenewalAttempt::RetryNow);
+        }
         let is_behind = reads.is_applying_long_command(namespace);
         let view = self.core.view();
         let Some(lease) = view.lease(id) else { return Err(Rejection::LeaseNotFound(id).into()) };
@@ -334,6 +339,8 @@ impl Leases<'_> {
     /// Returns a lease's remaining time, which is the whole TTL right after an election. `None` on a follower.
     fn local_remaining_ms(self, id: LeaseId, ttl_ms: u64) -> Option<u64> {
         match self.core.parts().lessor.remaining_ms(self.core.namespace.id, id) {
+            // The time does not run while the namespace moves.
+            LessorReply::Known(None) if self.core.view().is_closed() => Some(ttl_ms),
             LessorReply::Known(left_ms) => Some(left_ms.unwrap_or(0).min(ttl_ms)),
             LessorReply::Loading => Some(ttl_ms),
             LessorReply::NotLeader if self.core.is_leader() => Some(ttl_ms),

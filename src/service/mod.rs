@@ -32,6 +32,7 @@ pub mod lessor;
 mod namespace_ports;
 mod namespaces;
 mod past;
+mod presence;
 mod questions;
 mod queue_orders;
 mod queues;
@@ -306,10 +307,16 @@ impl Service {
         (self.core.member().cluster_id, self.core.member().id, term)
     }
 
-    /// Returns a token that is cancelled when shutdown begins. Streams and waits end on it.
+    /// Returns a token that is cancelled when shutdown begins, or when the namespace moves to another group. Streams
+    /// and waits end on it.
     #[must_use]
     pub fn stopping(&self) -> &CancellationToken {
         self.core.shutdown_token()
+    }
+
+    /// Whether the namespace has moved to another group since this handle was made.
+    pub(crate) fn has_moved(&self) -> bool {
+        self.core.has_moved()
     }
 
     /// Waits until this member has applied everything that a linearizable read must see.
@@ -320,5 +327,5 @@ impl Service {
 
 fn build_root_namespace(parts: &Parts, shares: &Shares) -> Namespace {
     let share = shares.get_or_insert(DEFAULT_ID, |_| true);
-    Namespace { id: DEFAULT_ID, name: DEFAULT_NAME.into(), reader: parts.consensus.reader(), share }
+    Namespace::new(DEFAULT_ID, DEFAULT_NAME, parts.consensus.reader(), share)
 }

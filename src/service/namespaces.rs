@@ -1,4 +1,4 @@
-//! The table of namespaces: looks them up, and creates, changes and deletes them.
+//! The table of namespaces: looks them up, and creates, changes, moves and deletes them.
 //!
 //! Invariants: every operation on a handle to a deleted namespace is refused, even if a new one of that name has been
 //! created; there are handles only on the namespaces whose group runs on this member; a change to a namespace of another
@@ -6,7 +6,7 @@
 
 use super::core::Namespace;
 use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service};
-use crate::machine::{OWNERS_FEATURE_LEVEL, Stats, View};
+use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, Stats, View};
 use crate::model::group::{GROUP_0, GroupCommand, GroupId, Placement};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::{
@@ -16,6 +16,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A namespace's current usage. It is all zeros if no member of the namespace's group reports it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -166,7 +167,7 @@ impl NamespaceTable<'_> {
         let readers = self.core.parts().consensus.readers();
         let reader = readers.get(id)?;
         let share = self.state.get_or_insert(id, |id| readers.get(id).is_some());
-        let core = Arc::new(self.core.with_namespace(Namespace { id, name: name.into(), reader, share }));
+        let core = Arc::new(self.core.with_namespace(Namespace::new(id, name, reader, share)));
         Some(Service { core, state: Arc::clone(&self.service.state) })
     }
 
@@ -180,6 +181,17 @@ impl NamespaceTable<'_> {
         let name = self.core.cluster_view().name_of_namespace(id);
         let name = name.or_else(|| self.core.table_view().name_of_namespace(id)).ok_or_else(missing)?;
         self.make_handle(id, &name).ok_or_else(missing)
+    }
+
+    /// Like `find_by_id`, for a request that was sent to this handle's group and must not reach another.
+    ///
+    /// # Errors
+    /// `NotReady` if the namespace is in another group.
+    pub(super) fn find_in_own_group(self, id: NamespaceId) -> Result<Service, Failure> {
+        let name = self.core.cluster_view().name_of_namespace(id);
+        let name = name.or_else(|| self.core.table_view().name_of_namespace(id));
+        let name = name.ok_or_else(|| Rejection::NamespaceNotFound(id.to_string()))?;
+        self.make_handle_in_own_group(id, &name).ok_or(Failure::not_proposed(Why::NotReady))
     }
 
     /// Returns a handle on the namespace that has the caller's account.
@@ -283,7 +295,7 @@ impl NamespaceTable<'_> {
         if !self.core.is_default() && self.core.namespace.id != id {
             return Err(Rejection::PermissionDenied(Need::Namespace(id)).into());
         }
-        if self.core.group_table().group_of_namespace(id) != self.core.group_id() {
+        if self.core.is_default() && self.core.group_table().group_of_namespace(id) != self.core.group_id() {
             let check = |view: &View| view.check_access(&context.caller, &Need::Administer);
             let header = self.core.read(context, read, check).await?.header;
             return Ok(Answer::new(header, self.describe_one_from_table(id, name).await?));
@@ -364,6 +376,28 @@ impl NamespaceTable<'_> {
         audit_namespace(context, name);
         let (delete, group) = (NamespaceCommand::Delete { id }, self.core.group_table().group_of_namespace(id));
         Ok(Answer::new(self.propose_change(context, Command::Namespace(delete), group).await?, ()))
+    }
+
+    /// Moves a namespace to another group, and returns once that group serves it. The move is undone if the namespace's
+    /// requests have to wait for longer than `max_pause`.
+    #[doc(hidden)]
+    pub async fn move_to_group(
+        self,
+        context: &Context,
+        name: &str,
+        group: GroupId,
+        max_pause: Duration,
+    ) -> Result<Answer<NamespaceInfo>, Failure> {
+        self.core.view().check_access(&context.caller, &Need::Administer)?;
+        if name == DEFAULT_NAME {
+            let problem = "the default namespace is always in group 0".to_owned();
+            return Err(Rejection::Invalid { field: "name".to_owned(), problem }.into());
+        }
+        let id = self.require_id(name, context).await?;
+        self.service.settings().ensure_feature_level(context, FEATURE_LEVEL_0_3).await?;
+        audit_namespace(context, name);
+        self.service.groups().move_namespace(context, id, group, max_pause).await?;
+        Ok(Answer::new(self.core.header(), self.describe_one_from_table(id, name).await?))
     }
 
     /// Like `require_id`, but refuses `default`, which cannot be changed or deleted.

@@ -272,6 +272,12 @@ impl WatchStream {
         }
     }
 
+    /// If the stream has ended because its namespace moved, returns the revision after which it continues there. The
+    /// initial state cannot be continued halfway.
+    pub(crate) fn find_resume_revision(&self) -> Option<Revision> {
+        (self.service.has_moved() && self.listing.is_none()).then(|| self.progress().unwrap_or(self.start_revision()))
+    }
+
     /// Makes `next` return `Progress` once no change is pending.
     pub fn request_progress(&mut self) {
         self.watcher.request_progress();
@@ -285,8 +291,14 @@ impl WatchStream {
             return None;
         }
         let step = self.next_step().await;
-        let step = match step.and_then(|step| self.service.core.ensure_not_diverged().map(|()| step)) {
+        let check = |step| match self.service.core.ensure_not_diverged() {
+            // A step from before a move is still valid, and `progress` already counts it as delivered.
+            Err(failure) if !self.service.has_moved() => Err(failure),
+            _ => Ok(step),
+        };
+        let step = match step.and_then(check) {
             Ok(step) => step,
+            Err(_) if self.service.has_moved() => None,
             Err(Failure::Rejected(Rejection::Compacted { .. })) if self.request.on_compacted == OnCompacted::Resync => {
                 self.restart_with_reset()
             }

@@ -3,6 +3,7 @@
 use super::Lessor;
 use crate::machine::{Changes, Readers};
 use crate::model::NamespaceId;
+use crate::model::group::GROUP_0;
 use crate::raft::Publisher;
 use crate::watch::Hubs;
 use std::sync::Arc;
@@ -22,7 +23,12 @@ impl Publisher for Watchers {
         self.hubs.publish(changes);
     }
 
-    fn remove_namespace(&self, namespace: NamespaceId, _: &Readers) {
+    fn remove_namespace(&self, namespace: NamespaceId, readers: &Readers) {
+        // Only group 0 can tell a deletion from a move. Clients of another group learn which it was when they reconnect.
+        let view = readers.default_reader().view();
+        if view.group_table().own_group != GROUP_0 || view.name_of_namespace(namespace).is_some() {
+            self.hubs.announce_departure(namespace);
+        }
         self.lessor.remove_namespace(namespace);
         self.hubs.remove_namespace(namespace);
     }

@@ -107,6 +107,10 @@ pub(crate) enum GroupMutant {
     RelayForgetsNamespace,
     /// The peer port takes relayed requests from callers that are not members.
     RelayAdmitsAnybody,
+    /// A namespace that is frozen for a move accepts writes.
+    FrozenAcceptsWrites,
+    /// A moving namespace's copy opens before the table has decided.
+    CopyOpensEarly,
 }
 
 impl GroupMutant {
@@ -115,6 +119,8 @@ impl GroupMutant {
         Self::RightsAnsweredEarly,
         Self::RelayForgetsNamespace,
         Self::RelayAdmitsAnybody,
+        Self::FrozenAcceptsWrites,
+        Self::CopyOpensEarly,
     ];
 
     fn from_name(name: &str) -> Option<Self> {

@@ -283,6 +283,10 @@ impl SnapshotStore {
         RawSnapshot::open(self.inner.open_file(&path)?).map(Some)
     }
 
+    pub(crate) fn list_staged(&self) -> Result<Vec<[u8; 32]>, Fault> {
+        Ok(self.inner.list_file_names()?.iter().filter_map(|name| parse_staged_file_name(name)).collect())
+    }
+
     /// Removes the staged backups whose digests match `unwanted`.
     ///
     /// # Errors

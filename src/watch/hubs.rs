@@ -1,7 +1,7 @@
 //! One hub per namespace. The hub of `default` is created at startup, the others when their first watcher arrives.
 //!
 //! Invariants: a hub is notified of every revision that its store gets after the hub was created. A namespace's
-//! watchers end when it is deleted.
+//! watchers end when it is deleted or moves away.
 
 use super::HubOptions;
 use super::hub::{Hub, Lag, SlowWatch};
@@ -9,9 +9,10 @@ use super::stored::StoreHistory;
 use crate::machine::{Changes, Readers};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{NamespaceId, Rejection, Revision, limits};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
 
 /// A cheap handle to the hubs of all namespaces.
 #[derive(Debug, Clone)]
@@ -19,13 +20,15 @@ pub struct Hubs {
     all: Arc<RwLock<BTreeMap<NamespaceId, Hub>>>,
     /// The hub of `default`, which is also in `all`. New hubs share its tasks, metrics and limit on history reads.
     default: Hub,
+    /// Ends a namespace's other streams and waits when it moves away.
+    departures: Arc<Mutex<BTreeMap<NamespaceId, CancellationToken>>>,
 }
 
 impl Hubs {
     /// The caller must run `default`.
     #[must_use]
     pub fn new(default: Hub) -> Self {
-        Self { all: Arc::new(RwLock::new([(DEFAULT_ID, default.clone())].into())), default }
+        Self { all: Arc::new(RwLock::new([(DEFAULT_ID, default.clone())].into())), default, departures: Arc::default() }
     }
 
     /// The hub of `default`.
@@ -73,8 +76,27 @@ impl Hubs {
         }
     }
 
-    /// Ends the watchers of a deleted namespace.
+    /// Returns a child of `parent` that is also cancelled when the namespace moves away, or `None` if it is gone.
+    pub(crate) fn get_departure_token(
+        &self,
+        namespace: NamespaceId,
+        parent: &CancellationToken,
+        is_here: impl FnOnce() -> bool,
+    ) -> Option<CancellationToken> {
+        let mut departures = self.departures.lock();
+        // The lock is held for this check, for the same reason as in `get_or_create`.
+        is_here().then(|| departures.entry(namespace).or_insert_with(|| parent.child_token()).clone())
+    }
+
+    /// Cancels a namespace's departure token. Call it before `remove_namespace`.
+    pub(crate) fn announce_departure(&self, namespace: NamespaceId) {
+        let token = self.departures.lock().remove(&namespace);
+        token.inspect(CancellationToken::cancel);
+    }
+
+    /// Ends the watchers of a namespace that was deleted or has moved away.
     pub(crate) fn remove_namespace(&self, namespace: NamespaceId) {
+        self.departures.lock().remove(&namespace);
         if let Some(hub) = self.all.write().remove(&namespace) {
             hub.shut_down();
         }

@@ -51,6 +51,7 @@ struct SharedState {
     written: AtomicU64,
     /// The minimum time per operation for each client.
     pace: Duration,
+    namespace: Option<&'static str>,
 }
 
 impl SharedState {
@@ -86,6 +87,16 @@ pub(crate) struct Load {
 
 impl Load {
     pub(crate) fn start(view: &Arc<View>, clients: usize, pace: Duration, seed: u64) -> Self {
+        Self::start_in(None, view, clients, pace, seed)
+    }
+
+    pub(crate) fn start_in(
+        namespace: Option<&'static str>,
+        view: &Arc<View>,
+        clients: usize,
+        pace: Duration,
+        seed: u64,
+    ) -> Self {
         let board = SharedState {
             slots: Mutex::default(),
             next: AtomicU64::new(1),
@@ -94,6 +105,7 @@ impl Load {
             answered: AtomicU64::new(0),
             written: AtomicU64::new(0),
             pace,
+            namespace,
         };
         for slot in 0..SLOTS {
             let name = board.new_key_name(slot);
@@ -282,10 +294,10 @@ impl Worker {
 
     fn send_to_member(&mut self, slot: usize, action: &Action, manner: &RequestOptions) -> Answer {
         let address = self.view.address(slot);
-        let connection =
-            self.connections.entry(slot).or_insert_with(|| (address, Client::new(address, CLIENT_TIMEOUT)));
+        let connect = || (address, Client::new(address, CLIENT_TIMEOUT).in_namespace(self.board.namespace));
+        let connection = self.connections.entry(slot).or_insert_with(connect);
         if connection.0 != address {
-            *connection = (address, Client::new(address, CLIENT_TIMEOUT));
+            *connection = connect();
         }
         let (life, call) = (self.view.process_generation(slot), self.board.now());
         match send_action(&mut connection.1, action, manner) {

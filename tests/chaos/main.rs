@@ -30,6 +30,7 @@ mod lost_disk;
 #[path = "../support/mount.rs"]
 #[allow(dead_code, reason = "another test program uses the rest")]
 mod mount;
+mod moves;
 mod nemesis;
 #[path = "../support/op.rs"]
 mod op;

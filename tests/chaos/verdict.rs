@@ -101,7 +101,7 @@ pub(crate) fn check_final_state(fleet: &mut Fleet, log: &Log) -> Result<String, 
     let mut state = State::empty();
     state.replay(log);
     for slot in 0..fleet.member_count() {
-        let listed = read_member_state(fleet, slot)?;
+        let listed = read_state(fleet, slot, "consistency=stale")?;
         if listed != state {
             let wrong = state.keys.iter().find(|(key, version)| listed.keys.get(*key) != Some(version));
             let name = fleet.name(slot);
@@ -117,12 +117,12 @@ pub(crate) fn check_final_state(fleet: &mut Fleet, log: &Log) -> Result<String, 
     Ok(hashes[0]["hash"].as_str().unwrap_or_default().to_owned())
 }
 
-/// Lists all of one member's keys with stale reads.
-fn read_member_state(fleet: &Fleet, slot: usize) -> Result<State, String> {
+/// Lists all keys through one member. `params` are added to each request.
+pub(crate) fn read_state(fleet: &Fleet, slot: usize, params: &str) -> Result<State, String> {
     let mut state = State::default();
     let mut cursor = String::new();
     loop {
-        let target = format!("/v1/kv?prefix=&limit=1000&consistency=stale{cursor}");
+        let target = format!("/v1/kv?prefix=&limit=1000&{params}{cursor}");
         let page = eventually("a member lists what it has", HEAL_WITHIN, || fleet.get_json(slot, &target));
         state.revision = page["revision"].as_i64().ok_or("no revision")?;
         for item in page["items"].as_array().ok_or("no items")? {

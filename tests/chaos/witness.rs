@@ -8,6 +8,7 @@ use super::op::Log;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -45,6 +46,7 @@ pub(crate) type Leaders = BTreeMap<u64, BTreeSet<String>>;
 #[derive(Debug)]
 struct Shared {
     view: Arc<View>,
+    namespace: Option<&'static str>,
     stopping: AtomicBool,
     /// The last revision that the recorder has logged.
     position: AtomicI64,
@@ -53,6 +55,10 @@ struct Shared {
 }
 
 impl Shared {
+    fn connect(&self, address: SocketAddr) -> Client {
+        Client::new(address, REQUEST_TIMEOUT).in_namespace(self.namespace)
+    }
+
     fn should_stop(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)
     }
@@ -76,7 +82,13 @@ pub(crate) struct Observers {
 
 impl Observers {
     pub(crate) fn start(view: &Arc<View>) -> Self {
+        Self::start_in(None, view)
+    }
+
+    /// Leaders and terms are those of group 0 in any case.
+    pub(crate) fn start_in(namespace: Option<&'static str>, view: &Arc<View>) -> Self {
         let shared = Arc::new(Shared {
+            namespace,
             view: Arc::clone(view),
             stopping: AtomicBool::new(false),
             position: AtomicI64::new(1),
@@ -141,7 +153,7 @@ fn record_changes(shared: &Shared) -> Log {
     let mut client = None;
     while !shared.should_stop() {
         let address = shared.view.address(slot);
-        let connection: &mut Client = client.get_or_insert_with(|| Client::new(address, REQUEST_TIMEOUT));
+        let connection: &mut Client = client.get_or_insert_with(|| shared.connect(address));
         match poll_events(connection, after) {
             Some(Ok((upto, log))) => {
                 let ordered = upto >= after && log.keys().all(|revision| *revision > after && *revision <= upto);
@@ -176,11 +188,11 @@ fn record_member_watch(shared: &Shared, slot: usize) -> Vec<WatchDigest> {
     let mut heard = Vec::new();
     let mut after = 1;
     let mut address = shared.view.address(slot);
-    let mut client = Client::new(address, REQUEST_TIMEOUT);
+    let mut client = shared.connect(address);
     while !shared.should_stop() {
         if address != shared.view.address(slot) {
             address = shared.view.address(slot);
-            client = Client::new(address, REQUEST_TIMEOUT);
+            client = shared.connect(address);
         }
         match poll_events(&mut client, after) {
             Some(Ok((upto, log))) => {
@@ -253,7 +265,7 @@ fn compact_periodically(shared: &Shared) -> u64 {
             continue;
         }
         turn += 1;
-        let mut client = Client::new(shared.view.address(turn % shared.view.len()), REQUEST_TIMEOUT);
+        let mut client = shared.connect(shared.view.address(turn % shared.view.len()));
         let answer = client.request("POST", &format!("/v1/compact?revision={upto}"), &[], b"");
         if answer.is_ok_and(|answer| answer.status == 200) {
             (done, last) = (done + 1, upto);

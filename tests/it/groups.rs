@@ -3,11 +3,13 @@
 //! - A member that holds nothing relays every operation (`operations`), bodies and streams (`relay`), gRPC (`grpc`),
 //!   holds (`holds`) and the caller's identity (`auth`).
 //! - Two groups on six members, through failures and changes: `six_members`.
+//! - A namespace moves to another group: `moves`.
 //! - A group's only replica, or group 0, is gone: `outages`.
 
 mod auth;
 mod grpc;
 mod holds;
+mod moves;
 mod operations;
 mod outages;
 mod relay;

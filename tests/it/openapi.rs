@@ -312,7 +312,7 @@ fn is_mutating(operation: &Operation) -> bool {
     ) || matches!(
         operation.id.as_str(),
         "roleAdd" | "rolePut" | "rolePatch" | "roleDelete" | "tokenAdd" | "tokenDelete"
-    ) || matches!(operation.id.as_str(), "namespaceAdd" | "namespacePatch" | "namespaceDelete")
+    ) || matches!(operation.id.as_str(), "namespaceAdd" | "namespacePatch" | "namespaceDelete" | "namespaceMove")
         || matches!(operation.id.as_str(), "groupAdd" | "groupPatch" | "groupLeaderMove")
         || coordination::is_claim_mutation(operation)
 }
@@ -372,6 +372,8 @@ async fn every_documented_response_occurs_and_matches_the_spec() {
         })
         // These need an identity provider. `scripts/oidc.sh` runs one.
         .filter(|(id, status)| id != "authOidc" || *status >= 300)
+        // This needs a group that is down. `groups::moves` has one.
+        .filter(|(id, status)| id != "namespaceMove" || *status != 409)
         .collect();
     assert!(unseen.is_empty(), "documented, but never answered: {unseen:?}");
 }

@@ -39,6 +39,8 @@ pub(crate) struct Records {
     /// How often a group was given other members, and how often the role root was revoked and then tried.
     pub(crate) group_changes: u64,
     pub(crate) revocations: u64,
+    /// What happened to moves: their outcomes, and the steps after which a member was struck.
+    pub(crate) move_events: BTreeMap<&'static str, u64>,
     pub(crate) reads: Vec<Read>,
     pub(crate) counters: BTreeMap<Bytes, Counter>,
     pub(crate) streams: Vec<Stream>,

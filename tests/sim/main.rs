@@ -137,3 +137,14 @@ fn groups_keep_every_invariant() {
         assert!(sum(|report| report.revocations) > 0 && sum(|report| report.changes) > 0, "too little happened");
     }
 }
+
+#[test]
+fn moves_keep_every_invariant() {
+    let reports = run_seeds("moves", select_seed_range(settings::short_or_long(2, 8)), groups::moves::run_seed);
+    let count = |event: &str| reports.iter().filter_map(|report| report.move_events.get(event)).sum::<u64>();
+    let events = ["finished", "undone"].into_iter().chain(groups::moves::STEPS);
+    let counts: Vec<_> = events.map(|event| (event, count(event))).collect();
+    eprintln!("moves, and faults after each step: {counts:?}");
+    assert!(reports.iter().any(|report| report.namespace_writes > 0), "nothing happened");
+    assert!(reports.len() < 8 || counts.iter().all(|(_, count)| *count > 0), "too little happened");
+}

@@ -10,6 +10,7 @@ use std::time::Duration;
 pub(crate) struct Client {
     address: SocketAddr,
     timeout: Duration,
+    namespace: Option<&'static str>,
     connection: Option<BufReader<TcpStream>>,
 }
 
@@ -49,7 +50,12 @@ impl Response {
 
 impl Client {
     pub(crate) fn new(address: SocketAddr, timeout: Duration) -> Self {
-        Self { address, timeout, connection: None }
+        Self { address, timeout, namespace: None, connection: None }
+    }
+
+    #[allow(dead_code, reason = "not every test program uses namespaces")]
+    pub(crate) fn in_namespace(self, namespace: Option<&'static str>) -> Self {
+        Self { namespace, ..self }
     }
 
     pub(crate) fn get(&mut self, path: &str) -> Result<Response, RequestError> {
@@ -67,7 +73,10 @@ impl Client {
             Some(connection) => connection,
             None => self.connect().map_err(RequestError::NotSent)?,
         };
-        let response = send_and_receive(&mut connection, method, path, headers, body).map_err(RequestError::Unknown)?;
+        let namespace = self.namespace.map(|name| ("tenure-namespace", name));
+        let headers = [headers, namespace.as_slice()].concat();
+        let response =
+            send_and_receive(&mut connection, method, path, &headers, body).map_err(RequestError::Unknown)?;
         if response.header("connection").is_none_or(|value| !value.eq_ignore_ascii_case("close")) {
             self.connection = Some(connection);
         }

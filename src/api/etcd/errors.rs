@@ -80,6 +80,12 @@ pub(super) fn failure_to_trailers(failure: &Failure) -> HeaderMap {
     trailers
 }
 
+/// Whether a response without messages reports what a call gets when its namespace has moved. Nothing was applied then.
+pub(super) fn may_mean_moved(headers: &HeaderMap) -> bool {
+    Status::from_header_map(headers)
+        .is_some_and(|status| [UNHEALTHY, STOPPED].contains(&(status.code(), status.message())))
+}
+
 pub(super) fn failure_to_status(failure: &Failure) -> Status {
     match failure {
         Failure::Rejected(rejection) => rejection_to_status(rejection),

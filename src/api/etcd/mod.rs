@@ -32,7 +32,7 @@ pub(super) use audited::ByGateway;
 pub(super) use measured::read_method_totals;
 
 use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
-use super::relay::Relay;
+use super::relay::{Relay, Relayed, RepeatableRequest, Reroute};
 use super::until::{OnExpiry, end_stream_after};
 use super::{State, addressed};
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
@@ -125,7 +125,25 @@ impl Etcd {
         if request.version() != Version::HTTP_2 {
             return plain_text_response(StatusCode::HTTP_VERSION_NOT_SUPPORTED, "gRPC needs HTTP/2\n");
         }
-        self.call_with_audit_and_metrics(request).await
+        let may_move = self.handler.service.groups().has_others() && request.extensions().get::<Relayed>().is_none();
+        match find_method(request.uri().path()).filter(|_| may_move) {
+            Some(method) => Box::pin(self.call_with_repeats(request, method.required_access)).await,
+            None => self.call_with_audit_and_metrics(request).await,
+        }
+    }
+
+    /// Follows the call's namespace if that moves before the call is answered.
+    async fn call_with_repeats(&self, request: Request, required_access: RequiredAccess) -> Response {
+        let (mut request, route) = (RepeatableRequest::new(request), relayed::build_route(required_access));
+        loop {
+            let response = self.call_with_audit_and_metrics(request.next_attempt()).await;
+            if !errors::may_mean_moved(response.headers())
+                || !request.prepare_repeat(|_| route, &self.handler.state).await
+            {
+                request.into_parts();
+                return response;
+            }
+        }
     }
 
     /// Asks the guard about a call, and notes the caller in the request's extensions.
@@ -162,7 +180,8 @@ impl Etcd {
         if let Some(status) = missing_namespace_status(named, &failure) {
             return Err(status);
         }
-        if path != WATCH {
+        // A client resumes its watches after an unavailable stream, but not after a refusal on the stream.
+        if path != WATCH || (self.handler.service.groups().has_others() && Reroute::may_help_with(&failure)) {
             return Err(failure_to_status(&failure));
         }
         // A watch reports the refusal on its stream, as etcd does.

@@ -18,6 +18,10 @@ use hyper::body::{Body as _, Frame};
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
+pub(super) fn build_route(required_access: RequiredAccess) -> Route<'static> {
+    Route { protocol: Protocol::Etcd, required_access, namespace_in_path: None, group_in_path: None }
+}
+
 /// Answers the call, or gives the request back if this member should answer it.
 pub(super) async fn try_relay(
     state: &State,
@@ -26,8 +30,7 @@ pub(super) async fn try_relay(
     required_access: RequiredAccess,
 ) -> ControlFlow<Response, Request> {
     let (parts, body) = request.into_parts();
-    let route = Route { protocol: Protocol::Etcd, required_access, namespace_in_path: None, group_in_path: None };
-    let Some(destination) = route.find_destination(&parts, state).await else {
+    let Some(destination) = build_route(required_access).find_destination(&parts, state).await else {
         return ControlFlow::Continue(Request::from_parts(parts, body));
     };
     ControlFlow::Break(match relay.pass_on(state, destination, parts, body).await {

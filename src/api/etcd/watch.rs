@@ -353,6 +353,8 @@ impl Session {
                 self.send(created(id)).await?;
                 self.send(compacted_cancel_response(&self.shared.handler, id, compacted)).await
             }
+            // The stream is about to end, and the client then creates this watch again.
+            Err(_) if self.shared.handler.service().has_moved() => Ok(()),
             Err(failure) => self.reject_watch(NO_WATCH, &format_cancel_reason(&failure)).await,
         }
     }

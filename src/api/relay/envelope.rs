@@ -3,6 +3,7 @@
 //! The client's headers travel inside the head, so that they can never be taken for the relay's own. The order of the
 //! fields is part of the peer protocol. It must not know what any header means.
 
+use super::Reroute;
 use crate::model::codec;
 use crate::model::group::GroupId;
 use crate::net::relay::{RelayBody, box_relay_body};
@@ -48,6 +49,7 @@ pub(super) struct ResponseHead {
     pub(super) ack_timeout: Option<Duration>,
     /// See `HoldTtl`.
     pub(super) hold_ttl: Option<Duration>,
+    pub(super) reroute: Option<Reroute>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -85,6 +85,7 @@ fn seal_response(state: &State, response: Response, should_try_another: bool) ->
         should_try_another,
         ack_timeout: parts.extensions.get().map(|AckTimeout(timeout)| *timeout),
         hold_ttl: parts.extensions.get().map(|HoldTtl(ttl)| *ttl),
+        reroute: parts.extensions.get().copied(),
     };
     let probe = parts.extensions.get::<ClientProbe>().cloned();
     let body = match &probe {

@@ -8,7 +8,7 @@ use crate::api::credentials::Credentials;
 use crate::api::guard::{Protocol, RequiredAccess, Scope};
 use crate::api::{State, addressed};
 use crate::model::group::GroupId;
-use crate::model::namespace::USER_NAMESPACE_HEADER;
+use crate::model::namespace::{DEFAULT_NAME, USER_NAMESPACE_HEADER};
 use crate::net::OverCapacity;
 use crate::service::Admits;
 use hyper::http::request::Parts;
@@ -45,6 +45,15 @@ impl Route<'_> {
         let namespace = addressed::resolve_namespace(uri, headers, extensions, state).ok()?;
         let group = self.find_group(parts, namespace.as_deref(), state).await?;
         Some(Destination { group, holders: state.service.groups().find_other_holders(group)?, namespace })
+    }
+
+    /// Returns `None` unless the request goes to a namespace other than `default`.
+    pub(super) async fn find_group_of_movable_namespace(self, parts: &Parts, state: &State) -> Option<GroupId> {
+        let named = addressed::resolve_namespace(&parts.uri, &parts.headers, &parts.extensions, state).ok()?;
+        if self.required_access.scope == Scope::Member || named.as_deref() == Some(DEFAULT_NAME) {
+            return None;
+        }
+        Route { group_in_path: None, ..self }.find_group(parts, named.as_deref(), state).await
     }
 
     /// Only a namespace's holders know its users, so their requests go there whatever they are about.

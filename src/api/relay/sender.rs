@@ -95,13 +95,16 @@ impl Relay {
 
 /// Returns the response, and whether the next request should go to another holder.
 async fn open_response(sealed: RelayBody) -> Result<(Response, bool), BoxError> {
-    let (ResponseHead { status, headers, should_try_another, ack_timeout, hold_ttl }, body) =
+    let (ResponseHead { status, headers, should_try_another, ack_timeout, hold_ttl, reroute }, body) =
         envelope::open(sealed).await?;
     let mut response = Response::new(body);
     *response.status_mut() = StatusCode::from_u16(status)?;
     *response.headers_mut() = headers.into_map()?;
     if let Some(timeout) = ack_timeout {
         response.extensions_mut().insert(AckTimeout(timeout));
+    }
+    if let Some(reroute) = reroute {
+        response.extensions_mut().insert(reroute);
     }
     if let Some(ttl) = hold_ttl {
         let probe = ClientProbe::default();

@@ -12,9 +12,11 @@ use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::api::status::Code;
+use crate::model::Need;
 use crate::model::group::{GROUP_0, GroupId};
-use crate::service::Context;
-use crate::service::groups::{GroupInfo, GroupState, ReplicaInfo};
+use crate::service::groups::{GroupInfo, GroupState, MoveInfo, MoveStage, ReplicaInfo};
+use crate::service::{Answer, Context};
+use bytes::Bytes;
 use hyper::StatusCode;
 use std::time::Duration;
 
@@ -34,20 +36,21 @@ pub(crate) async fn list(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.groups().list().await;
-    respond_with_list(call, "groups", &answer, write_group)
+    let shows_names = may_see_namespaces(call);
+    respond_with_list(call, "groups", &answer, |json, group| write_group(json, group, shows_names))
 }
 
 pub(crate) async fn get(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
     let answer = call.service.groups().describe(group_id_from_path(call)?).await?;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_group(json, &answer.body))
+    respond_with_group(call, StatusCode::OK, &answer)
 }
 
 pub(crate) async fn add(call: &mut Call) -> Outcome {
     let MembersRequest { context, members, wait } = read_members_request(call).await?;
     let answer = call.service.groups().add(&context, &members, wait).await?;
-    let reply = respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_group(json, &answer.body))?;
+    let reply = respond_with_group(call, StatusCode::CREATED, &answer)?;
     Ok(with_location_header(reply, "groups", &answer.body.id.to_string()))
 }
 
@@ -55,7 +58,7 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let id = group_id_from_path(call)?;
     let MembersRequest { context, members, wait } = read_members_request(call).await?;
     let answer = call.service.groups().set_members(&context, id, &members, wait).await?;
-    respond_with_json(call, StatusCode::OK, answer.header, |json| write_group(json, &answer.body))
+    respond_with_group(call, StatusCode::OK, &answer)
 }
 
 pub(crate) async fn transfer_leadership(call: &mut Call) -> Outcome {
@@ -81,12 +84,17 @@ struct MembersRequest {
     wait: Duration,
 }
 
-async fn read_members_request(call: &mut Call) -> Result<MembersRequest, Problem> {
+/// Reads a change that takes neither `dry_run` nor an idempotency key.
+pub(super) async fn read_group_request(call: &mut Call) -> Result<(Context, Bytes), Problem> {
     let query = call.parse_query(&BASIC_PARAMS)?;
     super::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     call.require_content_type(&["application/json"])?;
-    let body = receive::read_whole_body(call).await?;
+    Ok((context, receive::read_whole_body(call).await?))
+}
+
+async fn read_members_request(call: &mut Call) -> Result<MembersRequest, Problem> {
+    let (context, body) = read_group_request(call).await?;
     let mut fields = parse_body_fields(&body)?;
     let members = take_string_array(&mut fields, "members")?;
     let wait = check_wait(fields.take_duration("wait")?.unwrap_or(WAIT_DEFAULT))?;
@@ -94,7 +102,18 @@ async fn read_members_request(call: &mut Call) -> Result<MembersRequest, Problem
     Ok(MembersRequest { context, members: members.ok_or_else(|| missing_field_error("members"))?, wait })
 }
 
-fn write_group(json: &mut Writer, GroupInfo { id, state, leader, namespaces, members, replicas }: &GroupInfo) {
+/// Any user may see the groups, but only root learns which namespaces exist.
+fn may_see_namespaces(call: &Call) -> bool {
+    call.service.auth().authorize(&call.caller, &Need::Administer).is_ok()
+}
+
+fn respond_with_group(call: &mut Call, status: StatusCode, answer: &Answer<GroupInfo>) -> Outcome {
+    let shows_names = may_see_namespaces(call);
+    respond_with_json(call, status, answer.header.clone(), |json| write_group(json, &answer.body, shows_names))
+}
+
+fn write_group(json: &mut Writer, group: &GroupInfo, shows_names: bool) {
+    let GroupInfo { id, state, leader, namespaces, members, replicas, current_move } = group;
     json.begin_object();
     json.write_u64("id", *id);
     let state = match state {
@@ -110,6 +129,19 @@ fn write_group(json: &mut Writer, GroupInfo { id, state, leader, namespaces, mem
     json.begin_array();
     replicas.iter().for_each(|replica| write_replica(json, replica));
     json.end_array();
+    if let Some(MoveInfo { namespace, from, to, stage }) = current_move {
+        json.write_field_name("move");
+        json.begin_object();
+        write_string_or_null(json, "namespace", shows_names.then_some(namespace));
+        json.write_u64("from", *from);
+        json.write_u64("to", *to);
+        let stage = match stage {
+            MoveStage::Preparing => "preparing",
+            MoveStage::Copying => "copying",
+        };
+        json.write_string("stage", stage);
+        json.end_object();
+    }
     json.end_object();
 }
 

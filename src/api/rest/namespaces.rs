@@ -5,6 +5,7 @@ use super::accounts::{
     take_string_array, with_location_header, write_string_array, write_string_or_null,
 };
 use super::fields::Fields;
+use super::groups::read_group_request;
 use super::query::AllowedParams;
 use crate::api::call::{ALWAYS, Call, Outcome, READ, WRITE, parse_read_options};
 use crate::api::json::Writer;
@@ -14,9 +15,12 @@ use crate::model::NamespaceLimits;
 use crate::model::group::GroupId;
 use crate::service::{Answer, KnownMember, NamespaceInfo, NamespaceSettings};
 use hyper::StatusCode;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 const GET_PARAMS: AllowedParams = AllowedParams { allowed: &[READ, ALWAYS] };
+const MAX_PAUSE_DEFAULT: Duration = Duration::from_secs(30);
+const MAX_PAUSE_RANGE: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(600);
 const DELETE: AllowedParams = AllowedParams { allowed: &[&["confirm"], WRITE, ALWAYS] };
 
 /// The settings that a request changes. `None` leaves a setting as it is.
@@ -82,6 +86,11 @@ fn take_limit_field<'a>(
         None => Ok(None),
         Some(limit) => u64::try_from(limit).ok().filter(|limit| *limit > 0).map(|limit| Some(Some(limit))).ok_or(wrong),
     }
+}
+
+fn take_group_field(fields: &mut Fields<'_>) -> Result<Option<GroupId>, Problem> {
+    let wrong = fields.invalid_field_error("group", "a group's number, such as 1");
+    fields.take_int("group")?.map(GroupId::try_from).transpose().map_err(|_| wrong)
 }
 
 /// Formats a duration in the largest unit that divides it evenly.
@@ -171,8 +180,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let mut fields = parse_body_fields(&body)?;
     let name = fields.take_string("name")?.ok_or_else(|| missing_field_error("name"))?.into_owned();
     let wanted = SettingsPatch::from_fields(&mut fields)?;
-    let wrong = fields.invalid_field_error("group", "a group's number, such as 1");
-    let group = fields.take_int("group")?.map(GroupId::try_from).transpose().map_err(|_| wrong)?;
+    let group = take_group_field(&mut fields)?;
     fields.reject_unknown_fields()?;
     let (answer, group) =
         call.service.namespace_table().create_in_group(&context, &name, group, |now| wanted.apply_to(now)).await?;
@@ -188,6 +196,31 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     fields.reject_unknown_fields()?;
     let answer = call.service.namespace_table().update(&context, &name, |now| wanted.apply_to(now)).await?;
     let group = call.service.namespace_table().group_of(&name);
+    respond_with_namespace(call, StatusCode::OK, answer, group)
+}
+
+pub(crate) async fn move_to_group(call: &mut Call) -> Outcome {
+    let name = call.raw_path_tail().split('/').next().unwrap_or_default().to_owned();
+    let (context, body) = read_group_request(call).await?;
+    let mut fields = parse_body_fields(&body)?;
+    let group = take_group_field(&mut fields)?;
+    let wrong = fields.invalid_field_error("max_pause", "a duration between 1ms and 10m");
+    let max_pause = fields.take_duration("max_pause")?.unwrap_or(MAX_PAUSE_DEFAULT);
+    if !MAX_PAUSE_RANGE.contains(&max_pause) {
+        return Err(wrong);
+    }
+    fields.reject_unknown_fields()?;
+    let group = group.ok_or_else(|| missing_field_error("group"))?;
+    let moved = call.service.namespace_table().move_to_group(&context, &name, group, max_pause).await;
+    let answer = moved.map_err(|failure| match Problem::from(failure) {
+        problem if problem.code() == Code::ChangeInProgress => problem
+            .with_detail("another move is under way".to_owned())
+            .with_hint("retry once GET /v1/groups no longer shows it"),
+        problem if problem.code() == Code::OutcomeUnknown => {
+            problem.with_hint("the cluster finishes or undoes the move by itself: repeat this request to wait for it")
+        }
+        problem => problem,
+    })?;
     respond_with_namespace(call, StatusCode::OK, answer, group)
 }
 

@@ -4,6 +4,13 @@ use crate::node::config::parse;
 use clap::{Args, Subcommand};
 use std::time::Duration;
 
+const MOVE_HELP: &str = "\
+The namespace keeps its revisions, history, leases, locks, users and idempotency keys. If you interrupt this command, the
+cluster finishes or undoes the move by itself. It is safe to repeat.
+
+Example:
+  tenure ns move team-b --group 2";
+
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum NamespaceCommand {
     /// List namespaces and their usage
@@ -15,6 +22,9 @@ pub(in crate::cli) enum NamespaceCommand {
     Show(NamespaceName),
     /// Change a namespace's limits or host names; settings that you leave out are kept
     Set(NamespaceSet),
+    /// Move a namespace to another group; its clients wait while the data is copied
+    #[command(visible_alias = "mv", after_help = MOVE_HELP)]
+    Move(NamespaceMove),
     /// Delete a namespace and everything in it
     #[command(visible_alias = "rm")]
     Delete(NamespaceDelete),
@@ -31,8 +41,7 @@ pub(in crate::cli) struct NamespaceName {
 pub(in crate::cli) struct NamespaceCreate {
     #[command(flatten)]
     pub(in crate::cli) settings: NamespaceSet,
-    /// Number of the group that stores the namespace; you cannot change it later [default: one of the groups above 0,
-    /// or group 0 if none has formed]
+    /// Number of the group that stores the namespace [default: one of the groups above 0, or group 0 if none has formed]
     #[arg(long, value_name = "GROUP")]
     pub(in crate::cli) group: Option<u64>,
 }
@@ -65,6 +74,18 @@ pub(in crate::cli) struct NamespaceSet {
 }
 
 #[derive(Debug, Args)]
+pub(in crate::cli) struct NamespaceMove {
+    #[command(flatten)]
+    pub(in crate::cli) of: NamespaceName,
+    /// Number of the group that should store the namespace
+    #[arg(long, value_name = "GROUP")]
+    pub(in crate::cli) group: u64,
+    /// Undo the move if the namespace's clients have to wait longer than this, at most 10m
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_max_pause)]
+    pub(in crate::cli) max_pause: Duration,
+}
+
+#[derive(Debug, Args)]
 pub(in crate::cli) struct NamespaceDelete {
     #[command(flatten)]
     pub(in crate::cli) of: NamespaceName,
@@ -83,4 +104,9 @@ fn limit_parser<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Res
 
 fn parse_count(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| "expected a number, or `none`".to_owned())
+}
+
+fn parse_max_pause(text: &str) -> Result<Duration, String> {
+    let allowed = Duration::from_millis(1)..=Duration::from_secs(600);
+    Some(parse::duration(text)?).filter(|pause| allowed.contains(pause)).ok_or_else(|| "expected 1ms to 10m".to_owned())
 }

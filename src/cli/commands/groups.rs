@@ -3,7 +3,7 @@
 //! This module must not know how the server changes a group.
 
 use super::accounts::{fetch_or_null, json_request, send_and_print};
-use super::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
+use super::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
 use super::member::MEMBER_CHANGE_TIMEOUT;
 use crate::cli::args::{GroupCommand, GroupPlacement};
 use crate::cli::exit::{CliError, OUTCOME_UNKNOWN};
@@ -15,16 +15,35 @@ const GROUPS: &str = "/v1/groups";
 
 pub(in crate::cli) async fn run_group_command(session: &mut Session, command: &GroupCommand) -> Result<(), CliError> {
     match command {
-        GroupCommand::List => {
-            let columns = ["GROUP", "STATE", "LEADER", "NAMESPACES", "MEMBERS", "REPLICAS"];
-            fetch_and_print_list(session, GROUPS, "groups", &columns, group_table_row).await
-        }
+        GroupCommand::List => list_groups(session).await,
         GroupCommand::Add(placement) => place_group(session, Method::Post, GROUPS, placement).await,
         GroupCommand::Set { group, placement } => {
             place_group(session, Method::Patch, &format!("{GROUPS}/{group}"), placement).await
         }
         GroupCommand::Leader { group, to } => move_leader(session, *group, to.as_deref()).await,
     }
+}
+
+async fn list_groups(session: &mut Session) -> Result<(), CliError> {
+    let request = Request::new(Method::Get, GROUPS);
+    let Some(groups) = fetch_or_print_items(session, &request, "groups").await? else { return Ok(()) };
+    let columns = ["GROUP", "STATE", "LEADER", "NAMESPACES", "MEMBERS", "REPLICAS"];
+    session.out.print_table(&columns, groups.iter().map(group_table_row).collect())?;
+    match groups.iter().find_map(|group| group.get("move")) {
+        Some(current) => session.out.print_line(format_move(current)),
+        None => Ok(()),
+    }
+}
+
+fn format_move(current: &Value) -> String {
+    let what =
+        current["namespace"].as_str().map_or_else(|| "a namespace".to_owned(), |name| format!("namespace {name}"));
+    format!(
+        "{what} is moving from group {} to group {}: {}",
+        current["from"],
+        current["to"],
+        format_cell(&current["stage"])
+    )
 }
 
 async fn move_leader(session: &mut Session, group: u64, to: Option<&str>) -> Result<(), CliError> {

@@ -2,13 +2,16 @@
 
 use super::accounts::{json_request, resource_path, send_and_print, send_and_report};
 use super::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
-use crate::cli::args::{NamespaceCommand, NamespaceCreate, NamespaceSet};
-use crate::cli::exit::{CONDITION_FAILED, CliError};
+use crate::cli::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceSet};
+use crate::cli::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
 use crate::cli::session::{Session, print_note};
 use crate::client::{Method, Request, format_api_duration};
 use serde_json::{Value, json};
+use std::time::Duration;
 
 const NAMESPACES: &str = "/v1/namespaces";
+/// How long a move may take besides its pause.
+const MOVE_OVERHEAD: Duration = Duration::from_secs(30);
 
 /// Formats a usage as `USED of LIMIT`, or as `USED` if there is no limit.
 fn format_usage(namespace: &Value, name: &str) -> String {
@@ -82,6 +85,7 @@ pub(in crate::cli) async fn run_namespace_command(
             )
             .await
         }
+        NamespaceCommand::Move(wanted) => move_namespace(session, wanted).await,
         NamespaceCommand::Delete(delete) => {
             let name = &delete.of.name;
             let request = Request::new(Method::Delete, resource_path(NAMESPACES, name))
@@ -120,14 +124,45 @@ async fn create_namespace(session: &mut Session, create: &NamespaceCreate) -> Re
     }
     let said = format!("namespace {name} is there: --ns {name}, or TENURE_NAMESPACE, works in it");
     let created = send_and_print(session, &json_request(Method::Post, NAMESPACES, &body), |_| vec![said]).await?;
-    if let Some(namespace) = created.filter(is_outside_group_zero) {
+    warn_unless_backed_up(name, created);
+    Ok(())
+}
+
+async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result<(), CliError> {
+    let NamespaceMove { of, group, max_pause } = wanted;
+    let body = json!({ "group": group, "max_pause": format_api_duration(*max_pause) });
+    let path = format!("{}/move", resource_path(NAMESPACES, &of.name));
+    let request = json_request(Method::Post, path, &body).with_wait(*max_pause + MOVE_OVERHEAD);
+    let said = format!("namespace {} is in group {group}", of.name);
+    let moved = send_and_print(session, &request, |_| vec![said]).await.map_err(explain_failed_move)?;
+    warn_unless_backed_up(&of.name, moved);
+    Ok(())
+}
+
+fn explain_failed_move(error: CliError) -> CliError {
+    let hint = match &error {
+        CliError::Client(refusal) if refusal.has_code("move-undone") => {
+            "check with `tenure group ls` that both groups have a leader; for a large namespace, raise --max-pause"
+        }
+        CliError::Client(refusal) if refusal.has_code("change-in-progress") => {
+            "retry once `tenure group ls` no longer shows it"
+        }
+        _ if error.exit_code() == OUTCOME_UNKNOWN => {
+            "the cluster finishes or undoes the move by itself: repeat this command to wait for it"
+        }
+        _ => return error,
+    };
+    error.with_hint(hint.to_owned())
+}
+
+fn warn_unless_backed_up(name: &str, namespace: Option<Value>) {
+    if let Some(namespace) = namespace.filter(is_outside_group_zero) {
         print_note(&format!(
             "warning: it is in group {}, which backups of the whole cluster do not cover. Save it with `tenure --ns \
              {name} snapshot save FILE`",
             namespace["group"]
         ));
     }
-    Ok(())
 }
 
 async fn send_and_print_namespace(session: &mut Session, request: &Request) -> Result<(), CliError> {

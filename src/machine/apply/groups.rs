@@ -9,11 +9,12 @@ use crate::machine::state::root::Root;
 use crate::machine::stop::MachineError;
 use crate::machine::writer::Machine;
 use crate::model::group::{
-    GROUPS_MAX, GROUPS_PER_MEMBER_MAX, Group, GroupCommand, GroupId, GroupMembership, GroupTable, GroupUpdate,
-    ReplicaId, Stage,
+    GROUP_0, GROUPS_MAX, GROUPS_PER_MEMBER_MAX, Group, GroupCommand, GroupId, GroupMembership, GroupTable, GroupUpdate,
+    Placement, ReplicaId, Stage,
 };
+use crate::model::moves::{Move, MoveId, MoveStage};
 use crate::model::namespace::{check_hosts, check_name};
-use crate::model::{Rejection, Reply};
+use crate::model::{NamespaceId, NamespaceLimits, Rejection, Reply};
 use std::collections::BTreeSet;
 
 fn invalid(field: &str, problem: String) -> Rejection {
@@ -46,6 +47,7 @@ impl Machine {
                     let group = require_group(table, id)?;
                     group.applied_version = group.applied_version.max(version);
                     group.pending_deletions.retain(|_, deleted_at| *deleted_at > version);
+                    table.advance_move();
                     Ok(())
                 })?;
                 namespaces.raise_revision_floor(revision_floor, sum);
@@ -58,6 +60,17 @@ impl Machine {
                 namespaces.set_placement(id, placement, sum);
                 id
             }
+            GroupCommand::BeginMove { namespace, to, max_pause_ms } => {
+                namespaces.find_name(namespace).ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()))?;
+                namespaces.change_groups(sum, |table| begin_move(table, namespace, to, max_pause_ms))?
+            }
+            GroupCommand::Adopt { .. } => return Err(MachineError::invariant("an adoption follows a restore")),
+            GroupCommand::FinishMove { id } => namespaces.change_groups(sum, |table| finish_move(table, id))?,
+            GroupCommand::UndoMove { id } => namespaces.change_groups(sum, |table| {
+                require_move(table, id)?;
+                table.end_move();
+                Ok(id)
+            })?,
         };
         Ok(Reply::Namespace { id })
     }
@@ -149,5 +162,43 @@ fn record_membership(
         return Err(Rejection::ChangeInProgress);
     }
     group.record_membership(membership);
+    Ok(id)
+}
+
+fn begin_move(
+    table: &mut GroupTable,
+    namespace: NamespaceId,
+    to: GroupId,
+    max_pause_ms: u64,
+) -> Result<MoveId, Rejection> {
+    if to != GROUP_0 {
+        require_formed(table, to)?;
+    }
+    let from = table.group_of_namespace(namespace);
+    if table.current_move.is_some() || from == to {
+        return Err(Rejection::ChangeInProgress);
+    }
+    table.last_version += 1;
+    let id = table.last_version;
+    table.current_move = Some(Move { id, namespace, from, to, stage: MoveStage::Preparing, max_pause_ms });
+    table.mark_changed(to);
+    table.advance_move();
+    Ok(id)
+}
+
+fn require_move(table: &GroupTable, id: MoveId) -> Result<Move, Rejection> {
+    table.current_move.filter(|current| current.id == id).ok_or(Rejection::ChangeInProgress)
+}
+
+fn finish_move(table: &mut GroupTable, id: MoveId) -> Result<MoveId, Rejection> {
+    let Move { namespace, to, stage: MoveStage::Copying, .. } = require_move(table, id)? else {
+        return Err(Rejection::ChangeInProgress);
+    };
+    // For a namespace that leaves group 0, `Machines` fills in the limits from its store.
+    let limits = table.placements.remove(&namespace).map_or(NamespaceLimits::EMPTY, |placement| placement.limits);
+    if to != GROUP_0 {
+        table.placements.insert(namespace, Placement { group: to, limits });
+    }
+    table.end_move();
     Ok(id)
 }

@@ -113,6 +113,14 @@ impl Machine {
         Ok(Reply::LeaseRenewed { id, ttl_ms, revision: self.root.numbers.revision })
     }
 
+    /// Gives every lease its whole TTL.
+    pub(in crate::machine) fn restart_leases(&mut self) {
+        let leases = self.root.leases.clone();
+        for (id, Lease { ttl_ms, label, implicit, .. }) in leases.iter() {
+            self.start_lease(id, ttl_ms, label, implicit);
+        }
+    }
+
     pub(super) fn revoke_lease(
         &mut self,
         id: LeaseId,

@@ -59,6 +59,8 @@ pub(super) const STOPPED: u8 = 16;
 pub(super) const REVISION_FLOOR: u8 = 17;
 /// The table of Raft groups. Written only if there are groups besides 0.
 pub(super) const GROUPS: u8 = 18;
+/// Marks a namespace as closed for a move.
+pub(super) const CLOSED: u8 = 19;
 
 /// The target size of a block. One huge record may take a block of its own.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -126,12 +128,13 @@ impl Machine {
 }
 
 impl Image {
-    /// Converts this to the image of a standalone store: without limits, the read-only flag or the table of namespaces.
+    /// Converts this to the image of a standalone store: without limits, flags or the table of namespaces.
     #[must_use]
     pub(in crate::machine) fn into_standalone(self) -> Self {
         let mut root = Root::clone(&self.root);
         root.set_limits(Limits::default());
         root.set_stopped(false);
+        root.set_closed(false);
         root.clear_namespaces();
         Self { root: Arc::new(root), ..self }
     }
@@ -197,6 +200,9 @@ impl Image {
         }
         if root.is_stopped {
             emit(&[STOPPED])?;
+        }
+        if root.is_closed {
+            emit(&[CLOSED])?;
         }
         if let Some(namespaces) = root.namespaces.to_portable() {
             emit(&encode_image_block(NAMESPACES, &namespaces)?)?;

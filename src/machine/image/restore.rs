@@ -7,8 +7,8 @@ pub(in crate::machine) mod verify;
 
 use super::file::BlockOffsets;
 use crate::machine::image::{
-    ATTACHMENTS, AUTH, BLOCK_LENGTH_BYTES, CLOCK_OFFSET, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES, LIMITS,
-    NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
+    ATTACHMENTS, AUTH, BLOCK_LENGTH_BYTES, CLOCK_OFFSET, CLOSED, END, End, GROUPS, HEADER, Header, IDEMPOTENCY, LEASES,
+    LIMITS, NAMESPACE, NAMESPACES, OWNERS, PortableLease, RECORDS, REVISION_FLOOR, STOPPED, VALUE_LIMIT,
 };
 use crate::machine::state::auth::PortableAuth;
 use crate::machine::state::hash;
@@ -183,6 +183,10 @@ impl ImageLoader {
             }
             STOPPED => {
                 self.root.set_stopped(true);
+                Ok(())
+            }
+            CLOSED => {
+                self.root.set_closed(true);
                 Ok(())
             }
             NAMESPACES => {

@@ -1,7 +1,7 @@
 //! Restores a backup into running stores: into all of them, or into one namespace.
 
 use super::entry::rejected_outcome;
-use super::{AppliedEntry, Changes, Machines, default_detached_error};
+use super::{AppliedEntry, Changes, Machines, default_detached_error, find_adoption};
 use crate::machine::apply::Outcome;
 use crate::machine::image::Image;
 use crate::machine::image::restore::RestoredMachines;
@@ -9,6 +9,7 @@ use crate::machine::read::Reader;
 use crate::machine::renew::{LeasePolicy, LeftOut};
 use crate::machine::state::root::{Limits, Root};
 use crate::machine::writer::{Machine, Options};
+use crate::model::moves::MoveId;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Batch, Fault, LogPosition, NamespaceId, Rejection, Reply};
 use bytes::Bytes;
@@ -35,11 +36,40 @@ impl Machines {
         self.get(namespace).map(|machine| machine.image().into_standalone())
     }
 
+    /// Returns the image of a namespace that is frozen for this move.
+    pub(crate) fn export_frozen(&self, id: MoveId) -> Option<Image> {
+        let frozen = self.cluster.namespaces.groups().outgoing_move().filter(|frozen| frozen.id == id)?;
+        self.get(frozen.namespace).filter(|source| source.root.is_closed).map(Machine::image)
+    }
+
+    /// Applies a log entry that restores one namespace, if that changes nothing. Its file, which may be gone, is then
+    /// not needed.
+    pub(crate) fn try_apply_restore_without_file(
+        &mut self,
+        only: Option<NamespaceId>,
+        at: LogPosition,
+        batch: &Batch,
+    ) -> Result<Option<AppliedEntry>, Fault> {
+        let Some(outcome) = only.and_then(|namespace| self.precheck_restore(namespace, batch)) else { return Ok(None) };
+        self.skip_entry(at, batch)?;
+        Ok(Some(AppliedEntry { outcomes: vec![outcome], ..AppliedEntry::default() }))
+    }
+
+    fn precheck_restore(&self, namespace: NamespaceId, batch: &Batch) -> Option<Outcome> {
+        if let Some(id) = find_adoption(batch) {
+            return self.precheck_adoption(id, namespace);
+        }
+        match self.get(namespace) {
+            None => Some(rejected_outcome(Rejection::NamespaceNotFound(namespace.to_string()))),
+            Some(store) => store.root.is_closed.then(|| rejected_outcome(Rejection::namespace_closed())),
+        }
+    }
+
     /// Applies a log entry that restores a backup, with `Machine::replace_with_backup`. No namespace may be detached.
     ///
     /// With `only`, that namespace gets the backup's only store, or the store of the same name. Without it, all
     /// namespaces are replaced, and those that the backup lacks are deleted. Either way, a namespace that exists keeps
-    /// its id, limits and host names.
+    /// its id, limits and host names. An entry that adopts a moving namespace adds the backup's only store as it is.
     ///
     /// # Errors
     /// As `Machine::replace_with_backup`.
@@ -50,9 +80,13 @@ impl Machines {
         at: LogPosition,
         batch: &Batch,
     ) -> Result<AppliedEntry, Fault> {
+        if let Some(applied) = self.try_apply_restore_without_file(only, at, batch)? {
+            return Ok(applied);
+        }
         let mut applied = AppliedEntry::default();
         let replacements = match only {
             None => self.map_backup_namespaces(&mut backup)?,
+            Some(id) if find_adoption(batch).is_some() => return self.adopt_copy(id, backup, at, batch),
             Some(id) => {
                 self.skip_entry(at, batch)?;
                 let name = self.cluster.namespaces.find_name(id);
@@ -174,6 +208,7 @@ impl Machines {
         let mut machine = self.remove_store(id).ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()))?;
         machine.root.clear_namespaces();
         machine.root.set_stopped(false);
+        machine.root.set_closed(false);
         Ok(machine)
     }
 }

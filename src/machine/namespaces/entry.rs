@@ -8,13 +8,13 @@ use crate::machine::apply::Outcome;
 use crate::machine::state::cluster::NamespaceScope;
 use crate::machine::state::root::Root;
 use crate::machine::writer::{LeaseChange, Machine, require_increasing_index};
-use crate::model::group::GroupCommand;
+use crate::model::group::{GroupCommand, GroupTable};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
     Batch, Command, Fault, LogPosition, NamespaceCommand, NamespaceId, Proposal, Rejection, Reply, Revision,
     RevisionEvents,
 };
-use crate::storage::mutant::{self, Mutant};
+use crate::storage::mutant::{self, GroupMutant, Mutant};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,11 +48,11 @@ pub struct AppliedEntry {
 }
 
 /// The log entry that is being applied.
-struct Entry<'a> {
+pub(super) struct Entry<'a> {
     at: LogPosition,
     batch: &'a Batch,
     touched: BTreeMap<NamespaceId, TouchedNamespace>,
-    retired: Vec<(NamespaceId, Machine)>,
+    pub(super) retired: Vec<(NamespaceId, Machine)>,
     /// The namespaces in which the entry caused a fault.
     stopped: Vec<NamespaceId>,
 }
@@ -76,7 +76,11 @@ impl AccountsVersion {
 
 impl Entry<'_> {
     /// Begins the entry in a store, unless that was done before. Returns the list of the store's events.
-    fn begin_in_namespace(&mut self, namespace: NamespaceId, machine: &mut Machine) -> &mut Vec<RevisionEvents> {
+    pub(super) fn begin_in_namespace(
+        &mut self,
+        namespace: NamespaceId,
+        machine: &mut Machine,
+    ) -> &mut Vec<RevisionEvents> {
         let begin = || {
             machine.begin_entry(self.at, self.batch);
             TouchedNamespace { events: Vec::new(), accounts_before: AccountsVersion::new(machine) }
@@ -204,6 +208,12 @@ impl Machines {
         let Some(store) = self.stores.get_mut(&namespace).filter(|_| !is_misaddressed) else {
             return Ok(rejected_outcome(self.cluster.missing_namespace_error(&proposal.caller, namespace)));
         };
+        let is_frozen = |table: &GroupTable| table.outgoing_move().is_some();
+        if store.machine.root.is_closed
+            && !(GroupMutant::FrozenAcceptsWrites.is_active() && is_frozen(self.cluster.namespaces.groups()))
+        {
+            return Ok(rejected_outcome(Rejection::namespace_closed()));
+        }
         if store.machine.root.is_stopped {
             return Ok(rejected_outcome(Rejection::NamespaceStopped));
         }
@@ -218,9 +228,11 @@ impl Machines {
             }
         };
         if modifies_cluster_state(&proposal.command) {
+            let before = Arc::clone(self.cluster.namespaces.groups());
             self.reload_cluster_state();
             if let Outcome { result: Ok(reply), replayed: false } = &outcome {
                 self.propagate_cluster_change(&proposal.command, reply, entry)?;
+                self.align_stores_with_move(&before, entry);
             }
         }
         Ok(outcome)

@@ -20,10 +20,12 @@ impl Readers {
         }
         let deleted = own.root.namespaces.iter().filter(|(_, id)| wanted.groups().group_of_namespace(*id) != group);
         let hosted = wanted.groups().list_namespaces_in(group).filter_map(|(id, limits)| {
-            let is_current = self.get(id).is_some_and(|reader| reader.view().limits() == limits);
+            let is_current = own.root.namespaces.is_hosted(id)
+                && self.get(id).is_some_and(|reader| reader.view().limits() == limits);
             (!is_current).then_some(HostedNamespace { id, name: wanted.find_name(id)?.to_string(), limits })
         });
         Some(GroupUpdate {
+            group,
             from_version,
             to_version,
             feature_level: cluster.feature_level(),
@@ -32,6 +34,7 @@ impl Readers {
             rights: cluster.root.auth.to_root_rights(),
             deleted: deleted.map(|(_, id)| id).collect(),
             hosted: hosted.collect(),
+            current_move: wanted.groups().current_move.filter(|current| [current.from, current.to].contains(&group)),
         })
     }
 }

@@ -12,6 +12,7 @@ use crate::machine::state::numbers::OWNERS_FEATURE_LEVEL;
 use crate::machine::state::root::{PublishedRoot, Root};
 use crate::model::event::PrevRef;
 use crate::model::group::GroupTable;
+use crate::model::moves::MoveStage;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::reserved::Author;
 use crate::model::{
@@ -41,6 +42,11 @@ impl Reader {
 
     pub(crate) fn with_namespace(self, namespace: NamespaceId, cluster: &Arc<ArcSwap<ClusterState>>) -> Self {
         Self { namespace, cluster: (namespace != DEFAULT_ID).then(|| Arc::clone(cluster)), ..self }
+    }
+
+    /// Whether both read the same store. A namespace that has moved away and back has another.
+    pub(crate) fn has_same_store(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.published, &other.published)
     }
 
     #[must_use]
@@ -247,6 +253,20 @@ impl View {
     #[must_use]
     pub fn is_stopped(&self) -> bool {
         self.root.is_stopped
+    }
+
+    /// Whether this store takes no commands because its namespace is moving. Another group may have newer data.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.root.is_closed
+    }
+
+    /// Returns the stage of the move that this group knows of. Call it on the view of the group's root store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn move_stage(&self) -> Option<MoveStage> {
+        self.group_table().current_move.map(|current| current.stage)
     }
 
     /// Returns this namespace's limits, including its quota.

@@ -55,6 +55,7 @@ pub(in crate::machine) enum ItemKind {
     Stopped,
     Login,
     Groups,
+    Closed,
 }
 
 /// The encoding of one hashed item. Each table defines the hash of its own entries.
@@ -87,6 +88,7 @@ impl ItemHasher {
             ItemKind::Stopped => 15,
             ItemKind::Login => 16,
             ItemKind::Groups => 17,
+            ItemKind::Closed => 18,
         };
         let mut bytes = Vec::with_capacity(1 + room);
         bytes.push(kind);

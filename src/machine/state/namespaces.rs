@@ -146,6 +146,9 @@ impl Namespaces {
         self.by_name.remove(&name);
         sum.remove(hash_name(&name, id));
         self.remove_hosts(id, sum);
+        if self.groups.current_move.is_some_and(|current| current.namespace == id) {
+            self.end_move(sum);
+        }
         if self.groups.placements.contains_key(&id) {
             self.remove_placement(id, &name, sum);
         }
@@ -259,6 +262,17 @@ impl Namespaces {
         self.groups.copied_version != 0
     }
 
+    /// Whether a namespace belongs to the group with this table. A copy that it has only adopted does not.
+    pub(crate) fn is_hosted(&self, id: NamespaceId) -> bool {
+        self.names.contains_key(&id) && !self.groups.placements.contains_key(&id)
+    }
+
+    fn end_move(&mut self, sum: &mut HashSum) {
+        let mut table = GroupTable::clone(&self.groups);
+        table.end_move();
+        self.set_groups(table, sum);
+    }
+
     pub(crate) fn set_placement(&mut self, id: NamespaceId, placement: Placement, sum: &mut HashSum) {
         let mut table = GroupTable::clone(&self.groups);
         table.placements.insert(id, placement);
@@ -297,9 +311,10 @@ impl Namespaces {
         self.set_groups(table, sum);
     }
 
-    /// Deletes the namespaces that are in other groups, and returns their names.
+    /// Undoes any move, deletes the namespaces that are in other groups, and returns their names.
     pub(crate) fn delete_placed(&mut self, sum: &mut HashSum) -> Vec<Arc<str>> {
         let mut table = GroupTable::clone(&self.groups);
+        table.end_move();
         let placements = std::mem::take(&mut table.placements);
         placements.values().for_each(|placement| table.mark_changed(placement.group));
         self.set_groups(table, sum);
@@ -323,6 +338,7 @@ impl Namespaces {
             }
         }
         self.raise_revision_floor(update.revision_floor, sum);
-        self.set_groups(GroupTable { copied_version: update.to_version, ..GroupTable::default() }, sum);
+        let GroupUpdate { group: own_group, to_version: copied_version, current_move, .. } = *update;
+        self.set_groups(GroupTable { copied_version, own_group, current_move, ..GroupTable::default() }, sum);
     }
 }

@@ -40,6 +40,8 @@ pub(crate) struct Root {
     pub(crate) limits: Limits,
     /// Whether a fault has made this namespace read-only.
     pub(crate) is_stopped: bool,
+    /// Whether this is the frozen source of a move, or a copy that has not been opened yet.
+    pub(crate) is_closed: bool,
     /// The other namespaces. Only the store of `default` has any.
     pub(crate) namespaces: Namespaces,
     /// The last write that the quota refused. It is not part of the replicated state, and images omit it.
@@ -99,6 +101,7 @@ impl Root {
             value_bytes_max: None,
             limits: Limits::default(),
             is_stopped: false,
+            is_closed: false,
             namespaces: Namespaces::default(),
             last_quota_rejection: None,
             sum: HashSum::default(),
@@ -130,13 +133,11 @@ impl Root {
     }
 
     pub(crate) fn set_stopped(&mut self, is_stopped: bool) {
-        let hash = ItemHasher::new(ItemKind::Stopped).finish();
-        match (self.is_stopped, is_stopped) {
-            (false, true) => self.sum.add(hash),
-            (true, false) => self.sum.remove(hash),
-            _ => {}
-        }
-        self.is_stopped = is_stopped;
+        set_flag(&mut self.is_stopped, is_stopped, ItemKind::Stopped, &mut self.sum);
+    }
+
+    pub(crate) fn set_closed(&mut self, is_closed: bool) {
+        set_flag(&mut self.is_closed, is_closed, ItemKind::Closed, &mut self.sum);
     }
 
     /// Clears the table of namespaces, which belongs to the cluster and not to a single namespace.
@@ -173,6 +174,16 @@ impl Root {
             self.timeline.bytes(),
             self.lease_starts,
         ])
+    }
+}
+
+/// A flag counts in the hash only while it is set.
+fn set_flag(flag: &mut bool, value: bool, kind: ItemKind, sum: &mut HashSum) {
+    let hash = ItemHasher::new(kind).finish();
+    match (std::mem::replace(flag, value), value) {
+        (false, true) => sum.add(hash),
+        (true, false) => sum.remove(hash),
+        _ => {}
     }
 }
 

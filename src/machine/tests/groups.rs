@@ -10,29 +10,29 @@ use crate::model::{
 use bytes::Bytes;
 
 /// The state that one group's log produces.
-struct Log {
-    machines: Machines,
+pub(super) struct Log {
+    pub(super) machines: Machines,
     index: u64,
 }
 
 impl Log {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self { machines: Machines::new(new_block_store(), &Options::default()), index: 0 }
     }
 
-    fn at_level(level: u32) -> Self {
+    pub(super) fn at_level(level: u32) -> Self {
         let mut log = Self::new();
         log.apply(Command::RaiseFeatureLevel { level }).unwrap();
         log
     }
 
-    fn next_position(&mut self) -> LogPosition {
+    pub(super) fn next_position(&mut self) -> LogPosition {
         self.index += 1;
         LogPosition { term: 1, node: 1, index: self.index }
     }
 
     /// Also checks that the resulting state survives a snapshot.
-    fn propose(&mut self, proposal: Proposal) -> Result<Reply, Rejection> {
+    pub(super) fn propose(&mut self, proposal: Proposal) -> Result<Reply, Rejection> {
         let (at, batch) =
             (self.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: vec![proposal] });
         let result = self.machines.apply_entry(at, &batch).unwrap().outcomes.remove(0).result;
@@ -40,20 +40,20 @@ impl Log {
         result
     }
 
-    fn apply(&mut self, command: Command) -> Result<Reply, Rejection> {
+    pub(super) fn apply(&mut self, command: Command) -> Result<Reply, Rejection> {
         self.propose(system_proposal(command))
     }
 
-    fn change(&mut self, command: GroupCommand) -> Result<u64, Rejection> {
+    pub(super) fn change(&mut self, command: GroupCommand) -> Result<u64, Rejection> {
         let Reply::Namespace { id } = self.apply(command.to_command().unwrap())? else { panic!("no id") };
         Ok(id)
     }
 
-    fn take_backup(&self) -> Machines {
+    pub(super) fn take_backup(&self) -> Machines {
         restore_machines(&Options::default(), &image_blocks(&self.machines)).unwrap()
     }
 
-    fn table(&self) -> GroupTable {
+    pub(super) fn table(&self) -> GroupTable {
         GroupTable::clone(self.machines.reader().view().group_table())
     }
 
@@ -67,23 +67,23 @@ impl Log {
         self.change(GroupCommand::RecordMembership { group, version: self.table().groups[&group].version, membership })
     }
 
-    fn add_formed_group(&mut self) -> u64 {
+    pub(super) fn add_formed_group(&mut self) -> u64 {
         let group = self.change(GroupCommand::Add { members: [1].into() }).unwrap();
         let replica = self.change(GroupCommand::Enrol { group, member: 1, replaces: None }).unwrap();
         self.report_voters(group, &[replica]).unwrap()
     }
 
-    fn create_namespace(&mut self, name: &str, group: u64) -> Result<u64, Rejection> {
+    pub(super) fn create_namespace(&mut self, name: &str, group: u64) -> Result<u64, Rejection> {
         let placement = Placement { group, limits: LIMITS };
         self.change(GroupCommand::CreateNamespace { name: name.to_owned(), hosts: Vec::new(), placement })
     }
 
-    fn plan_update(&self, group: u64, cluster: &Self) -> Option<Command> {
+    pub(super) fn plan_update(&self, group: u64, cluster: &Self) -> Option<Command> {
         let update = self.machines.readers().plan_group_update(group, &cluster.machines.reader().view())?;
         Some(GroupCommand::Follow(update).to_command().unwrap())
     }
 
-    fn follow(&mut self, group: u64, cluster: &mut Self) {
+    pub(super) fn follow(&mut self, group: u64, cluster: &mut Self) {
         self.apply(self.plan_update(group, cluster).unwrap()).unwrap();
         let view = self.machines.reader().view();
         let (version, revision_floor) = (view.group_table().copied_version, view.revision_floor());

@@ -14,6 +14,7 @@ mod generate;
 mod groups;
 mod guards;
 mod model;
+mod moves;
 mod namespaces;
 mod owners;
 mod past;

@@ -6,9 +6,11 @@
 //! this module must not know the table that says where groups run.
 
 mod address;
+mod delivery;
 mod reconfigure;
 mod transport;
 
+pub(crate) use delivery::TargetReplicas;
 pub(crate) use reconfigure::{MembershipStep, plan_membership_step, take_membership_step};
 pub(crate) use transport::{GroupTransport, build_replica_node, member_of_replica};
 

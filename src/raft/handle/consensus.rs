@@ -217,6 +217,7 @@ impl Consensus {
         tasks.spawn_until_stop("comparison", integrity.clone().run_comparison_loop());
         tasks.spawn_until_stop("staged backups", restores.clone().fetch_missing_backups());
         tasks.spawn_until_stop("past restores", restores.clone().run_cleanup_loop());
+        tasks.spawn_until_stop("past moves", restores.clone().remove_images_of_past_moves());
         tasks.spawn_until_stop("repair", integrity.clone().run_repair_loop());
         let questions = Questions::new(replica.clone(), roster.clone());
         let storage = Storage { replica: replica.clone() };
@@ -347,6 +348,10 @@ impl Consensus {
         &self.0.storage
     }
 
+    pub(in crate::raft) fn link(&self) -> &Link {
+        &self.0.replica.link
+    }
+
     pub(super) fn replica(&self) -> &Replica {
         &self.0.replica
     }
@@ -354,10 +359,6 @@ impl Consensus {
 
 #[cfg(test)]
 impl Consensus {
-    pub(in crate::raft) fn link(&self) -> &Link {
-        &self.0.replica.link
-    }
-
     pub(in crate::raft) fn raft(&self) -> &crate::raft::snapshots::state_machine::RaftNode {
         &self.0.replica.link.raft
     }

@@ -2,6 +2,7 @@
 //! is a separate type on top of it. `consensus` starts them all, and `peers` dispatches other members' requests to
 //! them.
 
+pub(super) mod adoption;
 pub(super) mod consensus;
 pub(super) mod integrity;
 pub(super) mod leadership;

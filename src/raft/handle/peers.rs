@@ -14,6 +14,7 @@ use crate::raft::protocol::transport::{Lane, ResponseStream, TransportError, to_
 use crate::raft::protocol::types::{MemberId, Types};
 use crate::raft::snapshots::spool::Spool;
 use crate::raft::snapshots::stored::SnapshotHandle;
+use crate::raft::state::restored::RestoreTarget;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
@@ -96,6 +97,9 @@ impl Responder<'_> {
             ),
             Call::SendStaged { to, digest } => {
                 encode_response(&consensus.restores().send_backup_if_staged(to, digest).await)
+            }
+            Call::Adopt { id, namespace, digest } => {
+                encode_response(&consensus.restores().adopt_as_leader(id, RestoreTarget { namespace, digest }).await)
             }
             Call::WallClock => encode_response(&replica.clock().wall_ms()),
         }
@@ -187,7 +191,7 @@ impl Responder<'_> {
             Purpose::Repair if self.0.replica().link.agreement.divergence_status() != DivergenceStatus::Outvoted => {
                 return Err(to_transport_error("the state of this member is not to be rebuilt"));
             }
-            Purpose::Repair | Purpose::Stage | Purpose::StageIn(_) => {}
+            Purpose::Repair | Purpose::Stage | Purpose::StageIn(_) | Purpose::StageMoving(_) => {}
         }
         self.0.replica().snapshots.open_spool(head).await.map_err(to_transport_error)
     }
@@ -216,6 +220,9 @@ impl Responder<'_> {
             }
             Purpose::Repair => {
                 encode_response(&self.0.integrity().install_repair_snapshot(import).await.map_err(to_transport_error)?)
+            }
+            Purpose::StageMoving(namespace) => {
+                encode_response(&self.0.restores().stage_and_load(*import, namespace).await)
             }
             Purpose::Stage | Purpose::StageIn(_) => {
                 let namespace = head.purpose.staged_namespace().unwrap_or(DEFAULT_ID);

@@ -19,6 +19,7 @@ use crate::raft::link::offer;
 use crate::raft::protocol::message::{Call, Meta, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer};
 use crate::raft::protocol::types::{LogBatch, MemberId};
+use crate::raft::snapshots::apart::read_move_id;
 use crate::raft::snapshots::seed::find_restore_digests;
 use crate::raft::snapshots::staging::FETCH_RETRY_PAUSE;
 use crate::raft::snapshots::stored::SnapshotHandle;
@@ -37,7 +38,7 @@ const PREPARED_STATE_TTL: Duration = Duration::from_secs(120);
 
 /// A member that does not answer in this time is not sent the backup.
 const REACHABILITY_TIMEOUT: Duration = Duration::from_secs(5);
-const SWEEP_EVERY: Duration = Duration::from_secs(1);
+pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 /// A backup that is staged on this member.
 #[derive(Debug, Clone, Copy)]
@@ -133,7 +134,7 @@ impl Restores {
     }
 
     /// Removes staged files, except those that the log refers to. A restart, or a member that was offline, needs those.
-    async fn unstage_unless_logged(&self, unwanted: impl Fn(&Digest) -> bool + Send + 'static) {
+    pub(super) async fn unstage_unless_logged(&self, unwanted: impl Fn(&Digest) -> bool + Send + 'static) {
         let log = self.replica.link.log.clone();
         // Reading fails if the log is purged meanwhile. The files then stay until the next restore.
         if let Ok(logged) = self.replica.snapshots.run_blocking(move || find_restore_digests(&log)).await {
@@ -141,12 +142,18 @@ impl Restores {
         }
     }
 
+    /// Removes the files of earlier restores, then stages this one and loads it as a trial.
     pub(super) async fn stage_locally(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
+        let (store, digest) = (self.replica.snapshots.store().clone(), import.summary().digest);
+        if self.have_all_applied(self.replica.state().purged).await {
+            self.unstage_unless_logged(move |staged| *staged != digest && read_move_id(&store, staged).is_none()).await;
+        }
+        self.stage_and_load(import, namespace).await
+    }
+
+    pub(super) async fn stage_and_load(&self, import: VerifiedImport, namespace: NamespaceId) -> Result<(), Failure> {
         let (snapshots, applier) = (self.replica.snapshots.clone(), self.replica.link.applier.clone());
         let digest = import.summary().digest;
-        if self.have_all_applied(self.replica.state().purged).await {
-            self.unstage_unless_logged(move |staged| *staged != digest).await;
-        }
         snapshots.run_blocking(move || import.stage()).await?;
         if let Err(fault) = snapshots.load_staged_backup(&applier, RestoreTarget { namespace, digest }).await {
             snapshots.unstage_where(move |staged| *staged == digest).await;
@@ -191,7 +198,7 @@ impl Restores {
         self.send_staged_file(Peer { id: to, member }, digest, raw.length(), DEFAULT_ID).await.map(|()| true)
     }
 
-    async fn have_all_applied(&self, index: Option<u64>) -> bool {
+    pub(super) async fn have_all_applied(&self, index: Option<u64>) -> bool {
         if index.is_none() {
             return true;
         }
@@ -250,12 +257,21 @@ impl Restores {
         namespace: NamespaceId,
         wall_ms: u64,
     ) -> Result<Revision, Failure> {
+        let option = (policy == LeasePolicy::Keep).then_some(LeasePolicy::KEEP_COMMAND);
+        self.propose_restore(RestoreTarget { namespace, digest }, option, wall_ms).await
+    }
+
+    /// Writes the entry that activates a staged file. `option` is the command that modifies the restore, if any.
+    pub(super) async fn propose_restore(
+        &self,
+        RestoreTarget { namespace, digest }: RestoreTarget,
+        option: Option<Command>,
+        wall_ms: u64,
+    ) -> Result<Revision, Failure> {
         self.replica.ensure_writable()?;
-        let propose = |command| Proposal { caller: Caller::System, idempotency: None, command };
-        let mut proposals = vec![propose(Command::Restore { digest }.in_namespace(namespace))];
-        if policy == LeasePolicy::Keep {
-            proposals.push(propose(LeasePolicy::KEEP_COMMAND));
-        }
+        let commands = [Command::Restore { digest }.in_namespace(namespace)].into_iter().chain(option);
+        let proposals =
+            commands.map(|command| Proposal { caller: Caller::System, idempotency: None, command }).collect();
         let (leading, applied_ms) =
             (*self.leadership.watch_term().borrow(), self.replica.link.applier.progress().now_ms);
         let proposed_at_ms =

@@ -1,8 +1,10 @@
 //! This member's log and snapshots, as backups and health checks need them.
 
+use crate::model::moves::MoveId;
 use crate::model::{Failure, Fault, LogPosition, NamespaceId, Rejection, Revision};
 use crate::raft::handle::replica::Replica;
 use crate::raft::settings::DiskStall;
+use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::storage::snapshot::RawSnapshot;
 use crate::storage::wal::WalEntry;
 use std::sync::Arc;
@@ -65,6 +67,19 @@ impl Storage {
     pub async fn export_namespace(&self, namespace: NamespaceId) -> Result<(Revision, RawSnapshot), Failure> {
         let written = self.replica.snapshots.export_namespace(&self.replica.link.applier, namespace).await?;
         written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
+    }
+
+    /// Writes the namespace that is frozen for a move to a temporary file. Returns `None` unless it is frozen here.
+    pub(in crate::raft) async fn export_frozen(&self, id: MoveId) -> Result<Option<SnapshotHandle>, Fault> {
+        self.replica.snapshots.export_frozen(&self.replica.link.applier, id).await
+    }
+
+    /// Deletes an exported file in the background, because that takes a while for a large one.
+    pub(in crate::raft) fn discard_export(&self, image: SnapshotHandle) {
+        let tasks = self.replica.tasks.clone();
+        self.replica.tasks.spawn("exported image", async move {
+            tasks.run_blocking(move || drop(image)).await;
+        });
     }
 
     /// Stops writing history to the engine, so that the directory can be deleted. Raft must have shut down.

@@ -4,6 +4,7 @@
 //! appended.
 
 use crate::model::LogPosition;
+use crate::model::moves::MoveId;
 use crate::model::namespace::{DEFAULT_ID, NamespaceId};
 use crate::raft::protocol::incarnation::Incarnation;
 use crate::raft::protocol::types::{Member, MemberId, Types, Vote};
@@ -72,6 +73,12 @@ pub(crate) enum Call {
         id: MemberId,
         term: u64,
         remaining_ms: u64,
+    },
+    /// Asks the leader of a move's target to adopt the staged image. Response: `Result<(), Failure>`.
+    Adopt {
+        id: MoveId,
+        namespace: NamespaceId,
+        digest: [u8; 32],
     },
 }
 
@@ -184,6 +191,8 @@ pub(crate) enum Purpose {
     Stage,
     /// Like `Stage`, but the backup replaces only this namespace.
     StageIn(NamespaceId),
+    /// Like `Stage`, for the image of a namespace that is moving to the receiver's group.
+    StageMoving(NamespaceId),
 }
 
 impl Purpose {
@@ -191,7 +200,7 @@ impl Purpose {
     pub(crate) fn staged_namespace(&self) -> Option<NamespaceId> {
         match self {
             Self::Stage => Some(DEFAULT_ID),
-            Self::StageIn(namespace) => Some(*namespace),
+            Self::StageIn(namespace) | Self::StageMoving(namespace) => Some(*namespace),
             Self::Install(_) | Self::Repair => None,
         }
     }

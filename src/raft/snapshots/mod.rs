@@ -6,7 +6,7 @@
 //! never loses log entries; a received snapshot replaces the state machine only after it is published. The state
 //! machine defines a snapshot's contents, and `storage` its layout on disk.
 
-mod apart;
+pub(super) mod apart;
 mod builder;
 mod schedule;
 pub(super) mod seed;

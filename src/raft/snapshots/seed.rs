@@ -114,6 +114,9 @@ pub(crate) fn replay_with_restores(
     machine: &mut Machines,
 ) -> Result<Option<u64>, Fault> {
     while let Some(RestoreEntry { at, batch, wanted }) = replay_until_restore(wal, machine)? {
+        if machine.try_apply_restore_without_file(wanted.single_namespace(), at, &batch)?.is_some() {
+            continue;
+        }
         let Some(file) = snapshots.read_staged(&wanted.digest)? else { return Ok(Some(at.index)) };
         let backup = Machines::restore_with_shared_storage(&machine.reader(), options, file)?;
         machine.apply_restore(wanted.single_namespace(), backup, at, &batch)?;

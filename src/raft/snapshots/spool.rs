@@ -6,7 +6,7 @@
 //! at most one partial file is kept, and none across a restart.
 
 use crate::model::Fault;
-use crate::raft::protocol::message::Head;
+use crate::raft::protocol::message::{Head, Purpose};
 use crate::raft::snapshots::{PartialSnapshot, Snapshots};
 use crate::storage::snapshot::{SnapshotImport, VerifiedImport};
 use bytes::Bytes;
@@ -56,6 +56,11 @@ impl Drop for Spool {
     }
 }
 
+/// Clients wait for the image of a moving namespace.
+fn is_urgent(head: &Head) -> bool {
+    matches!(head.purpose, Purpose::StageMoving(_))
+}
+
 impl Snapshots {
     /// Opens the file that `head` announces, resuming a partial file if there is one.
     pub(crate) async fn open_spool(self: &Arc<Self>, head: &Head) -> Result<Spool, Fault> {
@@ -67,7 +72,10 @@ impl Snapshots {
             return Ok(Spool { snapshots, digest, bytes, import: Some(import) });
         }
         let store = self.store().clone();
-        let import = self.run_blocking(move || store.import()).await?;
+        let mut import = self.run_blocking(move || store.import()).await?;
+        if is_urgent(head) {
+            import.skip_pauses();
+        }
         Ok(Spool { snapshots, digest, bytes: 0, import: Some(import) })
     }
 
@@ -86,7 +94,10 @@ impl Snapshots {
             };
             spool = self.run_blocking(move || spool.write(&piece, bytes_max).map(|()| spool)).await?;
         }
-        let verified = self.run_low_priority(move || spool.verify()).await?;
+        let verified = match is_urgent(head) {
+            true => self.run_blocking(move || spool.verify()).await?,
+            false => self.run_low_priority(move || spool.verify()).await?,
+        };
         if head.purpose.staged_namespace().is_none() {
             self.check_received(verified.summary(), head)?;
         }

@@ -104,6 +104,9 @@ impl RaftStateMachine<Types> for StateMachine {
                 }
             }
         }
+        if self.applier.take_snapshot_request() {
+            self.snapshots.request_snapshot();
+        }
         self.snapshots.request_snapshot_if_due();
         Ok(())
     }

@@ -35,6 +35,12 @@ pub(crate) enum SnapshotHandle {
         bytes: u64,
         snapshots: Arc<Snapshots>,
     },
+    /// The image of a moving namespace, in a temporary file.
+    Exported {
+        digest: Digest,
+        file: Arc<RawSnapshot>,
+        snapshots: Arc<Snapshots>,
+    },
     Nothing,
 }
 
@@ -44,6 +50,7 @@ impl fmt::Debug for SnapshotHandle {
             Self::Local { stored, .. } => write!(f, "{:?}", stored.meta.last),
             Self::Received(import) => write!(f, "received {:?}", import.summary().meta.last),
             Self::Staged { bytes, .. } => write!(f, "staged, {bytes} bytes"),
+            Self::Exported { file, .. } => write!(f, "exported, {} bytes", file.length()),
             Self::Nothing => f.write_str("none"),
         }
     }
@@ -53,14 +60,16 @@ impl fmt::Debug for SnapshotHandle {
 enum Source {
     Snapshot(SnapshotId),
     Staged(Digest),
+    Exported(Arc<RawSnapshot>),
 }
 
 impl SnapshotHandle {
-    /// Returns the file's digest and length, if it is a local snapshot or a staged backup.
+    /// Returns the file's digest and length, if this member can send it.
     pub(crate) fn digest_and_size(&self) -> Option<([u8; 32], u64)> {
         match self {
             Self::Local { stored, .. } => Some((stored.digest, stored.file_bytes)),
             Self::Staged { digest, bytes, .. } => Some((*digest, *bytes)),
+            Self::Exported { digest, file, .. } => Some((*digest, file.length())),
             Self::Received(_) | Self::Nothing => None,
         }
     }
@@ -86,6 +95,7 @@ impl SnapshotHandle {
         let (snapshots, opened) = match self {
             Self::Local { stored, snapshots } => (snapshots, Source::Snapshot(SnapshotId::from_meta(&stored.meta))),
             Self::Staged { digest, snapshots, .. } => (snapshots, Source::Staged(digest)),
+            Self::Exported { file, snapshots, .. } => (snapshots, Source::Exported(file)),
             Self::Received(_) | Self::Nothing => return stream::empty().boxed(),
         };
         let begin = async move {
@@ -93,6 +103,7 @@ impl SnapshotHandle {
             let open = move || {
                 let mut raw = match opened {
                     Source::Snapshot(id) => store.read_raw(id)?,
+                    Source::Exported(file) => file.reopen(),
                     Source::Staged(digest) => match store.read_staged_raw(&digest)? {
                         Some(raw) => raw,
                         None => return Err(Fault::Invariant("a staged backup is gone".into())),

@@ -5,7 +5,9 @@
 //! gets a response; a fault ends the process through the `fatal` handler. It must not know what a command means.
 
 use crate::env::{Clock, block_in_place_if};
-use crate::machine::{AppliedEntry, Changes, DetachedEntry, Machine, Machines, Reader, Readers, affects_namespace};
+use crate::machine::{
+    AppliedEntry, Changes, DetachedEntry, Machine, Machines, Reader, Readers, affects_namespace, find_adoption,
+};
 use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Op, Revision, codec, limits};
 use crate::raft::log::flushed::FlushTracker;
 use crate::raft::log::store::to_io_error;
@@ -22,6 +24,7 @@ use parking_lot::{Mutex, MutexGuard};
 use std::fmt::{self, Debug};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 /// With more bytes than this in the write-behind queue, applying is expected to block.
@@ -84,6 +87,8 @@ pub(crate) struct Applier {
     detached_namespace: watch::Sender<Option<NamespaceId>>,
     /// Stores that were deleted or replaced. Dropping them takes a while, so the trimmer does it.
     retired: Mutex<Vec<Machine>>,
+    /// Set when a namespace has moved away, until `take_snapshot_request` is called.
+    is_snapshot_wanted: AtomicBool,
     pub(crate) progress: watch::Sender<Progress>,
     tail: Arc<LogTail>,
     hash_history: HashHistory,
@@ -132,6 +137,7 @@ impl Applier {
             readers,
             detached_namespace: watch::Sender::new(None),
             retired: Mutex::default(),
+            is_snapshot_wanted: AtomicBool::new(false),
             progress: watch::Sender::new(progress),
             tail,
             hash_history: marks,
@@ -173,6 +179,11 @@ impl Applier {
     pub(crate) fn drop_retired_stores(&self) {
         let retired = std::mem::take(&mut *self.retired.lock());
         drop(retired);
+    }
+
+    /// Whether a namespace has moved away since the last call. Without a new snapshot, a restart would load it again.
+    pub(crate) fn take_snapshot_request(&self) -> bool {
+        self.is_snapshot_wanted.swap(false, Ordering::Relaxed)
     }
 
     pub(crate) fn progress(&self) -> Progress {
@@ -322,12 +333,19 @@ impl Applier {
         if self.detached_namespace.borrow().is_some() {
             return Ok(Step::WaitForLongCommand);
         }
+        let only = wanted.single_namespace();
+        if let Some(applied) = current.try_apply_restore_without_file(only, at, batch)? {
+            self.record_state_hash(at, &current);
+            self.update_progress(&current);
+            return Ok(Step::Restored(wanted.digest, Outcomes(applied.outcomes)));
+        }
         let prepared = self.prepared.lock().take_if(|(prepared, _)| *prepared == wanted);
         let Some((_, Restored { machine, store })) = prepared else { return Ok(Step::LoadBackup(wanted)) };
-        let only = wanted.single_namespace();
         let mut applied = current.apply_restore(only, machine, at, batch)?;
         self.record_state_hash(at, &current);
-        if let Some(namespace) = only {
+        if let Some(namespace) = only.filter(|_| find_adoption(batch).is_some()) {
+            tracing::info!(namespace, "adopted the copy of a moving namespace");
+        } else if let Some(namespace) = only {
             tracing::info!(namespace, "restored a namespace from a backup");
         } else {
             self.store.store(store);
@@ -389,6 +407,7 @@ impl Applier {
         applied.changes.iter().for_each(|changes| self.publisher.notify(changes));
         for (namespace, store) in applied.retired.drain(..) {
             self.notify_if_deleted(namespace);
+            self.is_snapshot_wanted.fetch_or(store.reader().view().is_closed(), Ordering::Relaxed);
             self.retired.lock().push(store);
         }
         self.update_progress(&machine);

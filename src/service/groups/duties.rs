@@ -78,8 +78,10 @@ impl Groups<'_> {
         }
     }
 
-    /// Takes a barrier in group 0, then plans and takes one step.
+    /// Takes barriers in this group and in group 0, then plans and takes one step.
     async fn do_membership_work(self) -> Result<(), Failure> {
+        // The leader must have applied any adoption before it removes the replicas that have the image.
+        self.core.read_barrier(&Context::system(STEP_TIMEOUT)).await?;
         self.core.cluster().read_barrier(STEP_TIMEOUT).await?;
         match self.plan_membership_work() {
             Some(Work::Report(report)) => self.propose(&report, STEP_TIMEOUT).await.map(drop),

@@ -2,16 +2,19 @@
 //! group follows that table by itself, so no step depends on the member that was asked for a change.
 //!
 //! `admin` changes the table, `status` describes the groups, `supervisor` runs this member's replicas, and `duties` is
-//! what a replica does to follow the table. It must not know how a request reaches another member.
+//! what a replica does to follow the table. `moves` begins a namespace's move, and `mover` carries it out. It must not know how a request reaches another member.
 
 mod admin;
 mod duties;
+mod mover;
+mod moves;
 mod replica;
 mod status;
 mod supervisor;
 
+pub use crate::model::moves::MoveStage;
 pub use replica::{ReplicaParts, ReplicaStore};
-pub use status::{GroupInfo, GroupState, ReplicaInfo};
+pub use status::{GroupInfo, GroupState, MoveInfo, ReplicaInfo};
 pub use supervisor::Supervisor;
 
 use super::{Context, GroupMutant, Groups, Service, State, mark_outcome_unknown};

@@ -5,6 +5,7 @@
 //! This module must not know how the description is shown to a client.
 
 use crate::model::group::{GROUP_0, Group, GroupId, ReplicaId, Stage};
+use crate::model::moves::{Move, MoveStage};
 use crate::model::{Failure, NamespaceId, codec};
 use crate::service::cluster::DESCRIBE_TIMEOUT;
 use crate::service::namespaces::NamespaceReport;
@@ -23,6 +24,16 @@ pub struct GroupInfo {
     /// The names of the members that the group should run on.
     pub members: Vec<String>,
     pub replicas: Vec<ReplicaInfo>,
+    /// The move that this group is the source or the target of.
+    pub current_move: Option<MoveInfo>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MoveInfo {
+    pub namespace: String,
+    pub from: GroupId,
+    pub to: GroupId,
+    pub stage: MoveStage,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,13 +69,22 @@ impl GroupInfo {
         id: GroupId,
         state: GroupState,
         namespaces: usize,
+        current_move: Option<MoveInfo>,
         mut members: Vec<String>,
         mut replicas: Vec<ReplicaInfo>,
     ) -> Self {
         members.sort();
         replicas.sort_by(|a, b| a.member.cmp(&b.member));
         let leader = replicas.iter().find(|replica| replica.standing == MemberStanding::Leader);
-        Self { id, state, leader: leader.map(|replica| replica.member.clone()), namespaces, members, replicas }
+        Self {
+            id,
+            state,
+            leader: leader.map(|replica| replica.member.clone()),
+            namespaces,
+            members,
+            replicas,
+            current_move,
+        }
     }
 }
 
@@ -101,7 +121,7 @@ impl Groups<'_> {
         });
         let view = self.core.table_view();
         let namespaces = 1 + view.namespaces().len() - view.group_table().placements.len();
-        GroupInfo::new(GROUP_0, GroupState::Ready, namespaces, names, replicas.collect())
+        GroupInfo::new(GROUP_0, GroupState::Ready, namespaces, self.describe_move(GROUP_0), names, replicas.collect())
     }
 
     async fn describe_other(self, id: GroupId, group: &Group) -> GroupInfo {
@@ -129,7 +149,21 @@ impl Groups<'_> {
         };
         let namespaces = self.core.group_table().list_namespaces_in(id).count();
         let members = group.members.iter().map(|member| self.display_name(*member)).collect();
-        GroupInfo::new(id, state, namespaces, members, group.replicas.iter().map(describe).collect())
+        GroupInfo::new(
+            id,
+            state,
+            namespaces,
+            self.describe_move(id),
+            members,
+            group.replicas.iter().map(describe).collect(),
+        )
+    }
+
+    fn describe_move(self, id: GroupId) -> Option<MoveInfo> {
+        let view = self.core.table_view();
+        let Move { namespace, from, to, stage, .. } = view.group_table().current_move?;
+        let namespace = view.name_of_namespace(namespace)?.to_string();
+        [from, to].contains(&id).then_some(MoveInfo { namespace, from, to, stage })
     }
 
     /// Returns the members that answer for a group without relaying, ordered by name.

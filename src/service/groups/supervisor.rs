@@ -43,7 +43,8 @@ impl fmt::Debug for Supervisor {
 }
 
 impl Supervisor {
-    /// Publishes the table, and starts one task for each group that concerns this member. Runs until stopped.
+    /// Publishes the table, and starts one task for moves and one for each group that concerns this member.
+    /// Runs until stopped.
     pub async fn run(self) {
         let this = Arc::new(self);
         let core = &this.service.core;
@@ -53,6 +54,10 @@ impl Supervisor {
         };
         let (mut applied, mut supervised) = (core.cluster().reads().watch_applied(), BTreeSet::new());
         let published = watch::Sender::new(core.group_table());
+        let (mover, table) = (Arc::clone(&this), published.subscribe());
+        core.parts().tasks.spawn_until_stop("moves", async move {
+            mover.service.groups().carry_out_moves(&mover.groups, table).await;
+        });
         loop {
             applied.mark_unchanged();
             let table = core.group_table();

@@ -99,7 +99,9 @@ impl Driver {
 
     fn load_all_deadlines(&self) -> DeadlinesByNamespace {
         let readers = self.consensus.readers();
-        let gather = |id| Some((id, self.lessor.load_deadlines(&readers.get(id)?.view())));
+        // The leases of a closed store all start again when it opens.
+        let open_view = |id| Some(readers.get(id)?.view()).filter(|view| !view.is_closed());
+        let gather = |id| Some((id, self.lessor.load_deadlines(&open_view(id)?)));
         let has_leases = |(id, core): &(NamespaceId, Deadlines)| *id == DEFAULT_ID || core.len() > 0;
         readers.ids().into_iter().filter_map(gather).filter(has_leases).collect()
     }

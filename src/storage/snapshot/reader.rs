@@ -373,6 +373,19 @@ impl RawSnapshot {
         self.length
     }
 
+    /// Returns another reader at the file's start. A temporary file lasts only as long as the first reader.
+    pub(crate) fn reopen(&self) -> Self {
+        Self { file: Arc::clone(&self.file), offset: 0, length: self.length, _temporary: None }
+    }
+
+    /// Reads the digest at the file's end.
+    pub(crate) fn read_digest(&self) -> Result<[u8; 32], Fault> {
+        let mut end = self.reopen();
+        end.seek(self.length.saturating_sub(32));
+        let bytes = end.collect::<Result<Vec<_>, _>>()?.concat();
+        bytes.try_into().map_err(|_| Fault::corrupt("a snapshot", "it ends early"))
+    }
+
     /// Continues from this file offset, to resume an interrupted download.
     pub fn seek(&mut self, offset: u64) {
         self.offset = offset.min(self.length);

@@ -14,6 +14,14 @@ fn flush_before_publishing(file: &dyn DiskFile) -> Result<(), Fault> {
     file.sync_data().map_err(|error| Fault::io("flush a snapshot", &error))
 }
 
+/// How a large file is synced while it is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pacing {
+    PartsWithPauses,
+    Parts,
+    Never,
+}
+
 /// A file under a temporary name, removed unless it was published.
 #[derive(Debug)]
 pub(super) struct TemporaryFile {
@@ -23,6 +31,7 @@ pub(super) struct TemporaryFile {
     offset: u64,
     /// The file is synced at least up to this offset.
     synced_offset: u64,
+    pub(super) pacing: Pacing,
     buffer: Vec<u8>,
     published: AtomicBool,
 }
@@ -37,6 +46,7 @@ impl TemporaryFile {
             file,
             offset: 0,
             synced_offset: 0,
+            pacing: Pacing::PartsWithPauses,
             buffer: Vec::with_capacity(BUFFER_BYTES),
             published: AtomicBool::new(false),
         })
@@ -74,7 +84,11 @@ impl TemporaryFile {
         }
         // Sync in parts. The log is on the same disk, and its syncs would otherwise wait for the whole large file.
         self.synced_offset = self.offset;
-        let synced = (self.inner.yield_hooks.take_turns)(&|| self.file.sync_data());
+        let synced = match self.pacing {
+            Pacing::PartsWithPauses => (self.inner.yield_hooks.take_turns)(&|| self.file.sync_data()),
+            Pacing::Parts => self.file.sync_data(),
+            Pacing::Never => Ok(()),
+        };
         synced.map_err(|error| Fault::io("write out a snapshot", &error))
     }
 

@@ -2,7 +2,7 @@
 
 use super::format::{encode_block_frame, encode_header, encode_trailer_counts, trailer_padding_len};
 use super::reader::{RawSnapshot, SnapshotReader, verify_open_file};
-use super::temporary::TemporaryFile;
+use super::temporary::{Pacing, TemporaryFile};
 use super::{Inner, SnapshotMeta, SnapshotSummary};
 use crate::model::Fault;
 use sha2::{Digest, Sha256};
@@ -25,6 +25,11 @@ impl SnapshotWriter {
         let mut writer = Self { file, meta, digest: Sha256::new(), blocks: 0, payload_bytes: 0 };
         writer.write_hashed(&header)?;
         Ok(writer)
+    }
+
+    /// Stops syncing the file while it is written. Use it for a file that will not be published.
+    pub(crate) fn skip_syncs(&mut self) {
+        self.file.pacing = Pacing::Never;
     }
 
     /// Adds a block of 1 to `limits::SNAPSHOT_BLOCK_BYTES_MAX` bytes.
@@ -89,6 +94,11 @@ pub struct SnapshotImport {
 impl SnapshotImport {
     pub(super) fn begin(inner: Arc<Inner>) -> Result<Self, Fault> {
         Ok(Self { file: TemporaryFile::create(inner)? })
+    }
+
+    /// Stops pausing for other users of the disk. Use it for a file that clients are waiting for.
+    pub(crate) fn skip_pauses(&mut self) {
+        self.file.pacing = Pacing::Parts;
     }
 
     /// Appends the next chunk.

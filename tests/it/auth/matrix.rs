@@ -236,6 +236,7 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "tokenDelete" => ("/v1/tokens/0000000000000001", ""),
         "namespaceList" => ("/v1/namespaces", ""),
         "namespaceAdd" => ("/v1/namespaces", "{}"),
+        "namespaceMove" => ("/v1/namespaces/nowhere/move", r#"{"group":0}"#),
         "namespaceGet" | "namespacePatch" | "namespaceDelete" => ("/v1/namespaces/nowhere", "{}"),
         "livez" => ("/livez", ""),
         "livezCheck" => ("/livez/ping", ""),

@@ -9,6 +9,7 @@ const ON_UNKNOWN_MEMBER: &str = r#"{"members":["n9"]}"#;
 pub(super) async fn check_all_operations(run: &mut ContractChecker) {
     check_adding(run).await;
     check_namespaces(run).await;
+    check_moving(run).await;
     check_changing(run).await;
 }
 
@@ -33,6 +34,20 @@ async fn check_namespaces(run: &mut ContractChecker) {
     run.call_and_check("namespacePatch", "/v1/namespaces/far", JSON, r#"{"group":0}"#, 400).await;
     run.call_and_check("namespaceGet", "/v1/namespaces/far", NO_HEADERS, "", 200).await;
     run.call_and_check("namespaceList", "/v1/namespaces", NO_HEADERS, "", 200).await;
+}
+
+async fn check_moving(run: &mut ContractChecker) {
+    let target = "/v1/namespaces/far/move";
+    for body in ["{}", r#"{"group":-1}"#, r#"{"group":9}"#, r#"{"group":0,"max_pause":0}"#, r#"{"group":0,"wait":1}"#] {
+        run.call_and_check("namespaceMove", target, JSON, body, 400).await;
+    }
+    run.call_and_check("namespaceMove", "/v1/namespaces/far/move?dry_run", JSON, r#"{"group":0}"#, 400).await;
+    run.call_and_check("namespaceMove", "/v1/namespaces/default/move", JSON, r#"{"group":1}"#, 400).await;
+    run.call_and_check("namespaceMove", "/v1/namespaces/nowhere/move", JSON, r#"{"group":1}"#, 404).await;
+    for group in [0, 0, 1] {
+        let moved = run.call_and_check("namespaceMove", target, JSON, &json!({"group": group}).to_string(), 200).await;
+        assert_eq!(moved.json()["group"], group);
+    }
 }
 
 async fn check_changing(run: &mut ContractChecker) {

@@ -17,7 +17,7 @@ use tenure::service::{
 };
 
 pub(super) const FAULTY_NAMESPACE: &str = "faulty";
-const QUIET_NAMESPACE: &str = "quiet";
+pub(super) const QUIET_NAMESPACE: &str = "quiet";
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// A request in the quiet group must not wait for an election.
 const QUIET_TIMEOUT: Duration = Duration::from_millis(250);
@@ -47,7 +47,7 @@ fn to_names(members: &[MemberId]) -> Vec<String> {
     members.iter().map(|id| format!("m{id}")).collect()
 }
 
-fn system_context() -> Context {
+pub(super) fn system_context() -> Context {
     Context::new(Caller::System, TIMEOUT)
 }
 

@@ -2,8 +2,11 @@
 //! may cost group 0 its majority. Group 2 is on the other three, and must not notice.
 
 mod clients;
+mod movers;
+pub(crate) mod moves;
 
 use super::client::Client;
+use super::net::MemberHandles;
 use super::rng::Rng;
 use super::swarm::RunParameters;
 use super::world::{Report, World};
@@ -12,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tenure::model::Caller;
 use tenure::model::group::GroupId;
-use tenure::raft::MemberId;
+use tenure::raft::{Consensus, MemberId};
 use tenure::storage::simdisk::Survivors;
 
 const MEMBERS: u64 = 6;
@@ -24,6 +27,14 @@ const QUIET_MEMBERS: [MemberId; 3] = [4, 5, 6];
 const PHASE_TIMEOUT_US: u64 = 30_000_000;
 
 pub(crate) fn run_seed(seed: u64) -> Report {
+    let (mut world, lost) = (start_world(seed), Arc::default());
+    start_clients(&mut world, &lost);
+    let faults = inject_faults(&mut world, &lost);
+    heal_and_converge(&mut world, lost);
+    world.finish(seed, faults)
+}
+
+fn start_world(seed: u64) -> World {
     let quiet_network = |swarm: RunParameters| RunParameters {
         members: MEMBERS,
         groups: true,
@@ -36,18 +47,17 @@ pub(crate) fn run_seed(seed: u64) -> Report {
     let setup = new_client(&mut world, "setup");
     world.spawn_client(Box::pin(setup.create_groups()));
     world.run_until("the groups are set up", PHASE_TIMEOUT_US, World::have_clients_ended);
+    world
+}
 
-    let lost = Arc::default();
-    start_clients(&mut world, &lost);
-    let faults = inject_faults(&mut world, &lost);
+fn heal_and_converge(world: &mut World, lost: Arc<LostReplicas>) {
     world.heal();
     world.is_stopping.store(true, Ordering::Relaxed);
     world.run_until("the clients come to their end", PHASE_TIMEOUT_US, World::have_clients_ended);
-    let checker = new_client(&mut world, "checker");
+    let checker = new_client(world, "checker");
     world.spawn_client(Box::pin(checker.wait_until_groups_are_ready(lost)));
     world.run_until("the groups are ready", PHASE_TIMEOUT_US, World::have_clients_ended);
     world.run_until("all leases end and all replicas agree", PHASE_TIMEOUT_US, have_groups_converged);
-    world.finish(seed, faults)
 }
 
 /// Authentication is on, so the clients act as the system.
@@ -77,12 +87,7 @@ fn inject_faults(world: &mut World, lost: &LostReplicas) -> u64 {
     while world.now_us() < end_us && !world.has_violations() {
         let now_us = world.now_us();
         isolated.extract_if(.., |(until_us, _)| *until_us <= now_us).for_each(|(_, id)| set_links(world, id, false));
-        if let Some((member, replica)) = lost.take_due() {
-            world.trace().record(format!("{} ms: member {member} loses replica {replica:x}", now_us / 1000));
-            world.kill(member, None, now_us + rng.between(20, 1_000) * 1000);
-            world.lose_replica(member, replica);
-            faults += 1;
-        }
+        faults += u64::from(lose_due_replica(world, &mut rng, lost));
         if now_us >= next_us {
             next_us = now_us + rng.between(300, 2 * world.swarm().fault_every_ms) * 1000;
             isolated.extend(inject_fault(world, &mut rng));
@@ -91,6 +96,15 @@ fn inject_faults(world: &mut World, lost: &LostReplicas) -> u64 {
         world.tick();
     }
     faults
+}
+
+/// Returns whether a replica was due to be lost.
+fn lose_due_replica(world: &mut World, rng: &mut Rng, lost: &LostReplicas) -> bool {
+    let Some((member, replica)) = lost.take_due() else { return false };
+    world.trace().record(format!("{} ms: member {member} loses replica {replica:x}", world.now_us() / 1000));
+    world.kill(member, None, world.now_us() + rng.between(20, 1_000) * 1000);
+    world.lose_replica(member, replica);
+    true
 }
 
 /// Returns a member that was isolated, and until when.
@@ -122,24 +136,28 @@ fn set_links(world: &World, member: MemberId, is_cut: bool) {
     }
 }
 
-/// Whether each group has exactly three replicas with the same stores, and together they have the table's namespaces.
+fn find_replica(member: &MemberHandles, group: GroupId) -> Option<Consensus> {
+    if group == 0 { Some(member.consensus.clone()) } else { member.groups.find_replica(group) }
+}
+
+/// Whether each group has all its replicas with the same open stores, and together they have the table's namespaces.
 fn have_groups_converged(world: &mut World) -> bool {
     let members: Vec<_> = (1..=MEMBERS).filter_map(|id| world.net().member_handles(id)).collect();
     let mut hosted = Vec::new();
-    for group in [FAULTY_GROUP, QUIET_GROUP] {
-        let replicas = members.iter().filter_map(|member| member.groups.find_replica(group));
+    for (group, size) in [(0, members.len()), (FAULTY_GROUP, 3), (QUIET_GROUP, 3)] {
+        let replicas = members.iter().filter_map(|member| find_replica(member, group));
         let stores: Vec<Vec<_>> = replicas
             .map(|replica| {
                 let readers = replica.readers();
                 let views = readers.ids().into_iter().filter_map(|id| Some((id, readers.get(id)?.view())));
-                views.map(|(id, view)| (id, view.state_hash(), view.stats().leases)).collect()
+                views.map(|(id, view)| (id, view.state_hash(), view.stats().leases > 0 || view.is_closed())).collect()
             })
             .collect();
-        let [first, second, third] = &stores[..] else { return false };
-        if first != second
-            || first != third
-            || first.iter().any(|(_, _, leases)| *leases > 0)
-            || world.count_replica_disks(group) != 3
+        let Some(first) = stores.first() else { return false };
+        if stores.len() != size
+            || stores.iter().any(|other| other != first)
+            || first.iter().any(|(_, _, is_busy)| *is_busy)
+            || (group != 0 && world.count_replica_disks(group) != size)
         {
             return false;
         }

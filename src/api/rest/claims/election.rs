@@ -8,6 +8,7 @@ use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, READ
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
+use crate::api::relay::ResumeParams;
 use crate::api::rest::conditions::{ETagList, parse_etag_header, strong_etag};
 use crate::api::rest::fields::{Fields, parse_json_body};
 use crate::api::rest::idempotency;
@@ -16,8 +17,8 @@ use crate::api::rest::streaming::{NDJSON, SSE, SSE_RETRY, reply_with_stream};
 use crate::api::rest::watch::read_last_event_id;
 use crate::model::ClaimKind;
 use crate::model::limits::WAIT_MAX_MS;
-use crate::service::Consistency;
 use crate::service::claims::{Leader, Observer};
+use crate::service::{Consistency, Service};
 use bytes::Bytes;
 use futures_util::stream::unfold;
 use hyper::StatusCode;
@@ -135,13 +136,20 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
     let admission = call.reserve_response_budget(0)?;
     let answer = call.service.claim().observe_election(&context, read, &of).await?;
     let (observer, request_id) = (Some(answer.body), call.request_id.clone());
-    let telling = LeaderStream { observer, has_started: false, format: form, bookmarks, request_id };
+    let (service, resume_params) = (call.service.clone(), ResumeParams::default());
+    let resumption = (service, resume_params.clone());
+    let telling = LeaderStream { observer, has_started: false, format: form, bookmarks, request_id, resumption };
     let lines = unfold(telling, |mut telling| async move {
         let line = telling.next_event().await?;
         Some((Ok::<_, io::Error>(line), telling))
     });
     let content_type = if form == StreamFormat::Sse { SSE } else { NDJSON };
-    Ok(reply_with_stream(answer.header, Body::from_stream(lines).with_admission(Some(admission)), content_type))
+    let body = Body::from_stream(lines).with_admission(Some(admission));
+    let mut reply = reply_with_stream(answer.header, body, content_type);
+    if call.service.namespace().is_some() {
+        reply.response.extensions_mut().insert(resume_params);
+    }
+    Ok(reply)
 }
 
 struct LeaderStream {
@@ -151,6 +159,8 @@ struct LeaderStream {
     format: StreamFormat,
     bookmarks: Option<Duration>,
     request_id: String,
+    /// What is needed to continue the stream after its namespace has moved.
+    resumption: (Service, ResumeParams),
 }
 
 impl LeaderStream {
@@ -182,6 +192,10 @@ impl LeaderStream {
                 }
                 json.write_string("lease", &format!("{:016x}", leader.lease));
             })),
+            Err(_) if self.resumption.0.has_moved() => {
+                self.resumption.1.0.get_or_init(|| format!("min_revision={}", observer.revision()));
+                None
+            }
             Err(failure) => {
                 self.observer = None;
                 let mut json = Writer::default();

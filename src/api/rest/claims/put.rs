@@ -71,6 +71,7 @@ pub(crate) async fn put_claim(call: &mut Call, kind: ClaimKind) -> Outcome {
         Failure::Rejected(Rejection::LeaseNotFound(_) | Rejection::ClaimNotFound { .. }) => {
             claim_lost_error(&name, token)
         }
+        Failure::Unavailable { .. } if call.service.has_moved() => Problem::from(failure).with_repeat(),
         other => other.into(),
     })?;
     let status = if answer.body.claim.held { StatusCode::OK } else { StatusCode::ACCEPTED };

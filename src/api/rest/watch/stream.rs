@@ -7,12 +7,15 @@ use crate::api::body::Body;
 use crate::api::call::{Call, Outcome};
 use crate::api::credentials::client_ip;
 use crate::api::problem::Problem;
+use crate::api::relay::ResumeParams;
+use crate::env::Clock;
 use crate::model::{Failure, Rejection};
 use crate::service::{Context, WatchRequest, WatchStep, WatchStream};
 use bytes::Bytes;
 use futures_util::{Stream, stream};
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Sleep;
 
@@ -32,6 +35,11 @@ pub(super) async fn serve_stream(
 ) -> Outcome {
     let answer = call.service.watches().open(context, request).await?;
     answer.body.record_client_address(client_ip(&call.parts.extensions));
+    let resumption = call.service.namespace().map(|_| {
+        let clock = Arc::clone(&call.state.clock);
+        Resumption { params: ResumeParams::default(), opened_at: clock.monotonic(), clock }
+    });
+    let resume_params = resumption.as_ref().map(|resumption| resumption.params.clone());
     // Boxed, because the future that owns it would otherwise hold it twice, and there may be very many watches.
     let lines = Box::new(OpenWatch {
         stream: answer.body,
@@ -39,12 +47,17 @@ pub(super) async fn serve_stream(
         has_started: false,
         deadline: manner.timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout))),
         request_id: call.request_id.clone(),
+        resumption,
     });
     let content_type = match manner.format {
         Format::Sse => SSE,
         Format::Ndjson => NDJSON,
     };
-    Ok(reply_with_stream(answer.header, Body::from_stream(lines.into_stream()), content_type))
+    let mut reply = reply_with_stream(answer.header, Body::from_stream(lines.into_stream()), content_type);
+    if let Some(params) = resume_params {
+        reply.response.extensions_mut().insert(params);
+    }
+    Ok(reply)
 }
 
 struct OpenWatch {
@@ -53,6 +66,15 @@ struct OpenWatch {
     has_started: bool,
     deadline: Option<Pin<Box<Sleep>>>,
     request_id: String,
+    /// `None` in `default`, which never moves.
+    resumption: Option<Resumption>,
+}
+
+/// What is needed to continue the stream after its namespace has moved.
+struct Resumption {
+    params: ResumeParams,
+    clock: Arc<dyn Clock>,
+    opened_at: Duration,
 }
 
 impl OpenWatch {
@@ -69,14 +91,26 @@ impl OpenWatch {
             return Some(Bytes::from_static(SSE_RETRY));
         }
         let step = match &mut self.deadline {
-            None => self.stream.next().await?,
+            None => self.stream.next().await,
             Some(over) => tokio::select! {
                 biased;
                 () = over => return None,
-                step = self.stream.next() => step?,
+                step = self.stream.next() => step,
             },
         };
-        Some(self.encode_step(step))
+        if step.is_none() {
+            self.record_resume_params();
+        }
+        Some(self.encode_step(step?))
+    }
+
+    fn record_resume_params(&self) {
+        let Some(Resumption { params, clock, opened_at }) = &self.resumption else { return };
+        let Some(revision) = self.stream.find_resume_revision() else { return };
+        let passed = clock.monotonic().saturating_sub(*opened_at);
+        let left = self.options.timeout.map(|timeout| timeout.saturating_sub(passed));
+        let timeout = left.map(|left| format!("&timeout={}ms", left.as_millis().max(1))).unwrap_or_default();
+        params.0.get_or_init(|| format!("after={revision}{timeout}"));
     }
 
     fn encode_step(&self, step: WatchStep) -> Bytes {

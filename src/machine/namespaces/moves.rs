@@ -1,0 +1,118 @@
+//! What a namespace's move does to the stores of one group: freezing, adopting, opening and dropping.
+//!
+//! Invariants: a closed store takes no command. A source is closed by the entry that shows it the move, and a copy is
+//! closed from its adoption. Only the entry that shows the group the decision opens or drops either. This module must
+//! not know who proposes these entries.
+
+use super::entry::{Entry, rejected_outcome};
+use super::{AppliedEntry, Machines, default_detached_error};
+use crate::machine::apply::Outcome;
+use crate::machine::writer::{LeaseChange, Machine};
+use crate::model::group::{GROUP_0, GroupCommand, GroupTable};
+use crate::model::moves::{Move, MoveId};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Rejection, Reply};
+use crate::storage::mutant::GroupMutant;
+
+/// Returns the move for which a log entry adopts a copy. Such an entry is a restore, followed by `Adopt`.
+pub(crate) fn find_adoption(batch: &Batch) -> Option<MoveId> {
+    let [_, second] = &batch.proposals[..] else { return None };
+    let Command::Namespace(command) = &second.command else { return None };
+    match GroupCommand::from_command(command) {
+        Ok(Some(GroupCommand::Adopt { id })) => Some(id),
+        _ => None,
+    }
+}
+
+fn adopted_outcome(copy: &Machine) -> Outcome {
+    Outcome { result: Ok(Reply::Restored { revision: copy.root.numbers.revision }), replayed: false }
+}
+
+impl Machines {
+    /// Returns the outcome of an adoption that changes nothing, because it is late or repeated.
+    pub(super) fn precheck_adoption(&self, id: MoveId, namespace: NamespaceId) -> Option<Outcome> {
+        match self.cluster.namespaces.groups().incoming_move() {
+            Some(expected) if expected.id == id && expected.namespace == namespace => {
+                self.get(namespace).map(adopted_outcome)
+            }
+            _ => Some(rejected_outcome(Rejection::ChangeInProgress)),
+        }
+    }
+
+    /// Adds the only store of `image` as a closed copy of a namespace.
+    pub(super) fn adopt_copy(
+        &mut self,
+        namespace: NamespaceId,
+        mut image: Self,
+        at: LogPosition,
+        batch: &Batch,
+    ) -> Result<AppliedEntry, Fault> {
+        let mut copy = image.remove_store(DEFAULT_ID).ok_or_else(default_detached_error)?;
+        // Its position was one in the source's log.
+        copy.root.applied = Some(at);
+        copy.root.set_closed(!GroupMutant::CopyOpensEarly.is_active());
+        copy.publish();
+        let outcomes = vec![adopted_outcome(&copy)];
+        self.readers.insert(namespace, copy.reader());
+        self.insert_store(namespace, copy);
+        self.skip_entry(at, batch)?;
+        Ok(AppliedEntry { outcomes, ..AppliedEntry::default() })
+    }
+
+    /// Brings the stores in line with the table's move, which a command may have changed since `before`.
+    pub(super) fn align_stores_with_move(&mut self, before: &GroupTable, entry: &mut Entry<'_>) {
+        let table = self.cluster.namespaces.groups();
+        let frozen = table.outgoing_move();
+        if let Some(ended) = before.current_move.filter(|former| table.is_move_over(former.id)) {
+            self.carry_limits(ended, before);
+            if self.cluster.namespaces.is_hosted(ended.namespace) {
+                self.open_store(ended.namespace, entry);
+            } else {
+                self.retire_store(ended.namespace, &mut entry.retired);
+            }
+        }
+        if let Some(Move { namespace, .. }) = frozen {
+            self.close_store(namespace, entry);
+        }
+    }
+
+    /// The limits of a namespace in group 0 are in its store, and those of any other are in the table.
+    fn carry_limits(&mut self, Move { namespace, from, .. }: Move, before: &GroupTable) {
+        if let Some(placement) = before.placements.get(&namespace) {
+            self.set_store_limits(namespace, placement.limits);
+        } else if let Some(source) = self.get(namespace).filter(|_| from == GROUP_0 && before.own_group == GROUP_0) {
+            let limits = source.root.limits_with_quota();
+            self.update_store(DEFAULT_ID, |Machine { root, .. }| {
+                root.namespaces.set_placed_limits(namespace, limits, &mut root.sum);
+            });
+            self.reload_cluster_state();
+        }
+    }
+
+    /// The leader stops counting the leases' time, because they cannot be renewed now.
+    fn close_store(&mut self, namespace: NamespaceId, entry: &mut Entry<'_>) {
+        let Some(store) = self.stores.get_mut(&namespace).filter(|store| !store.machine.root.is_closed) else { return };
+        entry.begin_in_namespace(namespace, &mut store.machine);
+        let Machine { root, lease_changes, .. } = &mut store.machine;
+        root.set_closed(true);
+        lease_changes.extend(root.leases.ids().map(|id| LeaseChange::Ended { id }));
+    }
+
+    fn open_store(&mut self, namespace: NamespaceId, entry: &mut Entry<'_>) {
+        let Some(store) = self.stores.get_mut(&namespace).filter(|store| store.machine.root.is_closed) else { return };
+        entry.begin_in_namespace(namespace, &mut store.machine);
+        store.machine.root.set_closed(false);
+        store.machine.copy_cluster_settings(&self.cluster);
+        store.machine.restart_leases();
+    }
+
+    /// Undoes what a move had done to a backup: opens a frozen source, and removes a copy.
+    pub(super) fn forget_move(&mut self, Move { namespace, .. }: Move) {
+        if self.cluster.namespaces.is_hosted(namespace) {
+            self.update_store(namespace, |machine| machine.root.set_closed(false));
+        } else {
+            self.remove_store(namespace);
+            self.readers.remove(namespace);
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! The source's side of a move: it sends the frozen namespace's image to the target's replicas, and has their leader
+//! adopt it.
+//!
+//! Invariants: an image is adopted only after a majority of the target's voters have stored and loaded it; a delivery
+//! can be repeated by any replica of the source. This module must not know how the move is decided.
+
+use super::{GroupTransport, Groups};
+use crate::model::group::GROUP_0;
+use crate::model::moves::Move;
+use crate::model::{Failure, Why, codec};
+use crate::raft::handle::consensus::Consensus;
+use crate::raft::link::offer;
+use crate::raft::protocol::message::{Call, Meta, Purpose};
+use crate::raft::protocol::transport::{Lane, Peer, ResponseStream, Transport, TransportError};
+use crate::raft::protocol::types::MemberId;
+use crate::raft::snapshots::stored::SnapshotHandle;
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{BoxStream, FuturesUnordered};
+use openraft::Snapshot;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the other replicas get once a majority has the image. A slower one fetches it from its own group.
+const STRAGGLER_WAIT: Duration = Duration::from_millis(500);
+const ADOPT_TIMEOUT: Duration = Duration::from_secs(2);
+const ADOPT_RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// The replicas of a move's target, under their ids in that group.
+#[derive(Debug)]
+pub(crate) struct TargetReplicas {
+    pub(crate) all: Vec<Peer>,
+    pub(crate) voters: BTreeSet<u64>,
+}
+
+struct Delivery {
+    current: Move,
+    target: TargetReplicas,
+    transport: Arc<dyn Transport>,
+}
+
+impl Groups {
+    /// Returns once the target has adopted the namespace that `source` has frozen.
+    ///
+    /// # Errors
+    /// `NotStaged` if too few of the target's replicas took the image, or a rejection if the move is over.
+    pub(crate) async fn deliver_namespace(
+        &self,
+        source: &Consensus,
+        current: Move,
+        target: TargetReplicas,
+    ) -> Result<(), Failure> {
+        let image = source.storage().export_frozen(current.id).await?;
+        let not_frozen = || Failure::not_proposed(Why::NotReady);
+        let image = image.ok_or_else(not_frozen)?;
+        let (digest, _) = image.digest_and_size().ok_or_else(not_frozen)?;
+        let members = Arc::new(LocalFirst(self.clone()));
+        let transport: Arc<dyn Transport> = match current.to {
+            GROUP_0 => members,
+            group => {
+                let (cluster, is_superseded) = (self.cluster().clone(), Box::new(|_, _| false));
+                Arc::new(GroupTransport { group, cluster, members, is_superseded })
+            }
+        };
+        let delivery = Delivery { current, target, transport };
+        let staged = delivery.stage_on_majority(&image).await;
+        source.storage().discard_export(image);
+        staged?;
+        delivery.adopt(digest).await
+    }
+}
+
+impl Delivery {
+    async fn stage_on_majority(&self, image: &SnapshotHandle) -> Result<(), Failure> {
+        let mut sends: FuturesUnordered<_> = self.target.all.iter().map(|peer| self.stage_on(peer, image)).collect();
+        let mut missing = self.target.voters.len() / 2 + 1;
+        while missing > 0 {
+            let staged = sends.next().await.ok_or(Failure::not_proposed(Why::NotStaged))?;
+            missing -= usize::from(staged.is_some_and(|id| self.target.voters.contains(&id)));
+        }
+        tokio::time::timeout(STRAGGLER_WAIT, sends.count()).await.ok();
+        Ok(())
+    }
+
+    /// Returns the replica's id if it has stored and loaded the image.
+    async fn stage_on(&self, peer: &Peer, image: &SnapshotHandle) -> Option<MemberId> {
+        let snapshot = Snapshot { meta: Meta::default(), snapshot: image.clone() };
+        let (purpose, timeout) =
+            (Purpose::StageMoving(self.current.namespace), Duration::from_millis(self.current.max_pause_ms));
+        let sent = offer::send_snapshot(&*self.transport, peer.clone(), purpose, snapshot, timeout).await;
+        let error = match sent {
+            Ok(Ok(())) => return Some(peer.id),
+            Ok(Err::<(), Failure>(failure)) => failure.to_string(),
+            Err(error) => error.to_string(),
+        };
+        tracing::warn!(member = peer.member.name, error, "failed to send a moving namespace to this member");
+        None
+    }
+
+    /// Asks all replicas until their leader has answered.
+    async fn adopt(&self, digest: [u8; 32]) -> Result<(), Failure> {
+        let Move { id, namespace, .. } = self.current;
+        let request = Bytes::from(codec::encode(&Call::Adopt { id, namespace, digest })?);
+        loop {
+            let ask = |peer: &Peer| self.transport.call(peer.clone(), Lane::Control, request.clone(), ADOPT_TIMEOUT);
+            let mut answers: FuturesUnordered<_> = self.target.all.iter().map(ask).collect();
+            while let Some(answer) = answers.next().await {
+                let Ok(answer) = answer else { continue };
+                match codec::decode("the answer to an adoption", &answer)? {
+                    Err(Failure::Unavailable { why, .. }) if why != Why::NotStaged => {}
+                    settled => return settled,
+                }
+            }
+            tokio::time::sleep(ADOPT_RETRY_PAUSE).await;
+        }
+    }
+}
+
+/// Reaches any member over group 0's connections, and this one directly.
+#[derive(Debug)]
+struct LocalFirst(Groups);
+
+impl Transport for LocalFirst {
+    fn call(
+        &self,
+        peer: Peer,
+        lane: Lane,
+        request: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, TransportError>> {
+        let (groups, link) = (self.0.clone(), self.0.cluster().link());
+        if peer.id != link.id {
+            return link.transport.call(peer, lane, request, timeout);
+        }
+        let timed_out = |_| TransportError::Failed("this member's replica did not answer in time".to_owned());
+        Box::pin(async move { tokio::time::timeout(timeout, groups.answer(request)).await.map_err(timed_out)? })
+    }
+
+    fn stream(
+        &self,
+        peer: Peer,
+        lane: Lane,
+        requests: BoxStream<'static, Bytes>,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<ResponseStream, TransportError>> {
+        let link = self.0.cluster().link();
+        if peer.id != link.id {
+            return link.transport.stream(peer, lane, requests, timeout);
+        }
+        Box::pin(std::future::ready(Ok(self.0.answer_stream(lane, requests))))
+    }
+}
