@@ -106,6 +106,8 @@ embed! {
     "pages/members/dialogs.js",
     "pages/members/doctor.js",
     "pages/members/findings.css",
+    "pages/members/group-table.js",
+    "pages/members/groups.js",
     "pages/members/health.js",
     "pages/members/page.css",
     "pages/members/page.js",

@@ -33,7 +33,7 @@ export function isRefusal(error) {
 const TIMEOUT_MS = 20_000;
 
 /** Operations on the whole cluster, which refuse the parameter `ns`. */
-const CLUSTER_PATHS = /^\/(v1\/(cluster|namespaces|top|config|doctor|backups$)|readyz|livez|version)/;
+const CLUSTER_PATHS = /^\/(v1\/(cluster|groups|namespaces|top|config|doctor|backups$)|readyz|livez|version)/;
 
 /** Returns the path with its query, in the tab's namespace. @param {string} path @param {Query} query */
 export function buildUrl(path, query = {}) {

@@ -7,7 +7,7 @@ import { useLoaded } from "../core/hooks.js";
 import { html } from "../core/html.js";
 import { isClusterUser, isRoot } from "../core/rights.js";
 import { linkTo } from "../core/route.js";
-import { chooseNamespace, connection, identity } from "../core/session.js";
+import { chooseNamespace, connection, identity, namespace } from "../core/session.js";
 import { useStore } from "../core/store.js";
 import { Button } from "../parts/controls.js";
 import { Notice } from "../parts/feedback.js";
@@ -86,6 +86,8 @@ function ConnectionBadge() {
 export function ConnectionNotice() {
   const { state, since } = useStore(connection);
   if (state === "live") return null;
+  // The frame and its namespace chooser need an identity, which a namespace cannot provide while its group is down.
+  const isStuck = namespace.value !== "" && identity.value === undefined;
   return html`<div class="connection-notice">
     ${state === "offline"
       ? html`<${Notice} tone="bad" title="The connection is lost">
@@ -93,6 +95,8 @@ export function ConnectionNotice() {
         <//>`
       : html`<${Notice} tone="warn" title="This member has no leader">
           <p>Since ${time(since)} it cannot take changes, and what you see may be out of date. The page catches up as soon as there is a leader.</p>
+          ${isStuck && html`<p>The group that stores ${namespace.value} may be down, while other groups still serve.</p>
+            <p><${Button} onClick=${() => chooseNamespace("")}>Leave this namespace<//></p>`}
         <//>`}
   </div>`;
 }

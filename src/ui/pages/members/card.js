@@ -12,8 +12,8 @@ import { explainAlarm, isUp } from "./health.js";
 
 /** @typedef {import("./health.js").Member} Member */
 
-/** @param {{ member: Member, report?: import("./health.js").Report, onMakeLeader?: () => void }} props */
-export function MemberCard({ member, report, onMakeLeader }) {
+/** @param {{ member: Member, report?: import("./health.js").Report, groupIds: number[], onMakeLeader?: () => void }} props */
+export function MemberCard({ member, report, groupIds, onMakeLeader }) {
   const { name, role, state, db_bytes } = member;
   // The report is loaded separately, and may be from before the member went away.
   const { status, memory_bytes } = (isUp(member) && report) || {};
@@ -28,6 +28,7 @@ export function MemberCard({ member, report, onMakeLeader }) {
     </dl>
     <${Facts} items=${{
       Role: role === "voter" ? "Voter" : "Learner",
+      Groups: groupIds.length > 0 && groupIds.join(", "),
       Version: member.version ?? "Unknown",
       Uptime: status && duration(status.uptime_ms),
       Lag: describeLag(member),

@@ -1,4 +1,5 @@
 // What Overview and Members both load and show of the cluster.
+import { useEffect } from "../../vendor/hooks.js";
 import { get } from "../../core/api.js";
 import { plural } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
@@ -26,6 +27,18 @@ export const useCluster = () => useLoaded(async (signal) => {
 /** Loads each member's own status, apart from `useCluster` because a silent member delays it. @returns {import("../../core/hooks.js").Loaded<import("./health.js").Report[]>} */
 export const useReports = () =>
   useLoaded(async (signal) => (isClusterUser() ? (await get("/v1/cluster/status", {}, signal)).members : []), [], { every: 3000 });
+
+/** Loads the groups. The list is empty if there is only group 0, and is then loaded less often. */
+export function useGroups() {
+  /** @type {import("../../core/hooks.js").Loaded<import("./health.js").Group[]>} */
+  const state = useLoaded((signal) => get("/v1/groups", {}, signal).then(({ groups }) => (groups.length > 1 ? groups : [])), [], { every: 15_000 });
+  // Changing `every` instead would discard the data.
+  useEffect(() => {
+    const timer = state.data?.length ? setTimeout(state.reload, 2000) : undefined;
+    return () => clearTimeout(timer);
+  }, [state.data]);
+  return state;
+}
 
 /** @param {{ member: Member }} props */
 export function StateBadge({ member }) {

@@ -7,6 +7,10 @@
  * @typedef {{ name: string, revision: number, keys: number, leases: number, watchers: number, db_bytes_in_use: number, quota_bytes: number,
  *   disk_free_bytes?: number, disk_total_bytes?: number, uptime_ms: number, time: string, alarms: string[] }} Status
  * @typedef {{ name: string, status?: Status, memory_bytes?: number, problem?: string }} Report
+ * @typedef {{ id: string, member: string, role: string, state: string }} Replica
+ * @typedef {{ namespace: string | null, from: number, to: number, stage: string }} Move
+ * @typedef {{ id: number, state: string, leader: string | null, namespaces: number, members: string[], replicas: Replica[], move?: Move }} Group
+ * @typedef {{ tone: "good" | "warn" | "bad", sentence: string }} Verdict
  */
 
 /** @type {Record<string, string>} */
@@ -33,10 +37,10 @@ export function listAlarms(statuses) {
   return [...alarms].map((alarm) => ({ alarm, names: [...new Set(statuses.flatMap((status) => (status?.alarms.includes(alarm) ? status.name : [])))] }));
 }
 
-/** @param {Member} member */
+/** @param {Member | Replica} member */
 export const isUp = ({ state }) => state !== "unreachable";
 
-/** @param {Cluster} cluster @returns {{ tone: "good" | "warn" | "bad", sentence: string }} */
+/** @param {Cluster} cluster @returns {Verdict} */
 export function judgeQuorum({ members, quorum, leader }) {
   const voters = members.filter(({ role }) => role === "voter");
   const up = voters.filter(isUp).length;
@@ -45,4 +49,19 @@ export function judgeQuorum({ members, quorum, leader }) {
   if (!leader) return { tone: "bad", sentence: `${shown}: a leader is being elected` };
   const margin = up === quorum ? "the next loss stops it" : `tolerates ${up - quorum} more loss${up - quorum === 1 ? "" : "es"}`;
   return { tone: members.every(isUp) ? "good" : "warn", sentence: `${shown}: serving, ${margin}` };
+}
+
+/** Returns nothing for a healthy group. @param {Group} group @returns {Verdict[]} */
+function judgeGroup({ id, leader, namespaces, replicas }) {
+  const down = replicas.filter((replica) => !isUp(replica)).map(({ member }) => member);
+  const problems = [!leader && "has no leader", down.length > 0 && `is unreachable on ${down.join(", ")}`].filter(Boolean);
+  return problems.length > 0 ? [{ tone: !leader && namespaces > 0 ? "bad" : "warn", sentence: `Group ${id} ${problems.join(" and ")}` }] : [];
+}
+
+/** Returns the verdicts on group 0 and on each unhealthy group, worst first. @param {Cluster} cluster @param {Group[]} groups */
+export function judgeCluster(cluster, groups = []) {
+  const { tone, sentence } = judgeQuorum(cluster);
+  const others = groups.filter(({ id }) => id > 0);
+  const verdicts = [{ tone, sentence: others.length > 0 ? `Group 0 has ${sentence}` : sentence }, ...others.flatMap(judgeGroup)];
+  return ["bad", "warn", "good"].flatMap((wanted) => verdicts.filter((verdict) => verdict.tone === wanted));
 }

@@ -1,4 +1,4 @@
-// Members: each member in detail, the doctor's advice, and who has led.
+// Members: each member in detail, the groups, the doctor's advice, and who has led.
 import { useState } from "../../vendor/hooks.js";
 import { toast } from "../../core/announce.js";
 import { isRefusal } from "../../core/api.js";
@@ -11,14 +11,17 @@ import { Empty, Loaded, Notice, Problem } from "../../parts/feedback.js";
 import { Ago } from "../../parts/figures.js";
 import { Card, PageHeader } from "../../parts/layout.js";
 import { MemberCard } from "./card.js";
-import { LEADERS_MAX, leaders, useCluster, useReports } from "./cluster.js";
+import { LEADERS_MAX, leaders, useCluster, useGroups, useReports } from "./cluster.js";
 import { AddMemberDialog, MakeLeaderDialog } from "./dialogs.js";
 import { Findings, examine, isOnCall, useDoctor } from "./doctor.js";
-import { judgeQuorum } from "./health.js";
+import { Groups } from "./group-table.js";
+import { listHeldGroups } from "./groups.js";
+import { judgeCluster } from "./health.js";
 
 export default function Members() {
   const cluster = useCluster();
   const reports = useReports();
+  const { data: groups = [], error: groupsError } = useGroups();
   const [isAdding, setAdding] = useState(false);
   const [nextLeader, setNextLeader] = useState(/** @type {import("./health.js").Member | null} */ (null));
   const canAdd = isClusterUser() && hasAction("operate");
@@ -29,12 +32,14 @@ export default function Members() {
       ${canAdd && html`<${Button} kind="primary" icon="plus" onClick=${() => setAdding(true)}>Add a member<//>`}
     <//>
     <${Loaded} state=${cluster}>${(/** @type {import("./health.js").Cluster} */ data) => html`
-      ${!cluster.error && html`<${Notice} tone=${judgeQuorum(data).tone} title=${judgeQuorum(data).sentence} />`}
+      ${!cluster.error && html`<${Health} verdicts=${judgeCluster(data, groups)} />`}
+      ${!cluster.error && groups.length > 0 && html`<${Problem} error=${groupsError} />`}
       ${(!cluster.error || isRefusal(reports.error)) && html`<${Problem} error=${reports.error} />`}
       <div class="grid">
         ${data.members.map((member) => html`<${MemberCard} key=${member.id} member=${member} report=${reportOf(member.name)}
-          onMakeLeader=${isOnCall() ? () => setNextLeader(member) : undefined} />`)}
+          groupIds=${listHeldGroups(groups, member.name)} onMakeLeader=${isOnCall() ? () => setNextLeader(member) : undefined} />`)}
       </div>
+      ${groups.length > 0 && html`<${Groups} groups=${groups} />`}
       <div class="columns">${isOnCall() ? html`<${Advice} />` : html`<${MissingRights} />`}<${Leaders} /></div>
       ${isOnCall() && !canAdd && html`<p class="dim">To add a member, you need the role operator or root.</p>`}
     `}<//>
@@ -42,6 +47,10 @@ export default function Members() {
     ${nextLeader && html`<${MakeLeaderDialog} member=${nextLeader} onChange=${cluster.reload} onClose=${() => setNextLeader(null)} />`}
   `;
 }
+
+/** @param {{ verdicts: import("./health.js").Verdict[] }} props */
+const Health = ({ verdicts: [worst, ...others] }) =>
+  html`<${Notice} tone=${worst.tone} title=${worst.sentence}>${others.map(({ sentence }) => html`<p>${sentence}.</p>`)}<//>`;
 
 const MissingRights = () => html`<${Notice} title="You do not have permission to see more">
   ${!isClusterUser() && html`<p>Uptime, disk, memory and alarms of all members need a user of the namespace default. Your account belongs to another namespace.</p>`}

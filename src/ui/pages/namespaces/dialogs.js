@@ -1,4 +1,4 @@
-// The dialogs that create, edit and delete a namespace.
+// The dialogs that create, edit, move and delete a namespace.
 import { useState } from "../../vendor/hooks.js";
 import { ask, jsonBody, rephrase } from "../../core/api.js";
 import { plural, size } from "../../core/format.js";
@@ -6,10 +6,12 @@ import { html } from "../../core/html.js";
 import { chooseNamespace, namespace } from "../../core/session.js";
 import { Field, FormDialog } from "../../parts/controls.js";
 import { Notice } from "../../parts/feedback.js";
+import { listMoveTargets } from "../members/groups.js";
 import { FIELDS, parseChanges, toTexts } from "./limits.js";
 
 /**
  * @typedef {import("./limits.js").Namespace} Namespace
+ * @typedef {import("../members/health.js").Group} Group
  * @typedef {{ onClose: () => void, onDone: (message: string) => void, now?: Namespace }} DialogProps `now` is the newest state.
  */
 
@@ -17,6 +19,9 @@ const MESSAGES = {
   "namespace-exists": "A namespace with this name exists already.",
   "namespace-not-found": "Somebody has deleted this namespace meanwhile.",
 };
+
+/** The member may take 45 seconds to finish or undo a move. */
+const MOVE_TIMEOUT_MS = 60_000;
 
 /** Without a `shown` namespace it creates one. @param {DialogProps & { shown?: Namespace }} props */
 export function EditNamespace({ shown, now, onClose, onDone }) {
@@ -49,9 +54,33 @@ export function EditNamespace({ shown, now, onClose, onDone }) {
   <//>`;
 }
 
+/** @param {DialogProps & { shown: Namespace, groups: Group[] }} props */
+export function MoveNamespace({ shown: { name, group }, groups, onClose, onDone }) {
+  const options = listMoveTargets(groups, group);
+  const [chosen, setChosen] = useState("");
+  const target = chosen || options[0]?.value;
+  const move = async () => {
+    await rephrase(ask("POST", `/v1/namespaces/${name}/move`, { ...jsonBody({ group: Number(target) }), timeoutMs: MOVE_TIMEOUT_MS }), MESSAGES);
+    onDone(`Moved the namespace ${name} to group ${target}.`);
+  };
+  return html`<${FormDialog} title=${`Move ${name} from group ${group}`} submit="Move" disabled=${!target} onSubmit=${move} onClose=${onClose}>
+    <p>
+      The namespace keeps its history, leases, locks and users. Its requests wait while its data is copied. A move can take up to
+      45 seconds, and continues if you close this dialog.
+    </p>
+    ${target
+      ? html`<${Field} label="To" options=${options} value=${target} onChange=${setChosen}
+          hint=${target !== "0" && "The cluster's backups cover only group 0, so you will have to back up this namespace yourself."} />`
+      : html`<${Notice} tone="warn" title="No other group has formed yet" />`}
+  <//>`;
+}
+
 /** @param {DialogProps & { shown: Namespace }} props */
 export function DeleteNamespace({ shown, now, onClose, onDone }) {
-  const { name, keys, bytes, leases } = now ?? shown;
+  const { name, keys, bytes, leases, unavailable } = now ?? shown;
+  const contents = unavailable
+    ? html`<strong>all its keys</strong> with their history, its leases`
+    : html`<strong>${plural(keys, "key")}</strong> (${size(bytes)}) with their history, ${plural(leases, "lease")}`;
   const [typed, setTyped] = useState("");
   const remove = async () => {
     await rephrase(ask("DELETE", `/v1/namespaces/${name}`, { query: { confirm: typed } }), MESSAGES);
@@ -61,10 +90,7 @@ export function DeleteNamespace({ shown, now, onClose, onDone }) {
   return html`<${FormDialog} title=${`Delete ${name}?`} kind="danger" submit="Delete namespace" disabled=${typed !== name || !now}
     onSubmit=${remove} onClose=${onClose}>
     ${now
-      ? html`<p>
-          This deletes <strong>${plural(keys, "key")}</strong> (${size(bytes)}) with their history, ${plural(leases, "lease")}, and all
-          its locks, users, roles and tokens. It cannot be undone.
-        </p>`
+      ? html`<p>This deletes ${contents}, and all its locks, users, roles and tokens. It cannot be undone.</p>`
       : html`<p>This namespace does not exist any more.</p>`}
     <${Field} label=${`Type ${name} to confirm`} value=${typed} onChange=${setTyped} />
   <//>`;

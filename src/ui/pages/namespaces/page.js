@@ -2,7 +2,7 @@
 import { useState } from "../../vendor/hooks.js";
 import { toast } from "../../core/announce.js";
 import { get } from "../../core/api.js";
-import { count, size } from "../../core/format.js";
+import { count, plural, size } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { isClusterUser, isRoot } from "../../core/rights.js";
@@ -14,9 +14,11 @@ import { Empty, Loaded, Notice } from "../../parts/feedback.js";
 import { Badge, Meter, Stat } from "../../parts/figures.js";
 import { Card, PageHeader, Table } from "../../parts/layout.js";
 import { ShowMore, useFirstRows } from "../../parts/lists.js";
-import { DeleteNamespace, EditNamespace } from "./dialogs.js";
+import { useGroups } from "../members/cluster.js";
+import { DeleteNamespace, EditNamespace, MoveNamespace } from "./dialogs.js";
 
 /** @typedef {import("./limits.js").Namespace} Namespace @typedef {import("../../core/html.js").Children} Children */
+/** @typedef {(namespace: Namespace) => Children} Cell */
 
 const ABOUT = "Each namespace is a store of its own, with its own keys, users and limits.";
 const EVERY_MS = 2000;
@@ -31,6 +33,7 @@ export default function Namespaces() {
 function AllNamespaces({ current }) {
   /** @type {import("../../core/hooks.js").Loaded<Namespace[]>} */
   const state = useLoaded(async (signal) => (await get("/v1/namespaces", {}, signal)).namespaces, [], { every: EVERY_MS });
+  const groups = useGroups().data ?? [];
   const [dialog, setDialog] = useState(/** @type {{ Content: Function, shown?: Namespace } | undefined} */ (undefined));
   const onDone = (/** @type {string} */ message) => {
     toast(message);
@@ -43,34 +46,45 @@ function AllNamespaces({ current }) {
       <${Button} kind="quiet" icon="trash" label=${`Delete ${shown.name}`} onClick=${() => setDialog({ Content: DeleteNamespace, shown })} />
     `}
   `;
+  const move = groups.find((group) => group.move)?.move;
+  const groupCell = (/** @type {Namespace} */ shown) => html`<div class="row placement">
+    <span class="numeric">${shown.group}</span>
+    ${move?.namespace === shown.name
+      ? html`<${Badge} tone="accent" dot>moving to ${move.to}<//>`
+      : shown.name !== "default" && html`<${Button} kind="quiet" label=${`Move ${shown.name}`} onClick=${() => setDialog({ Content: MoveNamespace, shown })}>Move…<//>`}
+  </div>`;
   return html`
     <${PageHeader} title="Namespaces" about=${ABOUT}>
       <${CopyAsCurl} path="/v1/namespaces" />
       <${Button} kind="primary" icon="plus" onClick=${() => setDialog({ Content: EditNamespace })}>New namespace<//>
     <//>
-    <${Loaded} state=${state}>${(/** @type {Namespace[]} */ all) => html`<${List} all=${all} current=${current} actions=${actions} />`}<//>
+    <${Loaded} state=${state}>${(/** @type {Namespace[]} */ all) => html`
+      <${List} all=${all} current=${current} actions=${actions} groupCell=${groups.length > 0 ? groupCell : undefined} />
+    `}<//>
     ${dialog && html`<${dialog.Content} shown=${dialog.shown} now=${state.data?.find(({ name }) => name === dialog.shown?.name)}
-      onDone=${onDone} onClose=${() => setDialog(undefined)} />`}
+      groups=${groups} onDone=${onDone} onClose=${() => setDialog(undefined)} />`}
   `;
 }
 
-/** @param {{ all: Namespace[], current: string, actions: (namespace: Namespace) => Children }} props */
-function List({ all, current, actions }) {
+/** @param {{ all: Namespace[], current: string, actions: Cell, groupCell?: Cell }} props */
+function List({ all, current, actions, groupCell }) {
   const [search, setSearch] = useState("");
   const found = all.filter(({ name, hosts }) => [name, ...hosts].some((text) => text.includes(search.toLowerCase())));
   const first = useFirstRows(found, ROWS_STEP);
   const total = (/** @type {"keys" | "bytes" | "leases"} */ figure) => all.reduce((sum, one) => sum + one[figure], 0);
+  const missing = all.filter(({ unavailable }) => unavailable).length;
+  const note = missing > 0 && `without ${plural(missing, "unavailable namespace")}`;
   return html`
     <div class="stats">
       <${Stat} icon="layers" label="Namespaces" value=${count(all.length)} />
-      <${Stat} icon="key-round" label="Keys" value=${count(total("keys"))} />
-      <${Stat} icon="database" label="Size" value=${size(total("bytes"))} />
-      <${Stat} icon="timer" label="Leases" value=${count(total("leases"))} />
+      <${Stat} icon="key-round" label="Keys" value=${count(total("keys"))}>${note}<//>
+      <${Stat} icon="database" label="Size" value=${size(total("bytes"))}>${note}<//>
+      <${Stat} icon="timer" label="Leases" value=${count(total("leases"))}>${note}<//>
     </div>
     ${(all.length > 1 || search) && html`<${SearchField} label="Search namespaces" value=${search} onChange=${setSearch} />`}
     <${Card} flush>
       ${found.length > 0
-        ? html`<${NamespaceTable} rows=${first.shown} current=${current} actions=${actions} />`
+        ? html`<${NamespaceTable} rows=${first.shown} current=${current} actions=${actions} groupCell=${groupCell} />`
         : html`<${Empty} icon="search" title=${`No namespaces match “${search}”`} />`}
     <//>
     <${ShowMore} list=${first} />
@@ -87,7 +101,9 @@ function OwnNamespace({ current }) {
   // Every namespace but `default` shows its figures to all its users.
   const hasFigures = current !== "default";
   const state = useLoaded(async (signal) => hasFigures && get(path, {}, signal), [path], { every: EVERY_MS });
-  const table = (/** @type {Namespace} */ own) => html`<${Card} flush><${NamespaceTable} rows=${[own]} current=${current} /><//>`;
+  const table = (/** @type {Namespace} */ own) => html`<${Card} flush>
+    <${NamespaceTable} rows=${[own]} current=${current} groupCell=${own.group > 0 ? () => own.group : undefined} />
+  <//>`;
   return html`
     <${PageHeader} title="Namespaces" about=${ABOUT}>${hasFigures && html`<${CopyAsCurl} path=${path} />`}<//>
     <${Notice} title=${`You work in the namespace ${current}`}>
@@ -97,21 +113,23 @@ function OwnNamespace({ current }) {
   `;
 }
 
-/** @param {{ rows: Namespace[], current: string, actions?: (namespace: Namespace) => Children }} props */
-function NamespaceTable({ rows, current, actions }) {
-  /** @type {{ title: string, cell: (namespace: Namespace) => Children }[]} */
+/** @param {{ rows: Namespace[], current: string, actions?: Cell, groupCell?: Cell }} props */
+function NamespaceTable({ rows, current, actions, groupCell }) {
+  /** @type {{ title: string, cell: Cell }[]} */
   const columns = [
-    { title: "Name", cell: ({ name, revision, stopped }) => html`
+    { title: "Name", cell: ({ name, revision, stopped, unavailable }) => html`
       <div class="row">
         <strong>${name}</strong>
         ${name === current && html`<${Badge} tone="accent">shown<//>`}
         ${stopped && html`<${Badge} tone="bad" dot>read-only until a backup is restored<//>`}
+        ${unavailable && html`<${Badge} tone="bad" dot>unavailable<//>`}
       </div>
-      <span class="dim small">revision ${count(revision)}</span>
+      <span class="dim small">${unavailable ? "its group is not responding" : `revision ${count(revision)}`}</span>
     ` },
-    { title: "Keys", cell: (one) => html`<${Usage} label=${`Keys of ${one.name}`} value=${one.keys} max=${one.max_keys} format=${count} />` },
-    { title: "Size", cell: (one) => html`<${Usage} label=${`Size of ${one.name}`} value=${one.bytes} max=${one.max_bytes} format=${size} />` },
-    { title: "Leases", cell: (one) => html`<${Usage} label=${`Leases of ${one.name}`} value=${one.leases} max=${one.max_leases} format=${count} />` },
+    ...(groupCell ? [{ title: "Group", cell: groupCell }] : []),
+    { title: "Keys", cell: (one) => html`<${Usage} isUnknown=${one.unavailable} label=${`Keys of ${one.name}`} value=${one.keys} max=${one.max_keys} format=${count} />` },
+    { title: "Size", cell: (one) => html`<${Usage} isUnknown=${one.unavailable} label=${`Size of ${one.name}`} value=${one.bytes} max=${one.max_bytes} format=${size} />` },
+    { title: "Leases", cell: (one) => html`<${Usage} isUnknown=${one.unavailable} label=${`Leases of ${one.name}`} value=${one.leases} max=${one.max_leases} format=${count} />` },
     { title: "Other limits", cell: ({ max_history, max_requests, max_watches }) => html`<${Lines} lines=${[
       max_history && `${max_history} of history`,
       max_requests && `${count(max_requests)} requests/s`,
@@ -123,8 +141,8 @@ function NamespaceTable({ rows, current, actions }) {
     columns=${actions ? [...columns, { title: "", cell: actions }] : columns} />`;
 }
 
-/** @param {{ label: string, value: number, max: number | null, format: (value: number) => string }} props */
-const Usage = ({ label, value, max, format }) => html`<div class="usage">
+/** @param {{ label: string, value: number, max: number | null, format: (value: number) => string, isUnknown?: boolean }} props */
+const Usage = ({ label, value, max, format, isUnknown }) => isUnknown ? html`<span class="dim">unknown</span>` : html`<div class="usage">
   <span class="numeric">${format(value)}${max ? html` <span class="dim">of ${format(max)}</span>` : ""}</span>
   ${max ? html`<${Meter} isLimit label=${label} value=${value} max=${max} />` : html`<div class="dim small">no limit</div>`}
 </div>`;

@@ -11,9 +11,9 @@ import { Loaded } from "../../parts/feedback.js";
 import { Meter, Stat } from "../../parts/figures.js";
 import { Icon } from "../../parts/icon.js";
 import { PageHeader } from "../../parts/layout.js";
-import { useCluster, useReports } from "../members/cluster.js";
+import { useCluster, useGroups, useReports } from "../members/cluster.js";
 import { isOnCall } from "../members/doctor.js";
-import { explainAlarm, judgeQuorum, listAlarms } from "../members/health.js";
+import { explainAlarm, judgeCluster, listAlarms } from "../members/health.js";
 import { UNITS, useHistory } from "../metrics/history.js";
 import { rateOf, toLines } from "../metrics/samples.js";
 import { Advice, FirstStep, Members, RecentChanges } from "./cards.js";
@@ -26,14 +26,15 @@ export default function Overview() {
   const status = useLoaded((signal) => get("/v1/status", {}, signal), [], { every: 2000 });
   const cluster = useCluster();
   const reports = useReports();
+  const groups = useGroups();
   const statuses = (!reports.error && reports.data?.map((report) => report.status)) || [];
-  const isCurrent = !cluster.error && !status.error;
+  const isCurrent = !cluster.error && !status.error && !(groups.error && groups.data?.length);
   return html`
     <${PageHeader} title="Overview" about=${`How the cluster is doing, and what is in the namespace ${identity.value?.namespace}.`}>
       <${CopyAsCurl} path="/v1/cluster" />
     <//>
     <${Loaded} state=${{ ...status, error: status.error ?? cluster.error }}>${(/** @type {Status} */ own) => html`
-      <${Banner} cluster=${cluster.data} alarms=${listAlarms([own, ...statuses])} isCurrent=${isCurrent} />
+      <${Banner} cluster=${(groups.data || groups.error) && cluster.data} groups=${groups.data} alarms=${listAlarms([own, ...statuses])} isCurrent=${isCurrent} />
       ${own.keys === 0 && html`<${FirstStep} />`}
       <${Figures} status=${own} />
       ${isClusterUser() && html`<${Charts} nowMs=${Date.parse(own.time)} />`}
@@ -45,16 +46,20 @@ export default function Overview() {
   `;
 }
 
-/** @param {{ cluster?: import("../members/health.js").Cluster, alarms: ReturnType<typeof listAlarms>, isCurrent: boolean }} props */
-function Banner({ cluster, alarms, isCurrent }) {
-  const quorum = cluster && judgeQuorum(cluster);
-  const tone = !quorum || !isCurrent ? "unknown" : alarms.length > 0 ? "bad" : quorum.tone;
+/**
+ * @param {{ cluster?: import("../members/health.js").Cluster, groups?: import("../members/health.js").Group[],
+ *   alarms: ReturnType<typeof listAlarms>, isCurrent: boolean }} props
+ */
+function Banner({ cluster, groups, alarms, isCurrent }) {
+  const [worst, ...others] = cluster ? judgeCluster(cluster, groups) : [];
+  const tone = !worst || !isCurrent ? "unknown" : alarms.length > 0 ? "bad" : worst.tone;
   return html`<section class=${`card banner ${tone}`} aria-label="State of the cluster" aria-live="polite">
     <span class="banner-icon"><${Icon} name=${tone === "good" ? "circle-check" : tone === "unknown" ? "hourglass" : "triangle-exclamation-point"} /></span>
     <div class="grow">
-      <h2>${quorum ? `${isCurrent ? "" : "Last known: "}${quorum.sentence}` : "Asking the members…"}</h2>
+      <h2>${worst ? `${isCurrent ? "" : "Last known: "}${worst.sentence}` : "Asking the members…"}</h2>
+      ${others.map(({ sentence }) => html`<p>${sentence}.</p>`)}
       ${cluster && html`<p class="dim">
-        Cluster ${cluster.name} · ${cluster.leader ? `${cluster.leader} leads` : "no leader"} in term ${cluster.term}${alarms.length === 0 && " · no alarms reported"}
+        Cluster ${cluster.name} · ${groups?.length ? "group 0: " : ""}${cluster.leader ? `${cluster.leader} leads` : "no leader"} in term ${cluster.term}${alarms.length === 0 && " · no alarms reported"}
       </p>`}
       ${alarms.map(({ alarm, names }) => html`<p key=${alarm}><strong>Alarm ${alarm} on ${names.join(", ")}.</strong> ${explainAlarm(alarm)}</p>`)}
     </div>
