@@ -4809,6 +4809,43 @@ paths:
         '500': { $ref: '#/components/responses/Internal' }
         '503': { $ref: '#/components/responses/Unavailable' }
         '504': { $ref: '#/components/responses/OutcomeUnknown' }
+    delete:
+      operationId: groupDelete
+      tags: [groups]
+      summary: Remove a group
+      description: |
+        Removes a group that has no namespaces. Its members delete their replicas, and its id is not used again.
+      x-curl: |
+        curl -X DELETE localhost:2379/v1/groups/2   # → 404 {…"code":"group-not-found"…
+      parameters:
+        - $ref: '#/components/parameters/Timeout'
+        - $ref: '#/components/parameters/Pretty'
+        - $ref: '#/components/parameters/RequestId'
+      responses:
+        '200':
+          description: The group was removed.
+          headers:
+            Tenure-Revision: { $ref: '#/components/headers/Tenure-Revision' }
+            Tenure-Served-By: { $ref: '#/components/headers/Tenure-Served-By' }
+            Tenure-Leader: { $ref: '#/components/headers/Tenure-Leader' }
+            Tenure-Term: { $ref: '#/components/headers/Tenure-Term' }
+            X-Request-Id: { $ref: '#/components/headers/X-Request-Id' }
+            Cache-Control: { $ref: '#/components/headers/Cache-Control' }
+          content:
+            application/json:
+              schema: { $ref: '#/components/schemas/DeleteResult' }
+              examples:
+                one: { value: { deleted: 1, revision: 21 } }
+        '400': { $ref: '#/components/responses/BadRequest' }
+        '401': { $ref: '#/components/responses/Unauthenticated' }
+        '403': { $ref: '#/components/responses/Forbidden' }
+        '404': { $ref: '#/components/responses/GroupNotFound' }
+        '405': { $ref: '#/components/responses/MethodNotAllowed' }
+        '429': { $ref: '#/components/responses/Throttled' }
+        '431': { $ref: '#/components/responses/HeadTooLarge' }
+        '500': { $ref: '#/components/responses/Internal' }
+        '503': { $ref: '#/components/responses/Unavailable' }
+        '504': { $ref: '#/components/responses/OutcomeUnknown' }
   /v1/groups/{id}/leader:
     parameters:
       - $ref: '#/components/parameters/GroupId'
@@ -6682,14 +6719,18 @@ paths:
       tags: [maintenance]
       summary: Download a backup
       description: |
-        Returns one file with all namespaces of group 0 and their history at one revision. With `ns`, the file contains
-        only that namespace, as a standalone store. That is the only way to back up a namespace in another group. The
-        last 32 bytes are the SHA-256 of everything before them, so a truncated download can be detected. Writes
+        Returns one file with all namespaces and their history. Each group is read at one moment, and the request fails
+        with 503 if one of them has no leader. With `ns`, the file contains only that namespace, as a standalone store.
+        The last 32 bytes are the SHA-256 of everything before them, so a truncated download can be detected. Writes
         continue during the download.
       x-curl: |
         curl -o "${TMPDIR:-/tmp}/backup.snap" localhost:2379/v1/snapshot   # → 200
       parameters:
         - $ref: '#/components/parameters/NamespaceParameter'
+        - name: skip_other_groups
+          in: query
+          description: Leave out the data of the namespaces that are not in group 0.
+          schema: { type: boolean, default: false }
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -6726,8 +6767,10 @@ paths:
       description: |
         Replaces all data with the backup. With `ns`, replaces only that namespace, using the backup's only store or the
         one with the same name. A majority of the voters test-load the backup before anything changes. Then all members
-        switch to it at the same log position. A large backup can take minutes. Without `ns`, the request is rejected
-        with 400 while any namespace is outside group 0.
+        switch to it at the same log position. A large backup can take minutes.
+
+        Without `ns`, a backup is rejected with 400 if it has the data of a namespace that is now outside group 0:
+        `tenure snapshot restore` sends each group its part.
 
         The new revision is higher than both the store's and the backup's, and all older revisions are treated as
         compacted. Watches and comparisons that use an older revision get 410 (or a `reset`), so no client waits on
@@ -6756,6 +6799,12 @@ paths:
           in: query
           description: Also restore the backup's leases and their keys, each with its full TTL.
           schema: { type: boolean, default: false }
+        - name: lost_namespace
+          in: query
+          description: |
+            Restore only this namespace, whose group must be `lost`. It goes to group 0, and its revision jumps by
+            1,000,000,000. `confirm` is the cluster's name or id.
+          schema: { type: string }
         - $ref: '#/components/parameters/Timeout'
         - $ref: '#/components/parameters/Pretty'
         - $ref: '#/components/parameters/RequestId'
@@ -7027,8 +7076,9 @@ paths:
       summary: Check readiness
       description: |
         Returns 200 if there is a leader, this member has caught up with it, a linearizable read succeeds, the disk
-        responds and no corruption was found. `verbose` lists the checks, as in Kubernetes and etcd. A line with `[!]`
-        warns about a problem that does not stop the member from serving requests, such as a failed snapshot.
+        responds and no corruption was found. After a restart, its replicas of other groups must have caught up too.
+        `verbose` lists the checks, as in Kubernetes and etcd. A line with `[!]` warns about a problem that does not stop
+        the member from serving requests, such as a failed snapshot.
       x-curl: |
         curl localhost:2379/readyz   # → 200 ok
         curl 'localhost:2379/readyz?verbose'   # → 200 [+]…
@@ -10758,9 +10808,10 @@ components:
         state:
           description: |
             `forming` until the group first has all its voters; it takes no namespaces until then. `changing` while
-            `replicas` differs from `members`. Group 0 is always `ready`. A `ready` group can still lack a leader.
+            `replicas` differs from `members`. `lost` once a majority of its voters have lost their files or were removed.
+            Group 0 is always `ready`. A `ready` group can still lack a leader.
           type: string
-          enum: [ready, forming, changing]
+          enum: [ready, forming, changing, lost]
         leader:
           description: The name of the member that leads the group, or null if none is known.
           type: [string, 'null']

@@ -536,6 +536,6 @@ impl Consensus {
 
     #[deprecated(note = "restore through `Service::backup`")]
     pub async fn activate(&self, digest: [u8; 32], namespace: NamespaceId, wall_ms: u64) -> Result<Revision, Failure> {
-        self.restores().activate_backup(LeasePolicy::Drop, digest, namespace, wall_ms).await
+        self.restores().activate_backup(LeasePolicy::Drop, digest, namespace, None, wall_ms).await
     }
 }

@@ -59,6 +59,37 @@ groups:
             It neither writes nor reads, but for stale reads. `tenure status` says which voters cannot be reached. If
             this is the only one without a leader, look at its connection to the peer ports of the others.
 
+      # Every member reports `tenure_group_members`, so this fires even if no replica of the group is scraped.
+      - alert: TenureGroupNoLeader
+        expr: |
+          max without (instance, pod) (tenure_group_members)
+          unless max without (instance, pod) (tenure_group_has_leader) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Group {{ $labels.group }} of {{ $labels.job }} has no leader
+          description: Its namespaces are unavailable. `tenure doctor` names the members that are missing.
+
+      - alert: TenureGroupReplicaMissing
+        expr: |
+          count without (instance, pod) (tenure_group_has_leader == 1)
+          < max without (instance, pod) (tenure_group_members)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Group {{ $labels.group }} of {{ $labels.job }} has only {{ $value }} working replicas
+          description: Fewer others may fail now. `tenure group ls` shows which one is missing.
+
+      - alert: TenureGroupStuck
+        expr: |
+          max without (instance, pod) (tenure_group_changing) == 1
+          or max without (instance, pod) (tenure_group_move_in_progress) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The groups of {{ $labels.job }} have been changing for an hour
+          description: A group has not got its members, or namespaces are still moving. `tenure group ls` shows which.
+
       # Each restarted or new member excuses two changes: its hand-over, and the first leader that it sees.
       - alert: TenureLeaderChanges
         expr: |
@@ -287,6 +318,14 @@ groups:
           description: >-
             One is due every day, so a restore takes long and needs every part of the log since. The log of the leader
             says why none is added. With another `--backup-every`, change this limit, too.
+
+      - alert: TenureGroupBackupTooOld
+        expr: time() - max without (instance, pod) (tenure_group_backup_image_time_seconds > 0) > 2 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The newest whole image of group {{ $labels.group }} is {{ $value | humanizeDuration }} old
+          description: The log of that group's leader says why none is added.
 
       # An expired certificate fails the scrape, so these use the last known value while the member is a target.
       - alert: TenureCertificateExpiring

@@ -325,3 +325,37 @@ tests:
           - { labels: '{alertname="TenureBackupTooOld", severity="warning"}', value: 1 }
           - { labels: '{alertname="TenureCertificateExpiring", severity="warning", instance="n1"}', value: 1 }
           - { labels: '{alertname="TenureCertificateExpiring", severity="critical", instance="n1"}', value: 1 }
+
+  - name: A group loses one replica, then its leader
+    interval: 1m
+    input_series:
+      - { series: 'up{job="tenure", instance="n1"}', values: 1x90 }
+      - { series: 'tenure_group_members{instance="n1", group="1"}', values: 3x90 }
+      - { series: 'tenure_group_changing{instance="n1", group="1"}', values: 1x90 }
+      - { series: 'tenure_group_has_leader{instance="n4", group="1"}', values: 1x20 stale }
+      - { series: 'tenure_group_has_leader{instance="n5", group="1"}', values: 1x20 stale }
+      - { series: 'tenure_group_has_leader{instance="n6", group="1"}', values: 1x9 stale }
+    promql_expr_test:
+      - { eval_time: 13m, expr: *firing }
+      - eval_time: 19m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TenureGroupReplicaMissing", severity="warning"}', value: 1 }
+      - eval_time: 70m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TenureGroupNoLeader", severity="critical"}', value: 1 }
+          - { labels: '{alertname="TenureGroupStuck", severity="warning"}', value: 1 }
+
+  - name: One group's backup is old
+    interval: 1m
+    input_series:
+      - { series: 'up{job="tenure", instance="n1"}', values: 1x2900 }
+      - { series: 'tenure_group_backup_image_time_seconds{instance="n1", group="1"}', values: 1x2900 }
+      - { series: 'tenure_group_backup_image_time_seconds{instance="n1", group="2"}', values: 86400x2900 }
+    promql_expr_test:
+      - { eval_time: 47h, expr: *firing }
+      - eval_time: 2895m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TenureGroupBackupTooOld", severity="warning"}', value: 1 }

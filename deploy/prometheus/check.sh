@@ -9,9 +9,9 @@ usage() {
     cat <<'HELP'
 usage: deploy/prometheus/check.sh
 
-  Runs the tests of the alert rules, starts three members with some load and a Prometheus on loopback, and asks it for
-  everything that the alerts and the dashboard name, and for what etcd's own ones do. docs/metrics.md must list exactly
-  the metrics and alerts that there are. Takes prometheus, promtool, jq and curl; leaves nothing behind.
+  Runs the tests of the alert rules, starts three members with a group, some load and a Prometheus on loopback, and asks
+  it for everything that the alerts and the dashboard name, and for what etcd's own ones do. docs/metrics.md must list
+  exactly the metrics and alerts that there are. Takes prometheus, promtool, jq and curl; leaves nothing behind.
 
   TENURE_BIN       the binary; without it, `cargo build` makes target/debug/tenure
   CLIENT_PORT      of the first member; the others have ones that are 100 and 200 higher (24379)
@@ -84,6 +84,11 @@ for _ in $(seq 100); do
 done
 
 endpoints=$(IFS=,; echo "${members[*]}")
+for _ in $(seq 100); do
+    curl -fs "http://${members[0]}/v1/status" | jq -e '.feature_level == .feature_level_max' >/dev/null && break
+    sleep 0.1
+done
+"$TENURE_BIN" group add --on n1,n2,n3 --endpoints "$endpoints"
 load=()
 for scenario in 'put --rate 200' 'put --rate 200 --grpc' 'lease --leases 50' lock 'watch --streams 10'; do
     # shellcheck disable=SC2086

@@ -157,6 +157,7 @@ operations! {
     GroupAdd POST "/v1/groups" "groupAdd": WritesUnfenced, Operators, Cluster => groups::add;
     GroupGet GET "/v1/groups/{id}" "groupGet": Reads, Users, Cluster, is_monitoring = true => groups::get;
     GroupPatch PATCH "/v1/groups/{id}" "groupPatch": WritesUnfenced, Operators, Cluster => groups::patch;
+    GroupDelete DELETE "/v1/groups/{id}" "groupDelete": WritesUnfenced, Operators, Cluster => groups::delete;
     GroupLeaderMove POST "/v1/groups/{id}/leader" "groupLeaderMove":
         WritesUnfenced, Operators, Cluster, is_on_call_duty = true => groups::transfer_leadership;
 

@@ -1,4 +1,4 @@
-//! The catalog of one cluster's backup, built from the object names alone.
+//! The catalog of one Raft group's backup, built from the object names alone.
 //!
 //! - `image/INDEX-TERM-REVISION-TIME.snap` is the state after that log entry.
 //! - `….proof` next to an image says that it was read back and verified.
@@ -12,6 +12,7 @@
 use super::error::BackupError;
 use super::place::{MARKER_SUFFIX, Place};
 use crate::model::Revision;
+use crate::model::group::{GROUP_0, GroupId};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,8 +23,6 @@ const MERGE_SEGMENTS_MIN: usize = 60;
 const MERGE_SEGMENTS_MAX: usize = 1_000;
 const MERGED_BYTES_MAX: u64 = 16 << 20;
 const SMALL_SEGMENT_BYTES: u64 = 2 << 20;
-/// The folder of the Raft group. A cluster has only one group.
-const GROUP: &str = "0";
 pub(super) const ENCRYPTED_SUFFIX: &str = ".age";
 pub(super) const KEY_SUFFIX: &str = ".key.age";
 
@@ -69,8 +68,8 @@ pub(crate) fn cluster_folder(id: u64) -> String {
 }
 
 /// Returns the folder that holds the objects of a cluster's Raft group.
-pub(crate) fn group_folder(cluster: &str) -> String {
-    format!("{cluster}/{GROUP}")
+pub(crate) fn group_folder(cluster: &str, group: GroupId) -> String {
+    format!("{cluster}/{group}")
 }
 
 fn parse_name_numbers<const N: usize>(name: &str, suffix: &str) -> Option<[u64; N]> {
@@ -86,7 +85,21 @@ fn parse_name_numbers<const N: usize>(name: &str, suffix: &str) -> Option<[u64; 
 /// If the store does not answer.
 pub async fn list_cluster_ids(place: &Place) -> Result<Vec<u64>, BackupError> {
     let parse = |name: String| u64::from_str_radix(&name, 16).ok().filter(|id| cluster_folder(*id) == name);
-    Ok(place.list_top_level_folders().await?.into_iter().filter_map(parse).collect())
+    Ok(place.list_folders(None).await?.into_iter().filter_map(parse).collect())
+}
+
+/// Returns the catalog of each group other than 0 that has backups, including groups that have been removed.
+///
+/// # Errors
+/// If the store does not answer.
+pub async fn fetch_group_catalogs(place: &Place, cluster: u64) -> Result<Vec<(GroupId, Catalog)>, BackupError> {
+    let (cluster, mut found) = (cluster_folder(cluster), Vec::new());
+    let folders = place.list_folders(Some(&cluster)).await?;
+    let groups: BTreeSet<GroupId> = folders.iter().filter_map(|name| name.parse().ok()).collect();
+    for group in groups.into_iter().filter(|group| *group != GROUP_0) {
+        found.push((group, Catalog::fetch(place, &group_folder(&cluster, group)).await?));
+    }
+    Ok(found)
 }
 
 /// Adds the suffix that the name of an encrypted object has.

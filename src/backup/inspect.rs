@@ -7,6 +7,7 @@ use super::proof::{Proof, fetch_proof};
 use super::rebuild::{describe_log_gap, fetch_segment};
 use super::seal::Seal;
 use crate::model::Revision;
+use crate::model::group::{GROUP_0, GroupId};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::Path;
@@ -28,10 +29,21 @@ pub async fn inspect_images(
     cluster: u64,
     catalog: &Catalog,
 ) -> Vec<ImageDetails> {
+    inspect_group_images(place, key_file, cluster, GROUP_0, catalog).await
+}
+
+/// Like `inspect_images`, for the catalog of any group.
+pub async fn inspect_group_images(
+    place: &Place,
+    key_file: Option<&Path>,
+    cluster: u64,
+    group: GroupId,
+    catalog: &Catalog,
+) -> Vec<ImageDetails> {
     let name = catalog::cluster_folder(cluster);
-    let group = catalog::group_folder(&name);
     let key_file = key_file.filter(|_| catalog.images.iter().any(|image| image.is_sealed));
-    let seal = Seal::load_keys(key_file, place, &name, false).await;
+    let seal = Seal::load_keys_for_image(None, key_file, place, &name, group, false).await;
+    let group = catalog::group_folder(&name, group);
     let seal = seal.inspect_err(|error| place.warn(&error.to_string())).unwrap_or_default();
     let gap = catalog.find_image_for_time(None).and_then(|image| describe_log_gap(catalog, image));
     seal.weak_key_warning.iter().chain(&gap).for_each(|warning| place.warn(warning));

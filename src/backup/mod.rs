@@ -1,7 +1,7 @@
-//! Continuous backups (rank 4). While this member leads, it ships the log to a directory or bucket as it is applied,
+//! Continuous backups (rank 4). While this member leads a Raft group, it ships that group's log to a directory or bucket as it is applied,
 //! and periodically a full image of the state. The state at any moment can be rebuilt from these.
 //!
-//! Each cluster's folder contains `image/` and `log/` (`catalog`). Invariants: no object is ever overwritten; an image
+//! Each cluster has a folder for each group, with `image/` and `log/` (`catalog`). Invariants: no object is ever overwritten; an image
 //! counts only once it has been read back and verified, and only then are older ones deleted; a segment holds only
 //! applied entries, so any member that ships the same range ships the same entries. It must not know requests, or what
 //! a command means.
@@ -19,16 +19,16 @@ mod shipper;
 
 #[doc(hidden)]
 pub use crate::compat::renamed::backup::*;
-pub use catalog::{Catalog, Image, Segment, list_cluster_ids};
+pub use catalog::{Catalog, Image, Segment, fetch_group_catalogs, list_cluster_ids};
 pub(crate) use catalog::{cluster_folder, group_folder};
 pub use error::BackupError;
-pub use inspect::{ImageDetails, inspect_images};
+pub use inspect::{ImageDetails, inspect_group_images, inspect_images};
 pub use key_action::{KeyAction, KeyContent};
 pub use place::Place;
 pub(crate) use proof::remove_scratch_dir;
 pub use proof::{Proof, fetch_image_proof};
-pub(crate) use rebuild::uncovered_time_error;
 pub use rebuild::{RebuildRequest, Rebuilt, RestorePoint, fetch_all_catalogs, rebuild};
+pub(crate) use rebuild::{rebuild_groups, uncovered_time_error};
 pub use seal::Seal;
 pub(crate) use seal::check_key_file;
 pub use shipper::{AlarmCallback, Retention, Shipper};

@@ -225,10 +225,11 @@ impl Place {
         Ok(())
     }
 
-    /// Returns the names of the folders directly below the root.
-    pub(super) async fn list_top_level_folders(&self) -> Result<Vec<String>, BackupError> {
-        let found = self.object_store().list_with_delimiter(Some(&self.root)).await;
-        let found = found.map_err(|error| self.to_backup_error("", &error))?;
+    /// Returns the names of the folders directly below a folder, or below the root.
+    pub(super) async fn list_folders(&self, parent: Option<&str>) -> Result<Vec<String>, BackupError> {
+        let top = parent.map_or_else(|| self.root.clone(), |parent| self.object_path(parent));
+        let found = self.object_store().list_with_delimiter(Some(&top)).await;
+        let found = found.map_err(|error| self.to_backup_error(parent.unwrap_or_default(), &error))?;
         Ok(found.common_prefixes.iter().filter_map(|path| path.filename().map(str::to_owned)).collect())
     }
 

@@ -7,6 +7,7 @@ use super::seal::Seal;
 use crate::env::{TaskSet, yield_if_background};
 use crate::machine::{self, Machines, Spill, Verified};
 use crate::model::Fault;
+use crate::model::group::GROUP_0;
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::disk::remove_incrementally;
 use crate::storage::engine::Engine;
@@ -45,8 +46,9 @@ pub async fn fetch_image_proof(
 ) -> Result<Option<Proof>, BackupError> {
     let name = catalog::cluster_folder(cluster);
     let seal =
-        Seal::load_keys_for_image(Some(image), key_file.filter(|_| image.is_sealed), place, &name, false).await?;
-    fetch_proof(place, &seal, &catalog::group_folder(&name), image).await
+        Seal::load_keys_for_image(Some(image), key_file.filter(|_| image.is_sealed), place, &name, GROUP_0, false)
+            .await?;
+    fetch_proof(place, &seal, &catalog::group_folder(&name, GROUP_0), image).await
 }
 
 pub(super) async fn fetch_proof(

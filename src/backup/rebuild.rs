@@ -1,5 +1,7 @@
 //! Rebuilds the state at any moment from the newest image before it and the log after that image.
 
+mod groups;
+
 use super::catalog::{self, Catalog, Image, Segment, list_cluster_ids};
 use super::error::BackupError;
 use super::place::Place;
@@ -8,8 +10,9 @@ use super::seal::Seal;
 use super::segment::SegmentContent;
 use crate::env::{TaskSet, format_timestamp};
 use crate::machine::Machines;
+use crate::model::group::{GROUP_0, GroupId};
 use crate::model::{Fault, Revision};
-use crate::raft::{Replayed, replay_entry};
+use crate::raft::{Replayed, find_adoption_time, replay_entry};
 use crate::storage::sled::SledEngine;
 use crate::storage::wal::WalEntry;
 use bytes::Bytes;
@@ -54,7 +57,7 @@ pub struct RestorePoint {
     pub entries: u64,
 }
 
-/// Returns the id and catalog of each cluster that has backups in `place`.
+/// Returns the id and group 0's catalog of each cluster that has backups in `place`.
 ///
 /// # Errors
 /// If the store does not respond.
@@ -65,7 +68,7 @@ pub async fn fetch_all_catalogs(place: &Place) -> Result<Vec<(u64, Catalog)>, Ba
 async fn fetch_catalogs(place: &Place, ids: Vec<u64>) -> Result<Vec<(u64, Catalog)>, BackupError> {
     let mut found = Vec::new();
     for id in ids {
-        let catalog = Catalog::fetch(place, &catalog::group_folder(&catalog::cluster_folder(id))).await?;
+        let catalog = Catalog::fetch(place, &catalog::group_folder(&catalog::cluster_folder(id), GROUP_0)).await?;
         if !catalog.images.is_empty() || !catalog.segments.is_empty() {
             found.push((id, catalog));
         }
@@ -103,52 +106,103 @@ async fn select_cluster_catalog(wanted: &RebuildRequest) -> Result<(u64, Catalog
 /// # Errors
 /// If the backup does not cover that moment, or is damaged.
 pub async fn rebuild(wanted: &RebuildRequest, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
+    let rebuilt = rebuild_groups(wanted, wanted.namespace.as_deref(), dir, tasks).await?;
+    let Some(name) = &wanted.namespace else { return Ok(rebuilt) };
+    let extracted = rebuilt.machines.extract_namespace(name);
+    Ok(Rebuilt { machines: extracted.map_err(|rejection| BackupError::Wanted(rejection.to_string()))?, ..rebuilt })
+}
+
+/// Like `rebuild`, but it extracts no namespace. With `only`, the state may lack the other groups' other namespaces.
+pub(crate) async fn rebuild_groups(
+    wanted: &RebuildRequest,
+    only: Option<&str>,
+    dir: &Path,
+    tasks: &TaskSet,
+) -> Result<Rebuilt, BackupError> {
     for _ in 1..TRIES {
-        match try_to_rebuild(wanted, dir, tasks).await {
+        match Box::pin(try_to_rebuild(wanted, only, dir, tasks)).await {
             Err(BackupError::Gone(_)) => {}
             settled => return settled,
         }
     }
-    try_to_rebuild(wanted, dir, tasks).await
+    Box::pin(try_to_rebuild(wanted, only, dir, tasks)).await
 }
 
-async fn try_to_rebuild(wanted: &RebuildRequest, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
+async fn try_to_rebuild(
+    wanted: &RebuildRequest,
+    only: Option<&str>,
+    dir: &Path,
+    tasks: &TaskSet,
+) -> Result<Rebuilt, BackupError> {
     let (cluster, catalog) = select_cluster_catalog(wanted).await?;
-    let (name, place) = (catalog::cluster_folder(cluster), &wanted.place);
-    let group = catalog::group_folder(&name);
-    let image =
-        catalog.find_image_for_time(wanted.at_ms).ok_or_else(|| uncovered_time_error(&catalog, wanted.at_ms))?;
-    let seal = Seal::load_keys_for_image(Some(image), wanted.key_file.as_deref(), place, &name, false).await?;
-    if let Some(weakness) = &seal.weak_key_warning {
-        place.warn(weakness);
-    }
-    if let Some(gap) = describe_log_gap(&catalog, image).filter(|_| wanted.at_ms.is_none()) {
-        place.warn(&gap);
-    }
-    let file = proof::download_image(place, &seal, &group, image, dir, tasks).await?;
-    let engine = SledEngine::wipe_and_open(&dir.join("history"))?;
-    let loaded = tasks.run_blocking(move || proof::load_image(&file, Arc::new(engine))).await;
-    let mut machines = loaded.unwrap_or_else(panic_fault)?;
-    let mut found = RestorePoint { revision: image.revision, at_ms: image.at_ms, entries: 0 };
+    let rebuilder = Rebuilder { wanted, cluster, dir, tasks };
+    let mut state = rebuilder.rebuild_group(GROUP_0, &catalog, wanted.at_ms, dir).await?;
+    rebuilder.add_other_groups(&mut state, only).await?;
+    Ok(Rebuilt { machines: state.machines, cluster, moment: state.moment })
+}
 
-    let chain: Vec<Segment> = catalog.contiguous_segments_after(image.index).into_iter().cloned().collect();
-    let mut fetched = fetch_segments(place, &seal, &group, &chain);
-    while let Some(content) = fetched.next().await {
-        let (entries, at_ms) = (content?.entries, wanted.at_ms);
-        let applied = tasks.run_blocking(move || replay_entries(machines, entries, at_ms)).await;
-        let applied = applied.unwrap_or_else(panic_fault)?;
-        machines = applied.machines;
-        found.entries += applied.count;
-        if applied.has_reached_time {
-            break;
+struct Rebuilder<'a> {
+    wanted: &'a RebuildRequest,
+    cluster: u64,
+    dir: &'a Path,
+    tasks: &'a TaskSet,
+}
+
+struct GroupState {
+    machines: Machines,
+    moment: RestorePoint,
+    /// The log time at which the replay had to stop, because a namespace moved in.
+    stopped_at_ms: Option<u64>,
+}
+
+impl Rebuilder<'_> {
+    async fn rebuild_group(
+        &self,
+        id: GroupId,
+        catalog: &Catalog,
+        at_ms: Option<u64>,
+        dir: &Path,
+    ) -> Result<GroupState, BackupError> {
+        let Self { wanted: RebuildRequest { place, key_file, .. }, tasks, .. } = *self;
+        let name = catalog::cluster_folder(self.cluster);
+        let group = catalog::group_folder(&name, id);
+        let image = catalog.find_image_for_time(at_ms).ok_or_else(|| uncovered_time_error(catalog, at_ms))?;
+        let seal = Seal::load_keys_for_image(Some(image), key_file.as_deref(), place, &name, id, false).await?;
+        if let Some(weakness) = seal.weak_key_warning.as_ref().filter(|_| id == GROUP_0) {
+            place.warn(weakness);
         }
+        if let Some(gap) = describe_log_gap(catalog, image).filter(|_| at_ms.is_none()) {
+            place.warn(&if id == GROUP_0 { gap } else { format!("group {id}: {gap}") });
+        }
+        let file = proof::download_image(place, &seal, &group, image, dir, tasks).await?;
+        let engine = SledEngine::wipe_and_open(&dir.join("history"))?;
+        let loaded = tasks.run_blocking(move || proof::load_image(&file, Arc::new(engine))).await;
+        let mut machines = loaded.unwrap_or_else(panic_fault)?;
+        let (mut entries, mut stopped_at_ms) = (0, None);
+
+        let chain: Vec<Segment> = catalog.contiguous_segments_after(image.index).into_iter().cloned().collect();
+        let mut fetched = fetch_segments(place, &seal, &group, &chain);
+        while let Some(content) = fetched.next().await {
+            let logged = content?.entries;
+            let applied = tasks.run_blocking(move || replay_entries(machines, logged, at_ms)).await;
+            let applied = applied.unwrap_or_else(panic_fault)?;
+            (machines, entries) = (applied.machines, entries + applied.count);
+            if let Some(ReplayEnd::Move { at_ms }) = applied.end {
+                let time = format_timestamp(at_ms);
+                place.warn(&format!(
+                    "group {id} is restored only up to {time}, when a namespace moved in. A time after its next image \
+                     restores all of it"
+                ));
+                stopped_at_ms = Some(at_ms.saturating_sub(1));
+            }
+            if applied.end.is_some() {
+                break;
+            }
+        }
+        let view = machines.reader().view();
+        let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries };
+        Ok(GroupState { machines, moment, stopped_at_ms })
     }
-    let view = machines.reader().view();
-    (found.revision, found.at_ms) = (view.revision(), view.now_ms());
-    if let Some(name) = &wanted.namespace {
-        machines = machines.extract_namespace(name).map_err(|rejection| BackupError::Wanted(rejection.to_string()))?;
-    }
-    Ok(Rebuilt { machines, cluster, moment: found })
 }
 
 pub(super) fn panic_fault<T>() -> Result<T, Fault> {
@@ -227,7 +281,17 @@ pub(super) fn decrypt_and_decode_segment(seal: &Seal, name: &str, bytes: Bytes) 
 struct ReplayOutcome {
     machines: Machines,
     count: u64,
-    has_reached_time: bool,
+    /// `None` if all entries were applied.
+    end: Option<ReplayEnd>,
+}
+
+#[derive(Clone, Copy)]
+enum ReplayEnd {
+    TimeReached,
+    /// The next entry adopts a namespace, whose data is not in the log.
+    Move {
+        at_ms: u64,
+    },
 }
 
 /// Applies the entries that are not in the state yet, up to log time `at_ms`.
@@ -239,12 +303,15 @@ fn replay_entries(mut machines: Machines, entries: Vec<WalEntry>, at_ms: Option<
         }
         match replay_entry(&mut machines, &bytes, at_ms)? {
             Replayed::Applied => count += 1,
-            Replayed::Later => return Ok(ReplayOutcome { machines, count, has_reached_time: true }),
+            Replayed::Later => return Ok(ReplayOutcome { machines, count, end: Some(ReplayEnd::TimeReached) }),
             Replayed::Restores => {
+                if let Some(at_ms) = find_adoption_time(&bytes) {
+                    return Ok(ReplayOutcome { machines, count, end: Some(ReplayEnd::Move { at_ms }) });
+                }
                 let why = "a backup was restored at that time: choose an earlier time, or one a few minutes later";
                 return Err(Fault::Invariant(why.to_owned()));
             }
         }
     }
-    Ok(ReplayOutcome { machines, count, has_reached_time: false })
+    Ok(ReplayOutcome { machines, count, end: None })
 }

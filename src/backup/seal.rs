@@ -11,6 +11,7 @@ use super::catalog::{self, Catalog, Image};
 use super::error::BackupError;
 use super::place::Place;
 use crate::env::block_in_place_if;
+use crate::model::group::{GROUP_0, GroupId};
 use age::secrecy::{ExposeSecret, SecretString};
 use age::{DecryptError, x25519};
 use bytes::Bytes;
@@ -107,15 +108,16 @@ impl Seal {
         cluster: &str,
         writes: bool,
     ) -> Result<Self, BackupError> {
-        Self::load_keys_for_image(None, file, place, cluster, writes).await
+        Self::load_keys_for_image(None, file, place, cluster, GROUP_0, writes).await
     }
 
-    /// Like `load_keys`. Besides the key object, it tries this image's copy of it, or else the newest copy.
+    /// Like `load_keys`. Besides the key object, it tries this image's copy of it, or else the group's newest copy.
     pub(super) async fn load_keys_for_image(
         image: Option<&Image>,
         file: Option<&Path>,
         place: &Place,
         cluster: &str,
+        group: GroupId,
         writes: bool,
     ) -> Result<Self, BackupError> {
         let Some(file) = file else { return Ok(Self::default()) };
@@ -123,7 +125,7 @@ impl Seal {
             Key::Identity(identity) => return Ok(Self { identities: vec![Arc::new(identity)], ..Self::default() }),
             Key::Passphrase { text, foreign_file_kind: misread } => (text, misread),
         };
-        let (name, group) = (key_object_path(cluster), catalog::group_folder(cluster));
+        let (name, group) = (key_object_path(cluster), catalog::group_folder(cluster, group));
         let Catalog { images, mut key_copies, .. } = Catalog::fetch_images(place, &group).await?;
         let mut objects = Vec::from_iter(place.get(&name).await?);
         if let Some(copy) =

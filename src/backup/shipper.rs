@@ -17,11 +17,13 @@ use super::rebuild;
 use super::seal::{self, Seal};
 use super::segment::SegmentContent;
 use crate::env::{Clock, TaskSet, block_in_place_if};
+use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::{Consensus, Progress, is_restore, log_time};
 use crate::storage::snapshot::SnapshotStore;
 use crate::telemetry::Metrics;
 use parking_lot::Mutex;
 use std::fmt;
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -109,8 +111,33 @@ struct ShipOutcome {
 }
 
 impl Shipper {
-    /// Ships backups whenever this member leads, until it stops.
+    /// Ships the backups of group 0 whenever this member leads, until it stops.
     pub async fn run(self) {
+        self.run_for_group(GROUP_0).await;
+    }
+
+    /// Like `run`, for the group that `consensus` is a replica of.
+    pub(crate) async fn run_for_group(self, group: GroupId) {
+        GroupShipper { shipper: self, group }.run().await;
+    }
+}
+
+/// `Shipper` is a released type, so it cannot get a field for the group.
+struct GroupShipper {
+    shipper: Shipper,
+    group: GroupId,
+}
+
+impl Deref for GroupShipper {
+    type Target = Shipper;
+
+    fn deref(&self) -> &Shipper {
+        &self.shipper
+    }
+}
+
+impl GroupShipper {
+    async fn run(self) {
         let mut leading = self.consensus.leader().watch_term();
         loop {
             let Ok(Some(term)) = leading.wait_for(Option::is_some).await.map(|term| *term) else { return };
@@ -135,7 +162,7 @@ impl Shipper {
     }
 
     fn group_folder(&self) -> String {
-        catalog::group_folder(&catalog::cluster_folder(self.cluster_id))
+        catalog::group_folder(&catalog::cluster_folder(self.cluster_id), self.group)
     }
 
     fn full_object_name(&self, bare: &str, is_sealed: bool) -> String {
@@ -147,9 +174,8 @@ impl Shipper {
     }
 
     async fn load_encryption_keys(&self, work: &TermState) -> Result<Seal, BackupError> {
-        let seal =
-            Seal::load_keys(self.key_file.as_deref(), &self.place, &catalog::cluster_folder(self.cluster_id), true)
-                .await?;
+        let (key_file, cluster) = (self.key_file.as_deref(), catalog::cluster_folder(self.cluster_id));
+        let seal = Seal::load_keys_for_image(None, key_file, &self.place, &cluster, self.group, true).await?;
         if let Some(weakness) = &seal.weak_key_warning {
             tracing::warn!("{weakness}");
             work.alarms.lock().weak_key = Some(weakness.clone());

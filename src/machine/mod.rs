@@ -35,10 +35,10 @@ pub use crate::compat::renamed::machine::*;
 pub use apply::{Applied, Outcome, validate};
 pub(crate) use image::Image;
 pub(crate) use image::restore::verify::{Spill, Verified};
-pub(crate) use namespaces::find_adoption;
 pub use namespaces::{
     AppliedEntry, Changes, DetachedEntry, DetachedResult, Images, Machines, Readers, affects_namespace,
 };
+pub(crate) use namespaces::{SINGLE_GROUP, find_adoption, find_takeover};
 pub(crate) use read::{AccountChange, Coverage, QueueOrder, QueuedKey, RequiredRights, RoleCoverage, UserResources};
 pub use read::{
     Authorized, Credentials, LeaseInfo, NamedTokenInfo, NarrowRight, Reader, Request, Stats, TokenInfo, TokenLife,

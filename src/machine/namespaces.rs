@@ -10,17 +10,20 @@ mod backup;
 mod detached;
 mod entry;
 mod follow;
+mod gather;
 mod moves;
 mod readers;
 
+pub(crate) use backup::find_takeover;
 pub use detached::{DetachedEntry, DetachedResult, affects_namespace};
 pub use entry::{AppliedEntry, Changes};
+pub(crate) use gather::SINGLE_GROUP;
 pub(crate) use moves::find_adoption;
 pub use readers::Readers;
 
+use super::image::Image;
 use super::image::restore::RestoredMachines;
 use super::image::restore::verify::{Spill, Verified};
-use super::image::{Image, NAMESPACE, encode_image_block};
 use super::read::Reader;
 use super::renew::LeasePolicy;
 use super::state::cluster::ClusterState;
@@ -29,7 +32,6 @@ use super::state::numbers::FEATURE_LEVEL_0_3;
 use super::state::root::Root;
 use super::trim::{TrimCandidates, Trimmed};
 use super::writer::{Machine, Options};
-use crate::model::group::GroupTable;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Fault, LogPosition, NamespaceId, NamespaceLimits, Revision};
 use crate::storage::blocks::BlockStore;
@@ -138,10 +140,12 @@ impl Machines {
         let mut all = Self::from_default(default);
         machines.for_each(|(id, machine)| all.insert_store(id, machine));
         let mut listed: Vec<_> = all.cluster.namespaces.iter().map(|(_, id)| id).chain([DEFAULT_ID]).collect();
-        listed.retain(|id| !all.cluster.namespaces.groups().placements.contains_key(id));
-        let incoming = all.cluster.namespaces.groups().incoming_move();
+        let table = all.cluster.namespaces.groups();
+        listed.retain(|id| !table.placements.contains_key(id) || all.stores.contains_key(id));
+        let incoming = table.incoming_move();
         listed.extend(incoming.map(|incoming| incoming.namespace).filter(|id| all.stores.contains_key(id)));
         listed.sort_unstable();
+        listed.dedup();
         if !listed.iter().eq(all.stores.keys()) {
             return Err(Fault::corrupt("the image", "it has other namespaces than its table"));
         }
@@ -280,22 +284,6 @@ impl Machines {
         }
     }
 
-    /// Removes the other Raft groups and their namespaces from the table of a backup, which has none of their data.
-    fn forget_groups(&mut self) {
-        if let Some(unfinished) = self.cluster.namespaces.groups().current_move {
-            self.forget_move(unfinished);
-        }
-        let names = self.update_store(DEFAULT_ID, |Machine { root, .. }| {
-            let names = root.namespaces.delete_placed(&mut root.sum);
-            root.namespaces.set_groups(GroupTable::default(), &mut root.sum);
-            names
-        });
-        if let Some(names) = names.filter(|names| !names.is_empty()) {
-            tracing::warn!(?names, "these namespaces were in other groups, so they are not restored");
-        }
-        self.reload_cluster_state();
-    }
-
     /// Keeps namespaces that are created from now on from using revisions up to this one.
     fn raise_revision_floor(&mut self, highest: Revision) {
         if self.cluster.feature_level >= FEATURE_LEVEL_0_3 {
@@ -339,7 +327,7 @@ impl Machines {
         at: LogPosition,
         mut membership: Bytes,
     ) -> Result<Revision, Fault> {
-        self.forget_groups();
+        self.forget_groups(|_| false);
         // The lost history may have had namespaces that the backup lacks.
         self.raise_revision_floor(self.cluster.namespaces.revision_floor().saturating_add(bump));
         for id in self.readers.ids() {
@@ -375,7 +363,11 @@ impl Images {
     /// The revision of `default`.
     #[must_use]
     pub fn revision(&self) -> Revision {
-        self.0.get(&DEFAULT_ID).map_or(0, Image::revision)
+        self.default_image().map_or(0, Image::revision)
+    }
+
+    pub(crate) fn default_image(&self) -> Option<&Image> {
+        self.0.get(&DEFAULT_ID)
     }
 
     /// Emits the blocks of each image in turn. Every image but the first follows a block with its namespace's id.
@@ -387,12 +379,6 @@ impl Images {
         go_on: &dyn Fn() -> Result<(), Fault>,
         emit: &mut dyn FnMut(&[u8]) -> Result<(), Fault>,
     ) -> Result<(), Fault> {
-        for (id, image) in &self.0 {
-            if *id != DEFAULT_ID {
-                emit(&encode_image_block(NAMESPACE, id)?)?;
-            }
-            image.write_to(go_on, emit)?;
-        }
-        Ok(())
+        self.write_with_placed(|_| Ok(None::<std::iter::Empty<_>>), go_on, emit)
     }
 }

@@ -32,7 +32,7 @@ impl LeasePolicy {
     }
 
     pub(crate) fn from_batch(batch: &Batch) -> Self {
-        Self::from_keep_flag(matches!(&batch.proposals[..], [_, second] if second.command == Self::KEEP_COMMAND))
+        Self::from_keep_flag(matches!(&batch.proposals[..], [_, second, ..] if second.command == Self::KEEP_COMMAND))
     }
 }
 

@@ -32,6 +32,7 @@ pub(crate) struct GroupTable {
     pub(crate) groups: BTreeMap<GroupId, Group>,
     /// The namespaces that are not in group 0.
     pub(crate) placements: BTreeMap<NamespaceId, Placement>,
+    pub(crate) last_group: GroupId,
     pub(crate) replicas_issued: u64,
     /// Counts the changes that concern a group. All versions are values of this counter.
     pub(crate) last_version: u64,
@@ -230,6 +231,14 @@ pub(crate) enum GroupCommand {
     /// Decides a move for the source. It is refused if the move is over.
     UndoMove {
         id: MoveId,
+    },
+    /// Makes the restore before it, in the same log entry, take its namespace away from this lost group.
+    TakeOver {
+        from: GroupId,
+    },
+    /// It is refused while the group has namespaces, or takes part in a move.
+    Remove {
+        group: GroupId,
     },
 }
 

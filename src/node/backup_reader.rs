@@ -4,11 +4,13 @@
 
 use super::backup_diff::compare_keys;
 use crate::backup::{
-    BackupError, Catalog, Place, RebuildRequest, Rebuilt, cluster_folder, group_folder, rebuild, remove_scratch_dir,
-    uncovered_time_error,
+    BackupError, Catalog, Image, Place, RebuildRequest, Rebuilt, cluster_folder, group_folder, rebuild_groups,
+    remove_scratch_dir, uncovered_time_error,
 };
 use crate::env::{TaskSet, format_timestamp};
 use crate::machine::Machines;
+use crate::model::group::{GROUP_0, GroupId};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Failure, Why};
 use crate::service::continuous_backup::{
     BackupCoverage, BackupImage, BackupListing, BackupReader, BackupSettings, RestoreDryRun, RestoreDryRunError,
@@ -57,8 +59,8 @@ impl PlaceReader {
         Self { place, key_file, cluster_id, scratch, settings }
     }
 
-    fn group(&self) -> String {
-        group_folder(&cluster_folder(self.cluster_id))
+    fn folder_of(&self, group: GroupId) -> String {
+        group_folder(&cluster_folder(self.cluster_id), group)
     }
 
     fn to_dry_run_error(&self, error: &BackupError) -> RestoreDryRunError {
@@ -74,9 +76,10 @@ impl PlaceReader {
     /// Fetches the images and the last segment. The whole log is listed only to date an image that has no successor
     /// yet, which is soon after the cluster was created.
     async fn fetch_overview(&self, applied: u64) -> Result<Catalog, BackupError> {
-        let mut catalog = Catalog::fetch_images_and_last_segment(&self.place, &self.group(), applied).await?;
+        let mut catalog =
+            Catalog::fetch_images_and_last_segment(&self.place, &self.folder_of(GROUP_0), applied).await?;
         if catalog.images.last().is_some_and(|image| image.at_ms == 0) {
-            return Catalog::fetch(&self.place, &self.group()).await.map(date_untimed_images);
+            return Catalog::fetch(&self.place, &self.folder_of(GROUP_0)).await.map(date_untimed_images);
         }
         catalog.images.retain(|image| image.at_ms > 0);
         Ok(catalog)
@@ -87,8 +90,14 @@ impl PlaceReader {
         let failed = |error: BackupError| self.to_dry_run_error(&error);
         // Connections end with this runtime, so they must not get into the pool that the shipper uses.
         let place = Place::open(self.place.display_name()).map_err(failed)?;
-        let catalog = Catalog::fetch(&place, &self.group()).await.map_err(failed)?;
-        let at_ms = choose_time(&date_untimed_images(catalog), job)?;
+        let catalog = Catalog::fetch(&place, &self.folder_of(job.group)).await.map_err(failed)?;
+        let mut at_ms = choose_time(&date_untimed_images(catalog), job)?;
+        if job.group != GROUP_0 {
+            // Group 0 is rebuilt too, and its backups may begin after this group's last write.
+            at_ms = job.at_ms.unwrap_or(job.now_ms);
+            let catalog = Catalog::fetch(&place, &self.folder_of(GROUP_0)).await.map_err(failed)?;
+            ensure_small_enough(&catalog, find_image(&catalog, Some(at_ms))?, at_ms, job)?;
+        }
         std::fs::create_dir_all(&self.scratch)
             .map_err(|error| RestoreDryRunError::Unreachable(format!("{}: {error}", self.scratch.display())))?;
         let wanted = RebuildRequest {
@@ -98,7 +107,8 @@ impl PlaceReader {
             at_ms: Some(at_ms),
             namespace: None,
         };
-        let rebuilt = Box::pin(rebuild(&wanted, &self.scratch, &TaskSet::new())).await.map_err(failed)?;
+        let only = job.namespace.as_deref().or(Some(DEFAULT_NAME));
+        let rebuilt = rebuild_groups(&wanted, only, &self.scratch, &TaskSet::new()).await.map_err(failed)?;
         Ok((at_ms, rebuilt))
     }
 }
@@ -172,10 +182,22 @@ fn choose_time(catalog: &Catalog, job: &RestoreDryRunJob) -> Result<u64, Restore
         return Err(RestoreDryRunError::NotCovered(format!("the backups end at {}", format_timestamp(end_ms))));
     }
     let wanted_ms = job.at_ms.map(|at_ms| at_ms.min(coverage.to_ms));
-    let image = catalog
-        .find_image_for_time(wanted_ms)
-        .ok_or_else(|| RestoreDryRunError::NotCovered(uncovered_time_error(catalog, wanted_ms).to_string()))?;
+    let image = find_image(catalog, wanted_ms)?;
     let at_ms = wanted_ms.unwrap_or_else(|| catalog.last_restorable_entry(image).1);
+    ensure_small_enough(catalog, image, at_ms, job).map(|()| at_ms)
+}
+
+fn find_image(catalog: &Catalog, at_ms: Option<u64>) -> Result<&Image, RestoreDryRunError> {
+    let uncovered = || RestoreDryRunError::NotCovered(uncovered_time_error(catalog, at_ms).to_string());
+    catalog.find_image_for_time(at_ms).ok_or_else(uncovered)
+}
+
+fn ensure_small_enough(
+    catalog: &Catalog,
+    image: &Image,
+    at_ms: u64,
+    job: &RestoreDryRunJob,
+) -> Result<(), RestoreDryRunError> {
     let bytes = catalog.count_bytes_to_rebuild(image, at_ms);
     if bytes > job.bytes_max {
         return Err(RestoreDryRunError::CannotRebuild(format!(
@@ -184,7 +206,7 @@ fn choose_time(catalog: &Catalog, job: &RestoreDryRunJob) -> Result<u64, Restore
             job.bytes_max >> 20
         )));
     }
-    Ok(at_ms)
+    Ok(())
 }
 
 /// Returns the store of the job's namespace. The id must match as well as the name: `extract_namespace` alone could
@@ -200,7 +222,7 @@ fn select_namespace(machines: Machines, job: &RestoreDryRunJob) -> Result<Machin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::{Image, Segment};
+    use crate::backup::Segment;
 
     fn find_start_ms(image_ms: u64, segment_times: &[u64]) -> Option<u64> {
         let mut catalog = Catalog::default();

@@ -1,9 +1,10 @@
 //! Restores continuous backups into a data directory or a snapshot file.
 
 use super::restore::{Outcome, Plan, RestoreError, Source, TargetDir};
-use crate::backup::{BackupError, Rebuilt, fetch_all_catalogs, rebuild};
+use crate::backup::{BackupError, Rebuilt, fetch_all_catalogs, rebuild, rebuild_groups};
 use crate::env::{Clock as _, SystemClock, TaskSet};
 use crate::machine::Machines;
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Caller, Fault, KeyRange, KeyValue, RangeOp, Revision};
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::{SnapshotId, SnapshotMeta, SnapshotStore};
@@ -12,7 +13,7 @@ use std::sync::Arc;
 
 pub use crate::backup::{
     Catalog, Image, ImageDetails, KeyAction, KeyContent, Place, Proof, RebuildRequest, RestorePoint, Seal,
-    fetch_image_proof, inspect_images, list_cluster_ids,
+    fetch_group_catalogs, fetch_image_proof, inspect_group_images, inspect_images, list_cluster_ids,
 };
 #[doc(hidden)]
 pub use crate::compat::renamed::node_backups::*;
@@ -56,8 +57,12 @@ async fn rebuild_in_scratch_dir(
     scratch: &Path,
     tasks: &TaskSet,
 ) -> Result<Rebuilt, RestoreError> {
-    std::fs::create_dir_all(scratch).map_err(|error| RestoreError::Io(format!("{}: {error}", scratch.display())))?;
+    create_scratch_dir(scratch)?;
     Ok(rebuild(wanted, scratch, tasks).await?)
+}
+
+fn create_scratch_dir(scratch: &Path) -> Result<(), RestoreError> {
+    std::fs::create_dir_all(scratch).map_err(|error| RestoreError::Io(format!("{}: {error}", scratch.display())))
 }
 
 /// Restores a backup into a fresh data directory, from which a single member boots.
@@ -124,14 +129,18 @@ pub async fn read_backup_keys(
     dir: &Path,
     tasks: &TaskSet,
 ) -> Result<(Vec<KeyValue>, RestorePoint), RestoreError> {
-    let Rebuilt { machines, moment, .. } = rebuild_in_scratch_dir(wanted, dir, tasks).await?;
+    create_scratch_dir(dir)?;
+    let Rebuilt { machines, moment, .. } = match wanted.namespace {
+        Some(_) => rebuild(wanted, dir, tasks).await?,
+        None => rebuild_groups(wanted, Some(DEFAULT_NAME), dir, tasks).await?,
+    };
     let range = RangeOp::at_latest_revision(KeyRange::prefix(prefix.to_vec()));
     let found = machines.reader().view().range(&Caller::System, &range);
     let found = found.map_err(|failure| RestoreError::Io(failure.to_string()))?;
     Ok((found.kvs.into_iter().filter(|entry| entry.lease == 0).collect(), moment))
 }
 
-fn write_snapshot_file(machines: &Machines, cluster_id: u64, dir: &Path) -> Result<PathBuf, Fault> {
+pub(super) fn write_snapshot_file(machines: &Machines, cluster_id: u64, dir: &Path) -> Result<PathBuf, Fault> {
     let store = SnapshotStore::open(Arc::new(RealDisk), dir)?;
     let last = machines.applied().unwrap_or_default();
     let mut writer = store.begin_snapshot(SnapshotMeta {

@@ -41,6 +41,8 @@ pub mod rescue;
 pub mod restore;
 mod restore_forming;
 mod restore_mark;
+#[doc(hidden)]
+pub mod restore_parts;
 mod sampler;
 mod secret;
 mod signed;

@@ -1,21 +1,24 @@
 //! Starts a new cluster from a surviving member's data after the quorum is lost.
 //!
 //! The member's newest good snapshot and its whole log, committed or not, become a fresh data directory with a single
-//! voter. Invariants: the old directory keeps its data. Writes that the lost members acknowledged but this one never
+//! voter. Its replicas of other groups add their namespaces. Invariants: the old directory keeps its data. Writes that the lost members acknowledged but this one never
 //! received are gone, so the revision is bumped as in a restore, and nobody owns anything any more. The new cluster has
 //! new ids, so returning members of the old one cannot talk to it.
 
+use super::backups::write_snapshot_file;
 use super::identity::DataDir;
+use super::privacy::GROUPS_DIR;
 use super::restore::{self, Outcome, Plan, RestoreError, Source, TargetDir};
 use super::stores::with_offline_log;
 use crate::env::SystemEntropy;
 use crate::machine::Machines;
+use crate::model::group::GroupId;
 use crate::model::{Fault, Revision};
 use crate::raft::replay_with_restores;
 use crate::storage::blocks::BlockStore;
 use crate::storage::realdisk::RealDisk;
 use crate::storage::snapshot::SnapshotStore;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 #[derive(Debug, Clone)]
@@ -53,20 +56,61 @@ pub fn recover_offline(from: &Path, into: &Path, name: &str) -> Result<RecoverRe
 /// As `recover_offline`.
 pub fn recover_member(from: &Path, into: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(into)?;
-    if !from.join("IDENTITY").exists() {
+    let (mut state, source) = load_replica(from, &target.scratch_dir())?;
+    let table = Arc::clone(state.reader().view().group_table());
+    for group in table.groups.keys().filter(|group| group_dir(from, **group).exists()) {
+        match load_replica(&group_dir(from, *group), &target.scratch_dir().join(format!("group-{group}"))) {
+            Ok((other, Source { cluster_id, .. })) if cluster_id == source.cluster_id => {
+                state.add_stores_of_group(other)
+            }
+            Ok(_) => tracing::warn!(group, "skipping a replica of another cluster"),
+            Err(error) => tracing::warn!(group, %error, "skipping a replica that cannot be read"),
+        }
+    }
+    let source = Source { missing_namespaces: state.list_missing_namespaces(), ..source };
+    target.write_state(state, source, plan)
+}
+
+/// Writes the namespaces in a stopped member's replica of a group to a snapshot file in the directory `scratch`. Also
+/// returns their names.
+///
+/// # Errors
+/// If the replica is missing, in use or damaged.
+pub fn recover_group(
+    from: &Path,
+    group: GroupId,
+    scratch: &Path,
+) -> Result<(PathBuf, Source, Vec<String>), RestoreError> {
+    let dir = group_dir(from, group);
+    if !dir.exists() {
+        return Err(RestoreError::Io(format!("{} has no replica of group {group}", from.display())));
+    }
+    let (state, source) = load_replica(&dir, &scratch.join("history"))?;
+    let file = write_snapshot_file(&state, source.cluster_id, &scratch.join("snapshot"));
+    let names = state.reader().view().namespaces().into_iter().map(|(name, _)| name.to_string()).collect();
+    Ok((file.map_err(|fault| RestoreError::from_write_fault(&fault))?, source, names))
+}
+
+fn group_dir(data_dir: &Path, group: GroupId) -> PathBuf {
+    data_dir.join(GROUPS_DIR).join(group.to_string())
+}
+
+/// Loads a data directory, or a replica's directory in it. `scratch` holds the state's history.
+fn load_replica(dir: &Path, scratch: &Path) -> Result<(Machines, Source), RestoreError> {
+    if !dir.join("IDENTITY").exists() {
         return Err(RestoreError::Io(format!(
             "{} is not a member's data directory: it has no IDENTITY file",
-            from.display()
+            dir.display()
         )));
     }
-    let old = DataDir::open(from)?;
+    let old = DataDir::open(dir)?;
     let cluster_id = old.load_or_create_identity(&SystemEntropy)?.cluster_id;
-    let store = restore::open_store(target.open_engine()?)?;
+    let store = restore::open_store(restore::open_scratch_engine(scratch)?)?;
     let (state, source) = rebuild_state(&old, cluster_id, store).map_err(RestoreError::from_read_fault)?;
     if state.applied().is_none() {
-        return Err(RestoreError::Io(format!("{} holds no log and no snapshot", from.display())));
+        return Err(RestoreError::Io(format!("{} holds no log and no snapshot", dir.display())));
     }
-    target.write_state(state, source, plan)
+    Ok((state, source))
 }
 
 /// Builds the state at the end of the member's log.

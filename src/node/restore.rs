@@ -13,7 +13,7 @@ use super::restore_mark::{Mark, Origin};
 use crate::backup::RestorePoint;
 use crate::env::{Clock as _, SystemClock, SystemEntropy, format_timestamp};
 use crate::machine::{self, LeasePolicy, Machines};
-use crate::model::{Fault, LogPosition, Revision, codec};
+use crate::model::{Fault, LogPosition, Revision, codec, limits};
 use crate::raft::{Member, Seed, seed_cluster_with_policy};
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::engine::Engine;
@@ -29,7 +29,7 @@ use thiserror::Error;
 pub use crate::machine::LeftOut;
 
 /// What an offline restore adds to the snapshot's revision.
-pub const REVISION_BUMP: Revision = 1_000_000_000;
+pub const REVISION_BUMP: Revision = limits::LOST_REVISIONS;
 /// A small cache is enough, because copying an image does not need values in memory.
 const VALUE_CACHE_BYTES: u64 = 16 << 20;
 /// `mkfs` creates this in the root of a volume, so it does not count as data.
@@ -91,13 +91,16 @@ pub struct Source {
     pub file_bytes: u64,
     /// The log entry at which `recover` had to stop, because it names a backup that never reached this member.
     pub stopped_at: Option<u64>,
+    /// The namespaces of other groups whose data was not found.
+    pub missing_namespaces: Vec<String>,
 }
 
 impl Source {
     pub(super) fn new(cluster_id: u64, state: &Machines) -> Self {
         let view = state.reader().view();
         let moment = RestorePoint { revision: view.revision(), at_ms: view.now_ms(), entries: 0 };
-        Self { cluster_id, moment, last: state.applied().unwrap_or_default(), file_bytes: 0, stopped_at: None }
+        let (last, missing_namespaces) = (state.applied().unwrap_or_default(), state.list_missing_namespaces());
+        Self { cluster_id, moment, last, file_bytes: 0, stopped_at: None, missing_namespaces }
     }
 }
 
@@ -188,15 +191,22 @@ pub fn restore_offline(file: &Path, data_dir: &Path, options: &RestoreOptions) -
 pub fn restore_file(file: &Path, data_dir: &Path, plan: &Plan) -> Result<Outcome, RestoreError> {
     let target = TargetDir::create(data_dir)?;
     let summary = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
-    let state = load_snapshot_file(file, target.open_engine()?)?;
+    let state = load_snapshot_file(file, open_scratch_engine(&target.scratch_dir())?)?;
+    if state.is_single_group() {
+        return Err(RestoreError::BadSnapshot(machine::SINGLE_GROUP.to_owned()));
+    }
     let source = Source { file_bytes: summary.file_bytes, ..Source::new(summary.meta.cluster_id, &state) };
     target.mark_restored(&state, &source, plan)?;
     target.write_state(state, source, plan)
 }
 
-fn load_snapshot_file(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, RestoreError> {
+pub(super) fn load_snapshot_file(file: &Path, engine: Arc<dyn Engine>) -> Result<Machines, RestoreError> {
     let blocks = read_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?;
     Machines::restore(open_store(engine)?, &machine_options(), blocks).map_err(RestoreError::from_read_fault)
+}
+
+pub(super) fn open_scratch_engine(dir: &Path) -> Result<Arc<dyn Engine>, RestoreError> {
+    Ok(Arc::new(SledEngine::wipe_and_open(dir).map_err(|fault| RestoreError::from_write_fault(&fault))?))
 }
 
 pub(super) fn open_store(engine: Arc<dyn Engine>) -> Result<Arc<BlockStore>, RestoreError> {
@@ -228,12 +238,6 @@ impl TargetDir {
     /// A place for files that are needed only while the state is loaded.
     pub(super) fn scratch_dir(&self) -> PathBuf {
         self.data.state().join("restore")
-    }
-
-    pub(super) fn open_engine(&self) -> Result<Arc<dyn Engine>, RestoreError> {
-        Ok(Arc::new(
-            SledEngine::wipe_and_open(&self.scratch_dir()).map_err(|fault| RestoreError::from_write_fault(&fault))?,
-        ))
     }
 
     /// Marks the directory as restored, so that its member looks for peers with the same origin before it serves.

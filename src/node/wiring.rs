@@ -2,6 +2,7 @@
 
 use super::backup_reader::PlaceReader;
 use super::config::Backup;
+use super::privacy::GROUPS_DIR;
 use super::replica_dirs::ReplicaDirs;
 use super::signed::OidcKeyFetcher;
 use super::start::{ConfiguredFiles, Node, PeerNetwork, RunningRaft};
@@ -9,16 +10,19 @@ use super::{audit, backups, chronicle, disk_watch, facts, fatal, reload, restore
 use crate::api;
 use crate::backup::{Place, Shipper};
 use crate::env::TaskSet;
+use crate::model::group::{GROUP_0, GroupId};
 use crate::peer::PeerRelay;
 use crate::raft::Consensus;
 use crate::service::audit::Audit;
-use crate::service::groups::Supervisor;
+use crate::service::groups::{ReplicaBackups, Supervisor};
 use crate::service::replicated::{self, Replicated};
 use crate::service::{self, Service, auth, compactor, lessor};
 use crate::telemetry::certificates::CertificateEnds;
 use crate::telemetry::grpc::GrpcMetrics;
 use crate::telemetry::{self, HttpMetrics, LogControl, Registry};
+use futures_util::future::BoxFuture;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
@@ -123,10 +127,11 @@ pub(super) fn start_background_tasks(
     };
     tasks.spawn_until_stop("replicated settings", replicated::run(service.clone(), wanted));
     tasks.spawn_until_stop("automatic compaction", compactor::run(service.clone(), auto_compact.subscribe()));
-    tasks.spawn_until_stop(
-        "groups",
-        build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe()).run(),
-    );
+    let backups = files.backup_place.zip(config.backup.clone()).map(|(place, settings)| {
+        Arc::new(BackupTarget { place, settings, cluster_id: identity.cluster_id, data_dir: config.data_dir.clone() })
+    });
+    let supervisor = build_group_supervisor(node, raft, service.clone(), auto_compact.subscribe(), backups.clone());
+    tasks.spawn_until_stop("groups", supervisor.run());
     let watch = disk_watch::run(service.clone(), metrics.clone(), tasks.clone(), in_effect);
     tasks.spawn_until_stop("disk watch", watch);
     tasks.spawn_until_stop("disk room", service::disk_room::run(service.clone()));
@@ -137,10 +142,11 @@ pub(super) fn start_background_tasks(
     if let Some(lookup) = files.oidc_keys {
         tasks.spawn_until_stop("identity provider", lookup.run(tasks.clone()));
     }
-    if let (Some(place), Some(backup)) = (files.backup_place, config.backup.clone()) {
-        let reader = PlaceReader::new(place.clone(), backup.key_file.clone(), identity.cluster_id, &config.data_dir);
+    if let Some(backups) = backups {
+        let (place, key_file) = (backups.place.clone(), backups.settings.key_file.clone());
+        let reader = PlaceReader::new(place, key_file, identity.cluster_id, &config.data_dir);
         service.continuous_backup().set_reader(Arc::new(reader));
-        tasks.spawn_until_stop("backup", build_backup_shipper(node, raft, service.clone(), place, backup).run());
+        tasks.spawn_until_stop("backup", service.groups().run_backups(&*backups));
     }
     let split_watch =
         restore_forming::watch_for_split(reception.clone(), asker.clone(), consensus.clone(), service.clone());
@@ -165,6 +171,7 @@ fn build_group_supervisor(
     raft: &RunningRaft,
     service: Service,
     auto_compact: watch::Receiver<compactor::AutoCompact>,
+    backups: Option<Arc<BackupTarget>>,
 ) -> Supervisor {
     let store = ReplicaDirs {
         config: node.config.clone(),
@@ -178,6 +185,7 @@ fn build_group_supervisor(
         groups: raft.groups.clone(),
         store: Arc::new(store),
         auto_compact,
+        backups: backups.map(|backups| backups as Arc<dyn ReplicaBackups>),
         fatal: fatal::build_fault_handler(),
     }
 }
@@ -193,19 +201,35 @@ pub(super) fn start_relay(Node { tasks, .. }: &Node, raft: &RunningRaft) -> Peer
     PeerRelay { transport, cluster: raft.consensus.clone() }
 }
 
-fn build_backup_shipper(node: &Node, raft: &RunningRaft, service: Service, place: Place, backup: Backup) -> Shipper {
-    Shipper {
-        place,
-        key_file: backup.key_file,
-        cluster_id: raft.identity.cluster_id,
-        retention: backup.retention,
-        scratch: node.config.data_dir.join(backups::SCRATCH_DIR),
-        consensus: raft.consensus.clone(),
-        snapshots: raft.snapshots.clone(),
-        clock: node.clock.clone(),
-        metrics: node.metrics.clone(),
-        tasks: node.tasks.clone(),
-        told: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
+/// Where this member writes the backups of the groups that it leads.
+struct BackupTarget {
+    place: Place,
+    settings: Backup,
+    cluster_id: u64,
+    data_dir: PathBuf,
+}
+
+impl ReplicaBackups for BackupTarget {
+    fn run(&self, group: GroupId, service: &Service, parts: &service::Parts) -> BoxFuture<'static, ()> {
+        let dir = match group {
+            GROUP_0 => self.data_dir.clone(),
+            group => self.data_dir.join(GROUPS_DIR).join(group.to_string()),
+        };
+        let service = service.clone();
+        let shipper = Shipper {
+            place: self.place.clone(),
+            key_file: self.settings.key_file.clone(),
+            cluster_id: self.cluster_id,
+            retention: self.settings.retention,
+            scratch: dir.join(backups::SCRATCH_DIR),
+            consensus: parts.consensus.clone(),
+            snapshots: parts.snapshots.clone(),
+            clock: parts.clock.clone(),
+            metrics: parts.metrics.clone(),
+            tasks: parts.tasks.clone(),
+            told: Arc::new(move |trouble| service.health().set_backup_trouble(trouble)),
+        };
+        Box::pin(shipper.run_for_group(group))
     }
 }
 
@@ -251,6 +275,8 @@ fn register_metric_collectors(node: &Node, registry: &mut Registry, service: &Se
     });
     let lagging = service.clone();
     telemetry::watch::register(registry, move || lagging.watches().measure_lag());
+    let grouped = service.clone();
+    telemetry::groups::register(registry, move || grouped.groups().sample_metrics());
     let (known, others) = (service.clone(), consensus.clone());
     let facts = move || facts::collect_for_metrics(&known, &others);
     telemetry::member::register(registry, metrics.peers.clone(), facts.clone());

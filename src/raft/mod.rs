@@ -50,6 +50,8 @@ pub use protocol::transport::{Lane, NoPeers, Peer, Transport, TransportError};
 pub use protocol::types::{Member, MemberId};
 pub use settings::{DiskStall, Options};
 pub use snapshots::seed::{Replayed, Seed, is_restore, log_time, replay, replay_entry, seed_cluster};
-pub(crate) use snapshots::seed::{replay_with_restores, seed_cluster_with_policy, write_initial_voters};
+pub(crate) use snapshots::seed::{
+    find_adoption_time, replay_with_restores, seed_cluster_with_policy, write_initial_voters,
+};
 pub use state::applier::{Progress, Publisher};
 pub use state::restored::NewStore;

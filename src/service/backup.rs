@@ -8,7 +8,8 @@ use super::questions::Question;
 use super::{Answer, Backups, Context, SnapshotStream, fault_to_failure, mark_outcome_unknown};
 use crate::env::TaskSet;
 use crate::machine::{FEATURE_LEVEL_0_3, LeasePolicy, LeftOut, Machines};
-use crate::model::{Failure, Fault, Rejection, Revision, Why, codec};
+use crate::model::group::GroupId;
+use crate::model::{Failure, Fault, NamespaceId, Rejection, Revision, Why, codec};
 use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport};
 use bytes::Bytes;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ const CHUNKS_AHEAD: usize = 4;
 pub(super) struct BackupState {
     /// Only one backup is uploaded at a time.
     upload_permit: Arc<Semaphore>,
-    /// Only one namespace's image is written at a time.
+    /// Only one image is exported at a time.
     export_permit: Semaphore,
 }
 
@@ -42,11 +43,13 @@ pub struct Upload {
     _alone: OwnedSemaphorePermit,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct RestoreOptions {
     /// Restore even if that turns authentication off.
     pub(crate) without_auth: bool,
     pub(crate) keep_leases: bool,
+    /// Restore only this namespace of a lost group, into group 0.
+    pub(crate) lost_namespace: Option<String>,
 }
 
 #[derive(Debug)]
@@ -90,19 +93,28 @@ impl Upload {
     }
 }
 
-impl Backups<'_> {
+impl<'a> Backups<'a> {
     /// Streams a full image of the store, followed by its SHA-256, through a bounded channel.
     pub async fn take_snapshot(self, context: &Context) -> Result<Answer<SnapshotStream>, Failure> {
+        self.take_snapshot_of_groups(context, true).await
+    }
+
+    /// Without `with_other_groups`, a snapshot of `default` only lists the namespaces that are not in group 0.
+    pub(crate) async fn take_snapshot_of_groups(
+        self,
+        context: &Context,
+        with_other_groups: bool,
+    ) -> Result<Answer<SnapshotStream>, Failure> {
         self.core.read_barrier(context).await?;
-        let tasks = self.core.parts().tasks.clone();
-        let (revision, raw) = if self.core.is_default() {
-            self.snapshot_all_namespaces(context).await?
-        } else {
-            self.service.disk().ensure_local_space()?;
-            // One at a time, because each image is a file on this disk until it has been fetched.
-            let turn = tokio::time::timeout(context.timeout, self.state.export_permit.acquire()).await;
-            let _turn = turn.map_err(|_| Failure::not_proposed(Why::Overloaded))?;
+        let (tasks, groups) = (self.core.parts().tasks.clone(), self.service.groups());
+        let (revision, raw) = if !self.core.is_default() {
+            let _turn = self.wait_for_export_turn(context).await?;
             self.core.parts().consensus.storage().export_namespace(self.core.namespace.id).await?
+        } else if with_other_groups && groups.has_placed_namespaces() {
+            let _turn = self.wait_for_export_turn(context).await?;
+            Box::pin(groups.gather_snapshot(context)).await?
+        } else {
+            self.snapshot_group_0(context).await?
         };
         let length = raw.length();
         let (sender, chunks) = tokio::sync::mpsc::channel(CHUNKS_AHEAD);
@@ -125,7 +137,14 @@ impl Backups<'_> {
         Ok(Answer::new(self.core.header_at(revision), body))
     }
 
-    async fn snapshot_all_namespaces(self, context: &Context) -> Result<(Revision, RawSnapshot), Failure> {
+    /// Images are written one at a time, because each is a file on this disk until it has been fetched.
+    async fn wait_for_export_turn(self, context: &Context) -> Result<impl Sized + 'a, Failure> {
+        self.service.disk().ensure_local_space()?;
+        let turn = tokio::time::timeout(context.timeout, self.state.export_permit.acquire()).await;
+        turn.map_err(|_| Failure::not_proposed(Why::Overloaded))
+    }
+
+    async fn snapshot_group_0(self, context: &Context) -> Result<(Revision, RawSnapshot), Failure> {
         let at = self.core.parts().consensus.storage().write_snapshot(context.timeout).await?;
         let (store, tasks) = (&self.core.parts().snapshots, &self.core.parts().tasks);
         let (store, id) = (store.clone(), SnapshotId { index: at.index, term: at.term });
@@ -159,8 +178,9 @@ impl Backups<'_> {
         upload: Upload,
         without_auth: bool,
     ) -> Result<Answer<Revision>, Failure> {
-        let restored =
-            self.restore_with_options(context, upload, RestoreOptions { without_auth, keep_leases: false }).await;
+        let restored = self
+            .restore_with_options(context, upload, RestoreOptions { without_auth, ..RestoreOptions::default() })
+            .await;
         let answer = restored.map_err(|failed| failed.failure)?;
         Ok(Answer::new(answer.header, answer.body.revision))
     }
@@ -169,13 +189,13 @@ impl Backups<'_> {
         self,
         context: &Context,
         upload: Upload,
-        RestoreOptions { without_auth, keep_leases }: RestoreOptions,
+        RestoreOptions { without_auth, keep_leases, lost_namespace }: RestoreOptions,
     ) -> Result<Answer<Restored>, RestoreFailure> {
         if keep_leases && self.core.view().feature_level() < FEATURE_LEVEL_0_3 {
             let problem = "keeping leases requires all members to run 0.3 or later".to_owned();
             return Err(Rejection::Invalid { field: "keep_leases".to_owned(), problem }.into());
         }
-        self.ensure_covers_all_namespaces()?;
+        let lost = self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
         let Upload { import, tasks, _alone } = upload;
         let verified = match run_blocking(&tasks, move || import.verify()).await {
             Ok(verified) => verified,
@@ -183,22 +203,26 @@ impl Backups<'_> {
             Err(problem) => return Err(fault_to_failure(&problem).into()),
         };
         let consensus = &self.core.parts().consensus;
-        let (policy, namespace) =
-            (LeasePolicy::from_keep_flag(keep_leases), self.service.namespace().map(|name| &**name));
-        let inspect =
-            |backup: &Machines| (backup.reader().view().now_ms(), backup.count_dropped_by_restore(policy, namespace));
-        let (staged, (backup_ms, left_out)) =
-            consensus.restores().stage(verified, self.core.namespace.id, inspect).await?;
-        let may_open = without_auth || staged.auth_enabled;
+        let (policy, target) =
+            (LeasePolicy::from_keep_flag(keep_leases), lost.map_or(self.core.namespace.id, |(namespace, _)| namespace));
+        let namespace = lost_namespace.as_deref().or(self.service.namespace().map(|name| &**name));
+        let inspect = |backup: &Machines| {
+            let fits = if namespace.is_none() { backup.check_replaces_cluster(&self.core.view()) } else { Ok(()) };
+            (backup.reader().view().now_ms(), backup.count_dropped_by_restore(policy, namespace), fits)
+        };
+        let (staged, (backup_ms, left_out, fits)) = consensus.restores().stage(verified, target, inspect).await?;
+        // Nobody knows any more whether a lost namespace had authentication on.
+        let may_open = without_auth || staged.auth_enabled || lost.is_some();
         let stage_on_others = async {
             self.ensure_auth_stays_on(context, may_open).await?;
+            fits?;
             let missing = consensus.restores().stage_on_others(&staged).await?;
             if let Err(failure) = consensus.restores().ensure_enough_staged(&missing) {
                 return Err(RestoreFailure { failure, missing });
             }
             // Check again, because staging may have taken minutes.
             self.ensure_auth_stays_on(context, may_open).await?;
-            self.ensure_covers_all_namespaces()?;
+            self.find_lost_namespace(context, lost_namespace.as_deref()).await?;
             Ok(missing)
         };
         let missing = match stage_on_others.await {
@@ -208,21 +232,33 @@ impl Backups<'_> {
                 return Err(failure);
             }
         };
-        let activate =
-            if keep_leases { Question::RestoreWithLeases(staged.digest) } else { Question::Restore(staged.digest) };
-        let revision = activate.ask_leader(self.core, context.timeout.max(ACTIVATE_TIMEOUT)).await?;
+        let (digest, timeout) = (staged.digest, context.timeout.max(ACTIVATE_TIMEOUT));
+        let activate = match lost {
+            Some((namespace, from)) => Question::TakeOver { namespace, from, digest, keep_leases },
+            None if keep_leases => Question::RestoreWithLeases(digest),
+            None => Question::Restore(digest),
+        };
+        let revision = activate.ask_leader(self.core, timeout).await?;
+        let restored = Restored { revision, backup_ms, left_out, missing };
+        if lost.is_some() {
+            consensus.read_barrier(ACTIVATE_TIMEOUT).await.map_err(mark_outcome_unknown)?;
+            return Ok(Answer::new(self.core.header(), restored));
+        }
         self.core.wait_for_revision(revision, ACTIVATE_TIMEOUT).await.map_err(mark_outcome_unknown)?;
-        Ok(Answer::new(self.core.header_at(revision), Restored { revision, backup_ms, left_out, missing }))
+        if namespace.is_none() {
+            self.service.groups().wait_until_rights_applied(context).await?;
+        }
+        Ok(Answer::new(self.core.header_at(revision), restored))
     }
 
-    /// A restore of the whole cluster is one entry of group 0, which cannot replace another group's data.
-    fn ensure_covers_all_namespaces(self) -> Result<(), Failure> {
-        if !self.core.is_default() || self.core.group_table().placements.is_empty() {
-            return Ok(());
-        }
-        let problem = "the whole cluster cannot be restored while it has namespaces in groups other than 0: restore \
-                       one namespace at a time, or into a new cluster";
-        Err(Rejection::Invalid { field: "ns".to_owned(), problem: problem.to_owned() }.into())
+    async fn find_lost_namespace(
+        self,
+        context: &Context,
+        name: Option<&str>,
+    ) -> Result<Option<(NamespaceId, GroupId)>, Failure> {
+        let Some(name) = name else { return Ok(None) };
+        self.core.read_barrier(context).await?;
+        Ok(Some(self.service.groups().find_in_lost_group(name)?))
     }
 
     async fn ensure_auth_stays_on(self, context: &Context, may_open: bool) -> Result<(), Failure> {
@@ -238,13 +274,16 @@ impl Backups<'_> {
         Err(Rejection::Invalid { field: "without_auth".to_owned(), problem: problem.to_owned() }.into())
     }
 
-    pub(super) async fn activate_as_leader(self, policy: LeasePolicy, digest: [u8; 32]) -> Result<Bytes, Failure> {
-        let parts = self.core.parts();
-        let revision = parts
-            .consensus
-            .restores()
-            .activate_backup(policy, digest, self.core.namespace.id, parts.clock.wall_ms())
-            .await?;
+    /// `lost` is a namespace of a lost group, and that group. It is restored instead of this handle's namespace.
+    pub(super) async fn activate_as_leader(
+        self,
+        policy: LeasePolicy,
+        digest: [u8; 32],
+        lost: Option<(NamespaceId, GroupId)>,
+    ) -> Result<Bytes, Failure> {
+        let (parts, (namespace, from)) = (self.core.parts(), lost.unzip());
+        let (namespace, wall_ms) = (namespace.unwrap_or(self.core.namespace.id), parts.clock.wall_ms());
+        let revision = parts.consensus.restores().activate_backup(policy, digest, namespace, from, wall_ms).await?;
         Ok(codec::encode(&revision)?.into())
     }
 }

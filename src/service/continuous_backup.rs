@@ -7,7 +7,7 @@
 use super::questions::Question;
 use super::{Answer, Context, ContinuousBackup, Point, ReadOptions, to_millis};
 use crate::machine::View;
-use crate::model::group::GROUP_0;
+use crate::model::group::GroupId;
 use crate::model::{Failure, KeyRange, NamespaceId, Rejection, Revision, Why};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -94,6 +94,8 @@ pub(crate) struct RestoreDryRunJob {
     /// `None` for `default`.
     pub(crate) namespace: Option<Arc<str>>,
     pub(crate) namespace_id: NamespaceId,
+    /// The namespace's group. `applied` is an index of its log.
+    pub(crate) group: GroupId,
     /// The namespace's current keys.
     pub(crate) current: View,
     pub(crate) applied: u64,
@@ -234,12 +236,6 @@ impl<'a> ContinuousBackup<'a> {
         range: KeyRange,
     ) -> Result<Answer<RestoreDryRun>, RestoreDryRunError> {
         let reader = Arc::clone(self.state.reader.get().ok_or(RestoreDryRunError::NotSetUp)?);
-        if self.core.group_id() != GROUP_0 {
-            let problem = "continuous backups cover only group 0: save this namespace with `tenure snapshot save`";
-            return Err(
-                Failure::from(Rejection::Invalid { field: "ns".to_owned(), problem: problem.to_owned() }).into()
-            );
-        }
         self.service.disk().ensure_local_space().map_err(Failure::from)?;
         let (header, current) = self.core.read_view(context, ReadOptions::default()).await?;
         let permit = Arc::clone(&self.state.dry_run_permit).try_acquire_owned();
@@ -252,6 +248,7 @@ impl<'a> ContinuousBackup<'a> {
             range,
             namespace: self.service.namespace().cloned(),
             namespace_id: self.core.namespace.id,
+            group: self.core.group_id(),
             current,
             now_ms: self.core.parts().clock.wall_ms(),
             applied: self.applied_index(),

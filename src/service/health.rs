@@ -3,9 +3,10 @@
 //! It only collects what other modules have found. It must not measure or repair anything.
 
 use super::certificates::CERTIFICATE;
-use super::{Certificates, Check, Context, Health, Status, certificates, to_millis};
-use crate::model::group::GROUP_0;
+use super::{Certificates, Check, Context, Health, Service, Status, certificates, to_millis};
+use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::DivergenceStatus;
+use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,7 +36,8 @@ pub(super) struct HealthState {
     has_split_restore: AtomicBool,
     /// Why this member no longer serves data.
     out_of_service: OnceLock<String>,
-    backup_problem: Mutex<Option<String>>,
+    /// What is wrong with the backups of the groups that this member leads.
+    backup_problems: Mutex<BTreeMap<GroupId, String>>,
     missing_voters: Mutex<Vec<String>>,
     /// The loaded certificates, by port.
     certificates: Mutex<BTreeMap<&'static str, Certificates>>,
@@ -76,7 +78,7 @@ impl<'a> Health<'a> {
             watchers: u64::try_from(self.service.watches().count_open()).unwrap_or(u64::MAX),
             uptime_ms: to_millis(parts.clock.monotonic().saturating_sub(self.state.started)),
             alarms: self.list_alarms(),
-            snapshot_failure: parts.consensus.storage().snapshot_failure(),
+            snapshot_failure: self.find_snapshot_failure(),
             missing: self.missing_voters(),
             certificates: self.certificates(),
         }
@@ -88,7 +90,10 @@ impl<'a> Health<'a> {
         let leader = state.leader.map(|_| ()).ok_or_else(|| "no leader is known".to_owned());
         // A probe does not wait for a restarted member to find its leader.
         let context = Context::system(if state.recovered { timeout } else { Duration::ZERO });
-        let barrier = self.core.read_barrier(&context).await.map_err(|failure| failure.to_string());
+        let uptime = self.core.parts().clock.monotonic().saturating_sub(self.state.started);
+        let groups = self.core.is_default().then(|| self.service.groups().check_replicas(timeout, uptime));
+        let (barrier, groups) = tokio::join!(self.core.read_barrier(&context), OptionFuture::from(groups));
+        let barrier = barrier.map_err(|failure| failure.to_string());
         let disk = match self.core.parts().consensus.storage().stalled_for() {
             Some(stalled) => Err(format!("a write to the log has been outstanding for {} ms", to_millis(stalled))),
             None => Ok(()),
@@ -96,7 +101,7 @@ impl<'a> Health<'a> {
         let running = if self.core.shutdown_token().is_cancelled() { Err("shutting down".to_owned()) } else { Ok(()) };
         let vital = |name, result| Check { name, result, vital: true };
         let minor = |name, trouble: Option<String>| Check { name, result: trouble.map_or(Ok(()), Err), vital: false };
-        vec![
+        let mut checks = vec![
             vital("running", running),
             vital("leader", leader),
             vital("linearizable-read", barrier),
@@ -106,10 +111,25 @@ impl<'a> Health<'a> {
                 check_state_integrity(self.core.parts().consensus.integrity().divergence_status()),
             ),
             // The member still serves, and its log is complete.
-            minor("snapshot", self.core.parts().consensus.storage().snapshot_failure()),
+            minor("snapshot", self.find_snapshot_failure()),
             minor("certificate", self.find_certificate_problem()),
             minor("backup", self.backup_alarm()),
-        ]
+        ];
+        checks.extend(groups.flatten());
+        checks
+    }
+
+    /// Returns this handle, and for `default` also those of this member's other replicas.
+    fn list_replicas(self) -> Vec<Service> {
+        let others = if self.core.is_default() { self.service.groups().list_running() } else { Vec::new() };
+        std::iter::once(self.service.clone()).chain(others).collect()
+    }
+
+    fn find_snapshot_failure(self) -> Option<String> {
+        self.list_replicas().iter().find_map(|replica| {
+            let failure = replica.core.parts().consensus.storage().snapshot_failure()?;
+            Some(prefix_with_group(replica.core.group_id(), &failure))
+        })
     }
 
     /// Updates the metrics about the store's contents. Call this before each scrape.
@@ -136,23 +156,25 @@ impl<'a> Health<'a> {
         } else if self.service.disk().is_low() {
             alarms.push(DISK_LOW);
         }
-        if self.core.parts().consensus.integrity().divergence_status() != DivergenceStatus::Sound {
+        let replicas = self.list_replicas();
+        let mut logs = replicas.iter().map(|replica| &replica.core.parts().consensus);
+        if logs.clone().any(|consensus| consensus.integrity().divergence_status() != DivergenceStatus::Sound) {
             alarms.push("corrupt");
         }
-        if self.core.parts().consensus.storage().stalled_for().is_some() {
+        if logs.any(|consensus| consensus.storage().stalled_for().is_some()) {
             alarms.push(SLOW_DISK);
         }
-        if self.core.parts().consensus.storage().snapshot_failure().is_some() {
+        if self.find_snapshot_failure().is_some() {
             alarms.push(SNAPSHOT_FAILED);
         }
         if self.find_certificate_problem().is_some() {
             alarms.push(CERTIFICATE);
         }
-        if self.state.backup_problem.lock().is_some() {
+        if self.backup_alarm().is_some() {
             alarms.push(BACKUP);
         }
-        let table = self.service.namespace_table();
-        let is_stopped = if self.core.is_default() { table.is_any_damaged() } else { self.core.view().is_stopped() };
+        let is_any_damaged = || replicas.iter().any(|replica| replica.namespace_table().is_any_damaged());
+        let is_stopped = if self.core.is_default() { is_any_damaged() } else { self.core.view().is_stopped() };
         if is_stopped {
             alarms.push(NAMESPACE_STOPPED);
         }
@@ -188,18 +210,19 @@ impl<'a> Health<'a> {
         self.state.out_of_service.get().map(String::as_str)
     }
 
-    /// Returns what is wrong with the backups. Only the leader knows.
+    /// Returns what is wrong with the backups. Only a group's leader knows.
     pub(super) fn backup_alarm(self) -> Option<String> {
-        self.state.backup_problem.lock().clone()
+        self.state.backup_problems.lock().first_key_value().map(|(group, text)| prefix_with_group(*group, text))
     }
 
-    /// Records what is wrong with the backups. `None` clears the alarm.
+    /// Records what is wrong with the backups of this handle's group. `None` clears the alarm.
     pub fn set_backup_trouble(self, trouble: Option<String>) {
-        let mut known = self.state.backup_problem.lock();
-        if known.is_some() && trouble.is_none() {
-            tracing::info!("the backup is up to date again");
+        let (group, mut known) = (self.core.group_id(), self.state.backup_problems.lock());
+        if let Some(trouble) = trouble {
+            known.insert(group, trouble);
+        } else if known.remove(&group).is_some() {
+            tracing::info!("{}", prefix_with_group(group, "the backup is up to date again"));
         }
-        *known = trouble;
     }
 
     /// Records the certificates that a port has loaded.
@@ -221,6 +244,10 @@ impl<'a> Health<'a> {
         let certificates = self.certificates();
         certificates.failure.or_else(|| certificates::describe_expiry_problem(&certificates.ends, now))
     }
+}
+
+fn prefix_with_group(group: GroupId, text: &str) -> String {
+    if group == GROUP_0 { text.to_owned() } else { format!("group {group}: {text}") }
 }
 
 fn check_state_integrity(standing: DivergenceStatus) -> Result<(), String> {

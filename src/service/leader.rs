@@ -37,9 +37,13 @@ pub(super) fn register_handlers(service: &Service) {
                 Question::KeepAlives(asked) => {
                     Ok(codec::encode(&service.lease().keep_alive_batch(&asked, timeout).await?)?.into())
                 }
-                Question::Restore(digest) => service.backup().activate_as_leader(LeasePolicy::Drop, digest).await,
+                Question::Restore(digest) => service.backup().activate_as_leader(LeasePolicy::Drop, digest, None).await,
+                Question::TakeOver { namespace, from, digest, keep_leases } => {
+                    let policy = LeasePolicy::from_keep_flag(keep_leases);
+                    service.backup().activate_as_leader(policy, digest, Some((namespace, from))).await
+                }
                 Question::RestoreWithLeases(digest) => {
-                    service.backup().activate_as_leader(LeasePolicy::Keep, digest).await
+                    service.backup().activate_as_leader(LeasePolicy::Keep, digest, None).await
                 }
                 Question::Watched(_)
                 | Question::Room { .. }

@@ -46,6 +46,8 @@ pub(super) enum Question {
     /// Asks any member about its replica of a group, and these namespaces in it. The answer is an
     /// `Option<ReplicaReport>`.
     Replica { group: GroupId, namespaces: Vec<NamespaceId> },
+    /// Restores a namespace of a lost group into group 0, from this staged backup. The answer is its new revision.
+    TakeOver { namespace: NamespaceId, from: GroupId, digest: [u8; 32], keep_leases: bool },
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

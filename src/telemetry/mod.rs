@@ -4,6 +4,7 @@
 
 pub mod certificates;
 pub mod etcd;
+pub(crate) mod groups;
 pub mod grpc;
 pub mod http;
 pub mod logs;

@@ -4,9 +4,11 @@
 //!   holds (`holds`) and the caller's identity (`auth`).
 //! - Two groups on six members, through failures and changes: `six_members`.
 //! - A namespace moves to another group: `moves`.
+//! - Backups, restores and recovery, probes and metrics: `backups`.
 //! - A group's only replica, or group 0, is gone: `outages`.
 
 mod auth;
+mod backups;
 mod grpc;
 mod holds;
 mod moves;

@@ -313,7 +313,7 @@ fn is_mutating(operation: &Operation) -> bool {
         operation.id.as_str(),
         "roleAdd" | "rolePut" | "rolePatch" | "roleDelete" | "tokenAdd" | "tokenDelete"
     ) || matches!(operation.id.as_str(), "namespaceAdd" | "namespacePatch" | "namespaceDelete" | "namespaceMove")
-        || matches!(operation.id.as_str(), "groupAdd" | "groupPatch" | "groupLeaderMove")
+        || matches!(operation.id.as_str(), "groupAdd" | "groupPatch" | "groupDelete" | "groupLeaderMove")
         || coordination::is_claim_mutation(operation)
 }
 

@@ -355,6 +355,7 @@ impl Host {
                 groups: groups.clone(),
                 store: Arc::new(store),
                 auto_compact,
+                backups: None,
                 fatal,
             };
             tasks.spawn_until_stop("groups", supervisor.run());

@@ -136,7 +136,7 @@ pub(crate) async fn health(call: &mut Call) -> Outcome {
         None if serializable => String::new(),
         None if status.leader.is_none() => "RAFT NO LEADER".to_owned(),
         None => {
-            let checks = call.state.service.health().check_readiness(timeout).await;
+            let checks = call.service.health().check_readiness(timeout).await;
             checks
                 .into_iter()
                 .filter(|check| check.vital)

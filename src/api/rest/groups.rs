@@ -3,7 +3,7 @@
 //! This module must not know how a group is changed.
 
 use super::accounts::{
-    missing_field_error, parse_body_fields, respond_with_json, respond_with_list, take_string_array,
+    missing_field_error, parse_body_fields, respond_deleted, respond_with_json, respond_with_list, take_string_array,
     with_location_header, write_string_array, write_string_or_null,
 };
 use super::cluster::{self, BASIC_PARAMS, check_wait};
@@ -14,7 +14,7 @@ use crate::api::receive;
 use crate::api::status::Code;
 use crate::model::Need;
 use crate::model::group::{GROUP_0, GroupId};
-use crate::service::groups::{GroupInfo, GroupState, MoveInfo, MoveStage, ReplicaInfo};
+use crate::service::groups::{GroupInfo, MoveInfo, MoveStage, ReplicaInfo};
 use crate::service::{Answer, Context};
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -59,6 +59,15 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let MembersRequest { context, members, wait } = read_members_request(call).await?;
     let answer = call.service.groups().set_members(&context, id, &members, wait).await?;
     respond_with_group(call, StatusCode::OK, &answer)
+}
+
+pub(crate) async fn delete(call: &mut Call) -> Outcome {
+    let id = group_id_from_path(call)?;
+    let query = call.parse_query(&BASIC_PARAMS)?;
+    super::idempotency::reject_if_present(call)?;
+    let context = call.build_context(&query)?;
+    let answer = call.service.groups().remove(&context, id).await?;
+    respond_deleted(call, answer.header)
 }
 
 pub(crate) async fn transfer_leadership(call: &mut Call) -> Outcome {
@@ -116,12 +125,7 @@ fn write_group(json: &mut Writer, group: &GroupInfo, shows_names: bool) {
     let GroupInfo { id, state, leader, namespaces, members, replicas, current_move } = group;
     json.begin_object();
     json.write_u64("id", *id);
-    let state = match state {
-        GroupState::Forming => "forming",
-        GroupState::Changing => "changing",
-        GroupState::Ready => "ready",
-    };
-    json.write_string("state", state);
+    json.write_string("state", state.name());
     write_string_or_null(json, "leader", leader.as_deref());
     json.write_u64("namespaces", *namespaces as u64);
     write_string_array(json, "members", members);

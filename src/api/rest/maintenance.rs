@@ -24,7 +24,8 @@ use std::time::Duration;
 const BASIC_PARAMS: AllowedParams = AllowedParams { allowed: &[ALWAYS] };
 const COMPACT: AllowedParams = AllowedParams { allowed: &[&["revision", "keep_revisions", "keep"], NAMESPACE, ALWAYS] };
 const RESTORE: AllowedParams =
-    AllowedParams { allowed: &[NAMESPACE, &["confirm", "without_auth", "keep_leases"], ALWAYS] };
+    AllowedParams { allowed: &[NAMESPACE, &["confirm", "without_auth", "keep_leases", "lost_namespace"], ALWAYS] };
+const SNAPSHOT: AllowedParams = AllowedParams { allowed: &[NAMESPACE, &["skip_other_groups"], ALWAYS] };
 const HASH: AllowedParams = AllowedParams { allowed: &[&["revision"], NAMESPACE, ALWAYS] };
 const LOG_LEVEL: AllowedParams = AllowedParams { allowed: &[&["level", "for"], ALWAYS] };
 const LEVELS: [(&str, &str); 5] =
@@ -206,8 +207,14 @@ pub(crate) async fn restore_snapshot(call: &mut Call) -> Outcome {
     super::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     call.require_content_type(&["application/octet-stream"])?;
-    let options =
-        RestoreOptions { without_auth: query.get_flag("without_auth")?, keep_leases: query.get_flag("keep_leases")? };
+    let options = RestoreOptions {
+        without_auth: query.get_flag("without_auth")?,
+        keep_leases: query.get_flag("keep_leases")?,
+        lost_namespace: query.get_string("lost_namespace")?.map(str::to_owned),
+    };
+    if options.lost_namespace.is_some() && call.service.namespace().is_some() {
+        return Err(Problem::invalid_parameter("lost_namespace", "give `lost_namespace` or `ns`, not both"));
+    }
     let mut reader = BodyReader::new(call)?;
     let id = format!("{:016x}", call.service.header().cluster_id);
     let (whole, named) = match call.service.namespace() {
@@ -256,9 +263,17 @@ fn explain_restore_failure(RestoreFailure { failure, missing }: RestoreFailure) 
 }
 
 pub(crate) async fn download_snapshot(call: &mut Call) -> Outcome {
-    let query = call.parse_query(&NAMESPACED_PARAMS)?;
+    let query = call.parse_query(&SNAPSHOT)?;
     let context = call.build_context(&query)?;
-    let answer = call.service.backup().take_snapshot(&context).await?;
+    let with_other_groups = !query.get_flag("skip_other_groups")?;
+    let taken = call.service.backup().take_snapshot_of_groups(&context, with_other_groups).await;
+    let has_others = with_other_groups && call.service.namespace().is_none() && call.service.groups().has_others();
+    let answer = taken.map_err(|failure| match Problem::from(failure) {
+        problem if has_others && problem.code() == Code::NoLeader => problem
+            .with_detail("a group that has namespaces has no leader".to_owned())
+            .with_hint("`tenure group ls` shows which; --skip-other-groups (`skip_other_groups`) saves only group 0"),
+        problem => problem,
+    })?;
     let mut header = answer.header;
     header.revision = answer.body.revision;
     let of = call.service.namespace().map_or("tenure", |name| name);

@@ -1,6 +1,6 @@
 //! Adds a full image to the backup when one is due, and reads it back to verify it.
 
-use super::{Shipper, TermState};
+use super::{GroupShipper, TermState};
 use crate::backup::catalog::{Catalog, Image};
 use crate::backup::error::BackupError;
 use crate::backup::place::PartSplitter;
@@ -28,7 +28,7 @@ const RETRY_PAUSE_FIRST: Duration = Duration::from_secs(2);
 const CHUNK_BYTES: usize = 1 << 20;
 const CHUNKS_AHEAD: usize = 8;
 
-impl Shipper {
+impl GroupShipper {
     pub(super) async fn run_image_loop(&self, work: &TermState) {
         let mut backoff = RETRY_PAUSE_FIRST;
         loop {

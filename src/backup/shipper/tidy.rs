@@ -3,7 +3,7 @@
 //!
 //! A failure here loses nothing, so it raises no alarm. Deleting objects under retention is retried on each pass.
 
-use super::{Shipper, TermState};
+use super::{GroupShipper, TermState};
 use crate::backup::catalog::{Catalog, Segment};
 use crate::backup::error::BackupError;
 use crate::backup::rebuild;
@@ -18,7 +18,7 @@ use std::time::Duration;
 const TIME_BUDGET: Duration = Duration::from_secs(30);
 const DELETES_AT_ONCE: usize = 16;
 
-impl Shipper {
+impl GroupShipper {
     /// Aborts abandoned uploads. It must not run during this member's own upload.
     pub(super) async fn abort_abandoned_uploads(&self, work: &TermState, catalog: &Catalog) {
         // There is no such directory before the first image.

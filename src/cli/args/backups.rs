@@ -37,7 +37,8 @@ pub(in crate::cli) struct Restore {
     pub(in crate::cli) target: RestoreTarget,
     /// Make the keys with this prefix in the running cluster match the backup, deleting those that it lacks. Keys with
     /// a lease and all other keys are not changed
-    #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", requires = "confirm", conflicts_with = "keep_leases")]
+    #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", requires = "confirm")]
+    #[arg(conflicts_with_all = ["keep_leases", "lost_group", "lost_namespace"])]
     pub(in crate::cli) prefix: Option<RawBytes>,
 }
 
@@ -60,6 +61,13 @@ pub(in crate::cli) struct RestoreTarget {
     /// Also restore leases and their keys, each with its full TTL. Locks are always released
     #[arg(long)]
     pub(in crate::cli) keep_leases: bool,
+    /// Restore only the namespaces of this group, which has lost its majority for good. They go to group 0
+    #[arg(long, value_name = "GROUP", requires = "confirm", conflicts_with = "without_auth")]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    pub(in crate::cli) lost_group: Option<u64>,
+    /// Like --lost-group, but restore only this one of the group's namespaces
+    #[arg(long, value_name = "NAME", requires = "confirm", conflicts_with_all = ["without_auth", "lost_group"])]
+    pub(in crate::cli) lost_namespace: Option<String>,
     #[command(flatten)]
     pub(in crate::cli) etcdutl: Box<EtcdutlFlags>,
 }
@@ -114,6 +122,9 @@ pub(in crate::cli) struct SnapshotSave {
     /// Overwrite the snapshot file if it already exists
     #[arg(long)]
     pub(in crate::cli) force: bool,
+    /// Leave out the data of the namespaces that are not in group 0
+    #[arg(long)]
+    pub(in crate::cli) skip_other_groups: bool,
 }
 
 #[derive(Debug, Args)]
@@ -132,14 +143,19 @@ pub(in crate::cli) struct Recover {
     /// Data directory of the surviving member, which must be stopped; its data is kept
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) data_dir: PathBuf,
-    /// Data directory to create for the new cluster's first member; it must be empty or not exist
+    /// Data directory to create for the new cluster's first member; it must be empty or not exist. With --group, the
+    /// snapshot file to create
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) into: PathBuf,
+    /// Create no new cluster, but save this group's namespaces for `tenure snapshot restore --lost-group`
+    #[arg(long, value_name = "GROUP", conflicts_with_all = ["name", "force_new_cluster", "keep_leases"])]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
+    pub(in crate::cli) group: Option<u64>,
     /// Name of the new cluster's first member
     #[arg(long, default_value = "n1")]
     pub(in crate::cli) name: String,
     /// Confirm that acknowledged writes may be lost and that all locks are released
-    #[arg(long, required = true)]
+    #[arg(long, required_unless_present = "group")]
     pub(in crate::cli) force_new_cluster: bool,
     /// Keep leases and their keys, each with its full TTL
     #[arg(long)]

@@ -14,7 +14,7 @@ Example:
   tenure group add --on n4,n5,n6
 
 Once the group has formed, new namespaces go to the groups above 0, unless you pass --group to
-`tenure ns create`. Backups of the whole cluster do not contain them. A group cannot be removed.
+`tenure ns create`.
 
 Exits with 8 if the group is not ready after --wait. It continues to form, so do not add it again.";
 
@@ -47,6 +47,13 @@ pub(in crate::cli) enum GroupCommand {
         group: u64,
         #[command(flatten)]
         placement: GroupPlacement,
+    },
+    /// Remove a group that has no namespaces
+    #[command(visible_alias = "rm")]
+    Remove {
+        /// Number of the group
+        #[arg(value_name = "GROUP")]
+        group: u64,
     },
     /// Transfer a group's leadership to another of its voters
     #[command(after_help = LEADER_HELP)]

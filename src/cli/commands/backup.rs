@@ -1,13 +1,14 @@
 //! `snapshot`: downloads and verifies a backup, inspects the file offline, and restores it.
 
-use super::groups::warn_about_unsaved_namespaces;
+use super::restore::TempDirGuard;
+use super::restore_groups::{restore_lost_group, restore_other_groups, warn_about_missing_namespaces};
 use super::transfer::{AtomicFile, open_upload};
 use crate::cli::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::cli::exit::CliError;
 use crate::cli::output::{Mode, Printer};
 use crate::cli::progress::Progress;
 use crate::cli::session::{Session, print_note};
-use crate::client::{Body, Method, Request};
+use crate::client::{Answer, Body, Method, Request};
 use crate::env::format_timestamp;
 use crate::node::config::parse;
 use crate::node::restore::{LeftOut, Outcome, Plan, RestoreError, inspect as inspect_file, restore_file};
@@ -19,7 +20,8 @@ const DIGEST_BYTES: usize = 32;
 
 pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    let mut request = Request::new(Method::Get, "/v1/snapshot").streaming();
+    let mut request =
+        Request::new(Method::Get, "/v1/snapshot").flag("skip_other_groups", args.skip_other_groups).streaming();
     request.save_as = Some(args.file.clone());
     if session.print_if_curl(&request)? {
         return Ok(());
@@ -34,9 +36,6 @@ pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &Snapshot
     }
     let mut stream = session.open_stream(&request).await?;
     let revision: Option<i64> = stream.header("tenure-revision").and_then(|text| text.parse().ok());
-    // A token, port or host name can also select a namespace. The server then names the file after it, not `tenure`.
-    let is_whole_cluster = session.client.namespace().is_none_or(|name| name == "default")
-        && stream.header("content-disposition").is_none_or(|text| text.contains("filename=\"tenure-"));
     let mut target = AtomicFile::create(&args.file)?;
     let mut progress = Progress::for_bytes("saving", stream.content_length());
     let mut trailer = DigestVerifier::default();
@@ -50,9 +49,6 @@ pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &Snapshot
     let bytes = progress.amount_done();
     drop(progress);
     target.commit()?;
-    if is_whole_cluster {
-        warn_about_unsaved_namespaces(session).await;
-    }
     if mode != Mode::Human {
         return session
             .out
@@ -138,23 +134,20 @@ pub(in crate::cli) async fn restore_running_cluster(
     target: &RestoreTarget,
 ) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    let request = Request::new(Method::Post, "/v1/restore")
-        .header("Content-Type", "application/octet-stream")
-        .with_optional_param("confirm", target.confirm.as_ref())
-        .flag("without_auth", target.without_auth)
-        .flag("keep_leases", target.keep_leases)
-        .streaming();
+    if let Some(group) = target.lost_group {
+        return restore_lost_group(session, file, group, target).await;
+    }
+    let request = build_restore_request(target.confirm.as_deref(), target.without_auth, target.keep_leases)
+        .with_optional_param("lost_namespace", target.lost_namespace.as_ref());
     if session.print_if_curl(&request.clone().body(Body::File(file.to_owned())))? {
         return Ok(());
     }
-    let upload = open_upload(file).await?;
-    // The upload stream can be sent only once, so first find a member that responds.
-    session.send(&Request::new(Method::Get, "/v1/status")).await?;
-    let answer = session.client.upload(&request, upload).await.map_err(|error| {
-        let opens =
-            error.problem().is_some_and(|problem| problem.more.get("parameter") == Some(&json!("without_auth")));
-        let failed = CliError::from(error);
-        if opens { failed.with_hint("add --without-auth to restore it anyway".to_owned()) } else { failed }
+    let scratch = TempDirGuard::new("parts");
+    let rest = restore_other_groups(session, file, target, &scratch).await?;
+    let answer = upload_backup(session, &request, &rest).await.inspect_err(|_| {
+        if rest != file {
+            print_note("the restore stopped at group 0: run this command again to finish it");
+        }
     })?;
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
@@ -172,6 +165,27 @@ pub(in crate::cli) async fn restore_running_cluster(
         ));
     }
     Ok(())
+}
+
+pub(super) fn build_restore_request(confirm: Option<&str>, without_auth: bool, keep_leases: bool) -> Request {
+    Request::new(Method::Post, "/v1/restore")
+        .header("Content-Type", "application/octet-stream")
+        .with_optional_param("confirm", confirm)
+        .flag("without_auth", without_auth)
+        .flag("keep_leases", keep_leases)
+        .streaming()
+}
+
+pub(super) async fn upload_backup(session: &mut Session, request: &Request, file: &Path) -> Result<Answer, CliError> {
+    let upload = open_upload(file).await?;
+    // The upload stream can be sent only once, so first find a member that responds.
+    session.send(&Request::new(Method::Get, "/v1/status")).await?;
+    session.client.upload(request, upload).await.map_err(|error| {
+        let opens =
+            error.problem().is_some_and(|problem| problem.more.get("parameter") == Some(&json!("without_auth")));
+        let failed = CliError::from(error);
+        if opens { failed.with_hint("add --without-auth to restore it anyway".to_owned()) } else { failed }
+    })
 }
 
 pub(in crate::cli) fn restore_to_data_dir(
@@ -200,8 +214,12 @@ pub(super) fn print_restore_outcome(
     mode: Mode,
     out: &mut Printer,
 ) -> Result<(), CliError> {
-    let time = format_timestamp(outcome.source.moment.at_ms);
+    let (time, missing) = (format_timestamp(outcome.source.moment.at_ms), &outcome.source.missing_namespaces);
+    warn_about_missing_namespaces(missing);
     if mode != Mode::Human {
+        if !missing.is_empty() {
+            fields["missing_namespaces"] = json!(missing);
+        }
         (fields["backup_time"], fields["left_out"]) = (json!(time), json!(outcome.left_out));
         out.print_json(&fields)?;
         return out.flush();

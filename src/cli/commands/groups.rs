@@ -2,12 +2,12 @@
 //!
 //! This module must not know how the server changes a group.
 
-use super::accounts::{fetch_or_null, json_request, send_and_print};
+use super::accounts::{json_request, send_and_print};
 use super::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
 use super::member::MEMBER_CHANGE_TIMEOUT;
 use crate::cli::args::{GroupCommand, GroupPlacement};
 use crate::cli::exit::{CliError, OUTCOME_UNKNOWN};
-use crate::cli::session::{Session, print_note};
+use crate::cli::session::Session;
 use crate::client::{Method, Request, format_api_duration};
 use serde_json::{Value, json};
 
@@ -19,6 +19,10 @@ pub(in crate::cli) async fn run_group_command(session: &mut Session, command: &G
         GroupCommand::Add(placement) => place_group(session, Method::Post, GROUPS, placement).await,
         GroupCommand::Set { group, placement } => {
             place_group(session, Method::Patch, &format!("{GROUPS}/{group}"), placement).await
+        }
+        GroupCommand::Remove { group } => {
+            let request = Request::new(Method::Delete, format!("{GROUPS}/{group}"));
+            send_and_print(session, &request, |_| vec![format!("group {group} is removed")]).await.map(drop)
         }
         GroupCommand::Leader { group, to } => move_leader(session, *group, to.as_deref()).await,
     }
@@ -35,7 +39,7 @@ async fn list_groups(session: &mut Session) -> Result<(), CliError> {
     }
 }
 
-fn format_move(current: &Value) -> String {
+pub(super) fn format_move(current: &Value) -> String {
     let what =
         current["namespace"].as_str().map_or_else(|| "a namespace".to_owned(), |name| format!("namespace {name}"));
     format!(
@@ -104,7 +108,7 @@ async fn place_group(
 }
 
 /// The exit code is not `UNAVAILABLE`, which promises that nothing happened: a script that then repeated `group add`
-/// would add a second group, and groups cannot be removed.
+/// would add a second group.
 fn unfinished_error(group: &Value) -> CliError {
     let message = format!(
         "group {} is still {}: it should run on {}; its replicas so far: {}",
@@ -116,20 +120,6 @@ fn unfinished_error(group: &Value) -> CliError {
     let hint = "it continues by itself while those members are running, so do not repeat this command; `tenure group \
                 ls` shows the progress";
     CliError::Failed { message, hint: Some(hint.to_owned()), code: OUTCOME_UNKNOWN }
-}
-
-/// Warns that a snapshot of the whole cluster lacks the namespaces outside group 0, if there are any.
-pub(super) async fn warn_about_unsaved_namespaces(session: &Session) {
-    let found = fetch_or_null(session, &Request::new(Method::Get, GROUPS)).await;
-    let others = array_items(&found["groups"]).iter().filter(|group| group["id"] != 0);
-    let count: u64 = others.filter_map(|group| group["namespaces"].as_u64()).sum();
-    if count > 0 {
-        let noun = if count == 1 { "namespace" } else { "namespaces" };
-        print_note(&format!(
-            "warning: this snapshot covers only group 0, and lacks {count} {noun} in other groups. Find them with \
-             `tenure ns ls`, and save each one with `tenure --ns NAME snapshot save FILE`"
-        ));
-    }
 }
 
 #[cfg(test)]

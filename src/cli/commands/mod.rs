@@ -29,6 +29,7 @@ pub(super) mod read;
 pub(super) mod recover;
 pub(super) mod register;
 pub(super) mod restore;
+mod restore_groups;
 mod restore_keys;
 pub(super) mod rights;
 pub(super) mod roles;

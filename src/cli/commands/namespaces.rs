@@ -4,7 +4,7 @@ use super::accounts::{json_request, resource_path, send_and_print, send_and_repo
 use super::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
 use crate::cli::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceSet};
 use crate::cli::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
-use crate::cli::session::{Session, print_note};
+use crate::cli::session::Session;
 use crate::client::{Method, Request, format_api_duration};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -123,9 +123,7 @@ async fn create_namespace(session: &mut Session, create: &NamespaceCreate) -> Re
         body["group"] = json!(group);
     }
     let said = format!("namespace {name} is there: --ns {name}, or TENURE_NAMESPACE, works in it");
-    let created = send_and_print(session, &json_request(Method::Post, NAMESPACES, &body), |_| vec![said]).await?;
-    warn_unless_backed_up(name, created);
-    Ok(())
+    send_and_print(session, &json_request(Method::Post, NAMESPACES, &body), |_| vec![said]).await.map(drop)
 }
 
 async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result<(), CliError> {
@@ -134,9 +132,7 @@ async fn move_namespace(session: &mut Session, wanted: &NamespaceMove) -> Result
     let path = format!("{}/move", resource_path(NAMESPACES, &of.name));
     let request = json_request(Method::Post, path, &body).with_wait(*max_pause + MOVE_OVERHEAD);
     let said = format!("namespace {} is in group {group}", of.name);
-    let moved = send_and_print(session, &request, |_| vec![said]).await.map_err(explain_failed_move)?;
-    warn_unless_backed_up(&of.name, moved);
-    Ok(())
+    send_and_print(session, &request, |_| vec![said]).await.map(drop).map_err(explain_failed_move)
 }
 
 fn explain_failed_move(error: CliError) -> CliError {
@@ -153,16 +149,6 @@ fn explain_failed_move(error: CliError) -> CliError {
         _ => return error,
     };
     error.with_hint(hint.to_owned())
-}
-
-fn warn_unless_backed_up(name: &str, namespace: Option<Value>) {
-    if let Some(namespace) = namespace.filter(is_outside_group_zero) {
-        print_note(&format!(
-            "warning: it is in group {}, which backups of the whole cluster do not cover. Save it with `tenure --ns \
-             {name} snapshot save FILE`",
-            namespace["group"]
-        ));
-    }
 }
 
 async fn send_and_print_namespace(session: &mut Session, request: &Request) -> Result<(), CliError> {

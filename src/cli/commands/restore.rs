@@ -9,15 +9,17 @@ use crate::cli::session::{Session, print_note};
 use crate::client::{Method, Request};
 use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
 use crate::node::backups::{
-    Catalog, Image, ImageDetails, Place, RebuildRequest, catalogs, inspect_images, list_cluster_ids, read_backup_keys,
-    restore_backup, restore_to_file,
+    Catalog, Image, ImageDetails, Place, RebuildRequest, catalogs, fetch_group_catalogs, inspect_group_images,
+    list_cluster_ids, read_backup_keys, restore_backup, restore_to_file,
 };
 use crate::node::restore::Outcome;
 use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
 
 /// One row of `backup status`: what can be restored from one image.
 struct BackupRow {
     cluster: u64,
+    group: u64,
     image: Image,
     until_ms: u64,
     log_bytes: u64,
@@ -42,26 +44,34 @@ pub(in crate::cli) async fn show_backup_status(
     }
     let place = place.with_warnings(print_warning);
     let mut lines = Vec::new();
-    for (cluster, catalog) in &found {
-        let details = inspect_images(&place, backups.backup_key_file.as_deref(), *cluster, catalog).await;
-        for (image, ImageDetails { proof, covered_revision, .. }) in catalog.images.iter().zip(details) {
-            let load_s = proof.map(|proof| std::time::Duration::from_millis(proof.load_ms).as_secs_f64());
-            let (until_ms, log_bytes) = (catalog.last_restorable_entry(image).1, log_bytes_after_image(catalog, image));
-            lines.push(BackupRow {
-                cluster: *cluster,
-                image: image.clone(),
-                until_ms,
-                log_bytes,
-                covered_revision,
-                load_s,
-            });
+    for (cluster, catalog) in found {
+        let others = fetch_group_catalogs(&place, cluster).await.map_err(|error| restore_error_to_cli(error.into()))?;
+        for (group, catalog) in std::iter::once((0, catalog)).chain(others) {
+            let key_file = backups.backup_key_file.as_deref();
+            let details = inspect_group_images(&place, key_file, cluster, group, &catalog).await;
+            for (image, ImageDetails { proof, covered_revision, .. }) in catalog.images.iter().zip(details) {
+                lines.push(BackupRow {
+                    cluster,
+                    group,
+                    image: image.clone(),
+                    until_ms: catalog.last_restorable_entry(image).1,
+                    log_bytes: log_bytes_after_image(&catalog, image),
+                    covered_revision,
+                    load_s: proof.map(|proof| std::time::Duration::from_millis(proof.load_ms).as_secs_f64()),
+                });
+            }
         }
     }
     if mode != Mode::Human {
         return lines.iter().try_for_each(|line| out.print_json_line(&line.to_json())).and_then(|()| out.flush());
     }
-    let header = ["CLUSTER", "FROM", "UNTIL", "REVISION", "IMAGE", "LOG", "READ BACK", "COVERED REVISION"];
-    out.print_table(&header, lines.iter().map(BackupRow::to_table_cells).collect())?;
+    let mut header = vec!["CLUSTER", "FROM", "UNTIL", "REVISION", "IMAGE", "LOG", "READ BACK", "COVERED REVISION"];
+    let mut rows: Vec<_> = lines.iter().map(BackupRow::to_table_cells).collect();
+    if lines.iter().any(|line| line.group != 0) {
+        header.insert(1, "GROUP");
+        rows.iter_mut().zip(&lines).for_each(|(row, line)| row.insert(1, line.group.to_string()));
+    }
+    out.print_table(&header, rows)?;
     out.flush()
 }
 
@@ -84,6 +94,7 @@ impl BackupRow {
     fn to_json(&self) -> Value {
         json!({
             "cluster": format!("{:016x}", self.cluster),
+            "group": self.group,
             "from": format_timestamp(self.image.at_ms),
             "until": format_timestamp(self.until_ms),
             "revision": self.image.revision,
@@ -103,15 +114,17 @@ impl BackupRow {
             (true, Some(load_s)) => format!("in {load_s:.1} s"),
             (true, None) => "yes".to_owned(),
         };
+        // These are revisions of `default`.
+        let format_revision = |revision: i64| if self.group == 0 { revision.to_string() } else { "-".to_owned() };
         vec![
             format!("{:016x}", self.cluster),
             format_timestamp(self.image.at_ms),
             format_timestamp(self.until_ms),
-            self.image.revision.to_string(),
+            format_revision(self.image.revision),
             format_mebibytes(self.image.bytes),
             format_mebibytes(self.log_bytes),
             proved,
-            self.covered_revision.map_or_else(|| unknown.to_owned(), |revision| revision.to_string()),
+            self.covered_revision.map_or_else(|| unknown.to_owned(), format_revision),
         ]
     }
 }
@@ -139,7 +152,7 @@ async fn choose_backup(args: &Restore, global: &Global) -> Result<RebuildRequest
             chosen => chosen,
         },
         at_ms,
-        namespace: global.namespace.clone(),
+        namespace: args.target.lost_namespace.clone().or_else(|| global.namespace.clone()),
     })
 }
 
@@ -190,11 +203,11 @@ pub(in crate::cli) async fn restore_to_cluster(
 ) -> Result<(), CliError> {
     session.reject_curl("restoring into a running cluster")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
-    let (dir, tasks) = (std::env::temp_dir().join(format!("tenure-restore-{}", std::process::id())), TaskSet::new());
-    let _gone = TempDirGuard(dir.clone());
+    let (scratch, tasks) = (TempDirGuard::new("restore"), TaskSet::new());
+    let dir = scratch.path();
     let wanted = choose_backup(args, global).await?;
     if let Some(prefix) = &args.prefix {
-        let (keys, at) = read_backup_keys(&wanted, &prefix.0, &dir, &tasks).await.map_err(restore_error_to_cli)?;
+        let (keys, at) = read_backup_keys(&wanted, &prefix.0, dir, &tasks).await.map_err(restore_error_to_cli)?;
         let RestoreCounts { written, deleted, skipped_leased: left_alone } =
             restore_keys::restore_prefix(session, &prefix.0, keys).await?;
         let at = format_timestamp(at.at_ms);
@@ -206,13 +219,23 @@ pub(in crate::cli) async fn restore_to_cluster(
             if left_alone > 0 { format!(", {left_alone} left alone that hang on leases") } else { String::new() };
         return session.out.print_line(format!("as of {at}: {written} keys written, {deleted} deleted{left}"));
     }
-    let (file, restored) = restore_to_file(&wanted, &dir, &tasks).await.map_err(restore_error_to_cli)?;
+    let (file, restored) = restore_to_file(&wanted, dir, &tasks).await.map_err(restore_error_to_cli)?;
     print_note(&format!("loaded the backup as of {}: {} keys", format_timestamp(restored.moment.at_ms), restored.keys));
     restore_running_cluster(session, &file, &args.backups.from, &args.target).await
 }
 
-/// Deletes a directory when dropped.
-struct TempDirGuard(std::path::PathBuf);
+/// The path of a temporary directory, which is deleted when this is dropped.
+pub(super) struct TempDirGuard(PathBuf);
+
+impl TempDirGuard {
+    pub(super) fn new(purpose: &str) -> Self {
+        Self(std::env::temp_dir().join(format!("tenure-{purpose}-{}", std::process::id())))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.0
+    }
+}
 
 impl Drop for TempDirGuard {
     fn drop(&mut self) {

@@ -3,14 +3,17 @@
 mod show;
 mod sum;
 
+use super::accounts::fetch_or_null;
 use super::doctor::members::{self, DiscoveredCluster, MemberEndpoint, describe_unless_denied};
+use super::listing::array_items;
 use crate::cli::args::Top;
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::Mode;
 use crate::cli::session::Session;
 use crate::client::{Endpoint, Kind, Method, Request, format_api_duration};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use rustix::termios::tcgetwinsize;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use sum::{Report, Seen};
@@ -81,7 +84,8 @@ async fn collect_report(session: &Session, args: &Top) -> Result<Report, CliErro
     });
     let mut seen = Vec::new();
     let mut missing: BTreeMap<String, String> = silent.into_iter().map(|silent| (silent.url, silent.reason)).collect();
-    for (place, answer) in places.iter().zip(join_all(asked).await) {
+    let (answers, groups) = join(join_all(asked), fetch_groups(session, args.lasts + RESPONSE_MARGIN)).await;
+    for (place, answer) in places.iter().zip(answers) {
         match answer? {
             Ok(answer) => seen.push(answer),
             Err(why) => drop(missing.insert(place.member.name.clone(), why)),
@@ -95,7 +99,14 @@ async fn collect_report(session: &Session, args: &Top) -> Result<Report, CliErro
             code: exit::UNAVAILABLE,
         });
     }
-    Ok(sum::merge_member_stats(seen, missing))
+    Ok(Report { groups, ..sum::merge_member_stats(seen, missing) })
+}
+
+/// Returns nothing if the cluster has only group 0.
+async fn fetch_groups(session: &Session, timeout: Duration) -> Vec<Value> {
+    let request = Request::new(Method::Get, "/v1/groups");
+    let found = tokio::time::timeout(timeout, fetch_or_null(session, &request)).await.unwrap_or_default();
+    Some(array_items(&found["groups"])).filter(|groups| groups.len() > 1).unwrap_or_default().to_vec()
 }
 
 /// Returns a member's statistics. The inner error says why they are unavailable.

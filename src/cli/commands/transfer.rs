@@ -84,6 +84,11 @@ impl AtomicFile {
         self.writer.write_all(bytes).map_err(|error| CliError::io(&self.path.display().to_string(), &error))
     }
 
+    pub(super) fn copy_from(&mut self, file: &Path) -> Result<(), CliError> {
+        let copied = File::open(file).and_then(|mut file| std::io::copy(&mut file, &mut self.writer));
+        copied.map(drop).map_err(|error| CliError::io(&self.path.display().to_string(), &error))
+    }
+
     fn write_line(&mut self, line: &[u8]) -> Result<(), CliError> {
         self.write_bytes(line)?;
         self.write_bytes(b"\n")

@@ -12,6 +12,7 @@ use crate::model::group::{
     GROUP_0, GROUPS_MAX, GROUPS_PER_MEMBER_MAX, Group, GroupCommand, GroupId, GroupMembership, GroupTable, GroupUpdate,
     Placement, ReplicaId, Stage,
 };
+use crate::model::limits::LOST_REVISIONS;
 use crate::model::moves::{Move, MoveId, MoveStage};
 use crate::model::namespace::{check_hosts, check_name};
 use crate::model::{NamespaceId, NamespaceLimits, Rejection, Reply};
@@ -64,7 +65,17 @@ impl Machine {
                 namespaces.find_name(namespace).ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()))?;
                 namespaces.change_groups(sum, |table| begin_move(table, namespace, to, max_pause_ms))?
             }
-            GroupCommand::Adopt { .. } => return Err(MachineError::invariant("an adoption follows a restore")),
+            GroupCommand::Adopt { .. } | GroupCommand::TakeOver { .. } => {
+                return Err(MachineError::invariant("this command follows a restore"));
+            }
+            GroupCommand::Remove { group: id } => {
+                let removed = namespaces.change_groups(sum, |table| remove_group(table, id))?;
+                // The group has not reported how far the deleted namespaces got.
+                if !removed.pending_deletions.is_empty() {
+                    namespaces.raise_revision_floor(namespaces.revision_floor().saturating_add(LOST_REVISIONS), sum);
+                }
+                id
+            }
             GroupCommand::FinishMove { id } => namespaces.change_groups(sum, |table| finish_move(table, id))?,
             GroupCommand::UndoMove { id } => namespaces.change_groups(sum, |table| {
                 require_move(table, id)?;
@@ -105,9 +116,21 @@ fn add_group(table: &mut GroupTable, members: BTreeSet<u64>) -> Result<GroupId, 
     if table.groups.len() >= GROUPS_MAX {
         return Err(invalid("members", format!("the cluster has {GROUPS_MAX} groups, which is the limit")));
     }
-    let id = table.groups.last_key_value().map_or(1, |(last, _)| last + 1);
+    table.last_group += 1;
+    let id = table.last_group;
     table.groups.insert(id, Group::default());
     set_members(table, id, members)
+}
+
+fn remove_group(table: &mut GroupTable, id: GroupId) -> Result<Group, Rejection> {
+    let count = table.list_namespaces_in(id).count();
+    if count > 0 {
+        return Err(invalid("id", format!("group {id} still has namespaces ({count}): move or delete them first")));
+    }
+    if table.current_move.is_some_and(|current| current.to == id) {
+        return Err(Rejection::ChangeInProgress);
+    }
+    table.groups.remove(&id).ok_or_else(|| Rejection::group_not_found(id))
 }
 
 fn set_members(table: &mut GroupTable, id: GroupId, members: BTreeSet<u64>) -> Result<GroupId, Rejection> {

@@ -139,6 +139,10 @@ impl Image {
         Self { root: Arc::new(root), ..self }
     }
 
+    pub(in crate::machine) fn group_table(&self) -> &GroupTable {
+        self.root.namespaces.groups()
+    }
+
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.root.numbers.revision

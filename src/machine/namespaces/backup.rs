@@ -9,11 +9,23 @@ use crate::machine::read::Reader;
 use crate::machine::renew::{LeasePolicy, LeftOut};
 use crate::machine::state::root::{Limits, Root};
 use crate::machine::writer::{Machine, Options};
+use crate::model::group::{GroupCommand, GroupId};
 use crate::model::moves::MoveId;
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Batch, Fault, LogPosition, NamespaceId, Rejection, Reply};
+use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Rejection, Reply, limits};
 use bytes::Bytes;
 use std::sync::Arc;
+
+/// Returns the lost group from which a log entry takes over a namespace. Such an entry is a restore that ends with
+/// `TakeOver`.
+pub(crate) fn find_takeover(batch: &Batch) -> Option<GroupId> {
+    let [_, .., last] = &batch.proposals[..] else { return None };
+    let Command::Namespace(command) = &last.command else { return None };
+    match GroupCommand::from_command(command) {
+        Ok(Some(GroupCommand::TakeOver { from })) => Some(from),
+        _ => None,
+    }
+}
 
 impl Machines {
     /// Loads an image that shares its engines and value cache with the stores being served, so that one of its stores
@@ -42,20 +54,27 @@ impl Machines {
         self.get(frozen.namespace).filter(|source| source.root.is_closed).map(Machine::image)
     }
 
-    /// Applies a log entry that restores one namespace, if that changes nothing. Its file, which may be gone, is then
-    /// not needed.
+    /// Applies a log entry that restores a backup, if that changes nothing. Its file, which may be gone, is then not
+    /// needed.
     pub(crate) fn try_apply_restore_without_file(
         &mut self,
         only: Option<NamespaceId>,
         at: LogPosition,
         batch: &Batch,
     ) -> Result<Option<AppliedEntry>, Fault> {
-        let Some(outcome) = only.and_then(|namespace| self.precheck_restore(namespace, batch)) else { return Ok(None) };
+        let Some(outcome) = self.precheck_restore(only, batch) else { return Ok(None) };
         self.skip_entry(at, batch)?;
         Ok(Some(AppliedEntry { outcomes: vec![outcome], ..AppliedEntry::default() }))
     }
 
-    fn precheck_restore(&self, namespace: NamespaceId, batch: &Batch) -> Option<Outcome> {
+    fn precheck_restore(&self, only: Option<NamespaceId>, batch: &Batch) -> Option<Outcome> {
+        let table = self.cluster.namespaces.groups();
+        let busy = || rejected_outcome(Rejection::ChangeInProgress);
+        let Some(namespace) = only else { return table.current_move.is_some().then(busy) };
+        if let Some(from) = find_takeover(batch) {
+            let is_moving = table.current_move.is_some_and(|current| current.namespace == namespace);
+            return (is_moving || table.placements.get(&namespace).is_none_or(|at| at.group != from)).then(busy);
+        }
         if let Some(id) = find_adoption(batch) {
             return self.precheck_adoption(id, namespace);
         }
@@ -69,7 +88,8 @@ impl Machines {
     ///
     /// With `only`, that namespace gets the backup's only store, or the store of the same name. Without it, all
     /// namespaces are replaced, and those that the backup lacks are deleted. Either way, a namespace that exists keeps
-    /// its id, limits and host names. An entry that adopts a moving namespace adds the backup's only store as it is.
+    /// its id, limits and host names. One in another group keeps its data too, or is deleted. An entry that adopts a moving
+    /// namespace adds the backup's only store as it is.
     ///
     /// # Errors
     /// As `Machine::replace_with_backup`.
@@ -85,7 +105,13 @@ impl Machines {
         }
         let mut applied = AppliedEntry::default();
         let replacements = match only {
-            None => self.map_backup_namespaces(&mut backup)?,
+            None => {
+                if let Err(rejection) = backup.check_replaces_table(&self.cluster.namespaces) {
+                    self.skip_entry(at, batch)?;
+                    return Ok(AppliedEntry { outcomes: vec![rejected_outcome(rejection)], ..applied });
+                }
+                self.map_backup_namespaces(&mut backup)?
+            }
             Some(id) if find_adoption(batch).is_some() => return self.adopt_copy(id, backup, at, batch),
             Some(id) => {
                 self.skip_entry(at, batch)?;
@@ -98,6 +124,9 @@ impl Machines {
                     }
                 };
                 applied.retired.extend(self.get(id).map(|former| (id, Machine::from_root(former.root.clone()))));
+                if find_takeover(batch).is_some() {
+                    self.take_over_namespace(id, &machine)?;
+                }
                 vec![(id, machine)]
             }
         };
@@ -111,16 +140,39 @@ impl Machines {
             }
         }
         self.publish_readers();
+        if find_takeover(batch).is_some() {
+            self.update_store(DEFAULT_ID, |default| default.publish());
+        }
         let revision = applied.changes.first().and_then(|first| first.replaced_at).unwrap_or_default();
         applied.outcomes.push(Outcome { result: Ok(Reply::Restored { revision }), replayed: false });
         Ok(applied)
     }
 
+    /// Places a namespace of a lost group here, with an empty store that is ahead of anything the group can have reached.
+    /// Readers see neither yet.
+    fn take_over_namespace(&mut self, id: NamespaceId, backup: &Machine) -> Result<(), Fault> {
+        let unplace = |Machine { root, .. }: &mut Machine| root.namespaces.clear_placement(id, &mut root.sum);
+        let placement = self.update_store(DEFAULT_ID, unplace).flatten().ok_or_else(default_detached_error)?;
+        self.reload_cluster_state();
+        let mut empty = self.create_store()?;
+        empty.set_limits(placement.limits);
+        let reached = empty.root.numbers.revision.max(backup.root.numbers.revision);
+        empty.root.numbers.revision = reached.saturating_add(limits::LOST_REVISIONS).min(limits::REVISION_MAX - 1);
+        self.insert_store(id, empty);
+        Ok(())
+    }
+
     /// Takes all stores out of a backup, `default` first, and gives each the id that it will have here.
     fn map_backup_namespaces(&mut self, backup: &mut Self) -> Result<Vec<(NamespaceId, Machine)>, Fault> {
-        backup.forget_groups();
-        // The service refuses a restore while other groups have namespaces, so these were created during the upload.
-        self.update_store(DEFAULT_ID, |Machine { root, .. }| root.namespaces.delete_placed(&mut root.sum));
+        let ours = Arc::clone(&self.cluster);
+        backup.forget_groups(|name| ours.namespaces.find_id(name).is_some());
+        let lacking = ours.namespaces.iter().filter(|(name, _)| backup.cluster.namespaces.find_id(name).is_none());
+        let placed = lacking.filter(|(_, id)| !ours.namespaces.is_hosted(*id));
+        self.update_store(DEFAULT_ID, |Machine { root, .. }| {
+            placed.for_each(|(_, id)| drop(root.namespaces.delete(id, &mut root.sum)));
+            // The backup has other users.
+            root.namespaces.mark_all_groups_changed(true, &mut root.sum);
+        });
         self.reload_cluster_state();
         let mut default = backup.remove_store(DEFAULT_ID).ok_or_else(default_detached_error)?;
         let theirs = Arc::clone(&backup.cluster);
@@ -186,10 +238,13 @@ impl Machines {
     }
 
     fn find_store(&self, name: &str) -> Result<NamespaceId, Rejection> {
-        let has_one_store = self.cluster.namespaces.iter().next().is_none();
+        let has_one_store = self.cluster.namespaces.iter().next().is_none() && !self.is_single_group();
         let found = self.cluster.namespaces.find_id(name).or(has_one_store.then_some(DEFAULT_ID));
-        let found = found.filter(|id| self.stores.contains_key(id));
-        found.ok_or_else(|| Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}")))
+        match found {
+            Some(id) if self.stores.contains_key(&id) => Ok(id),
+            Some(_) => Err(Rejection::BadSnapshot(format!("it lacks the data of the namespace {name}"))),
+            None => Err(Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}"))),
+        }
     }
 
     /// Makes a standalone store from the named namespace, or from the backup's only store.
@@ -197,10 +252,16 @@ impl Machines {
     /// # Errors
     /// As `require_namespace`.
     pub fn extract_namespace(self, name: &str) -> Result<Self, Rejection> {
-        let mut machine = self.into_store(name)?;
+        self.into_store(name).map(Self::from_store_alone)
+    }
+
+    pub(super) fn from_store_alone(mut machine: Machine) -> Self {
+        machine.root.clear_namespaces();
+        machine.root.set_stopped(false);
+        machine.root.set_closed(false);
         machine.root.set_limits(Limits::default());
         machine.publish();
-        Ok(Self::from_default(machine))
+        Self::from_default(machine)
     }
 
     fn into_store(mut self, name: &str) -> Result<Machine, Rejection> {

@@ -105,14 +105,4 @@ impl Machines {
         store.machine.copy_cluster_settings(&self.cluster);
         store.machine.restart_leases();
     }
-
-    /// Undoes what a move had done to a backup: opens a frozen source, and removes a copy.
-    pub(super) fn forget_move(&mut self, Move { namespace, .. }: Move) {
-        if self.cluster.namespaces.is_hosted(namespace) {
-            self.update_store(namespace, |machine| machine.root.set_closed(false));
-        } else {
-            self.remove_store(namespace);
-            self.readers.remove(namespace);
-        }
-    }
 }

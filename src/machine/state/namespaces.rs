@@ -311,18 +311,13 @@ impl Namespaces {
         self.set_groups(table, sum);
     }
 
-    /// Undoes any move, deletes the namespaces that are in other groups, and returns their names.
-    pub(crate) fn delete_placed(&mut self, sum: &mut HashSum) -> Vec<Arc<str>> {
+    /// Gives a namespace to group 0, and has its former group drop it.
+    pub(crate) fn clear_placement(&mut self, id: NamespaceId, sum: &mut HashSum) -> Option<Placement> {
         let mut table = GroupTable::clone(&self.groups);
-        table.end_move();
-        let placements = std::mem::take(&mut table.placements);
-        placements.values().for_each(|placement| table.mark_changed(placement.group));
+        let placement = table.placements.remove(&id)?;
+        table.mark_changed(placement.group);
         self.set_groups(table, sum);
-        let delete = |id: NamespaceId| {
-            let name = self.find_name(id).cloned();
-            self.delete(id, sum).ok().and(name)
-        };
-        placements.into_keys().filter_map(delete).collect()
+        Some(placement)
     }
 
     /// Applies an update to a group's own table.

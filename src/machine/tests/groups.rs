@@ -236,11 +236,13 @@ fn restore_onto_a_running_cluster_keeps_its_groups() {
     let with_namespace = cluster.take_backup();
     cluster.apply(Command::Namespace(NamespaceCommand::Delete { id })).unwrap();
     cluster.add_formed_group();
-    let before = cluster.table();
+    let groups = cluster.table().groups.len();
     for backup in [without_groups, with_namespace] {
         let (at, batch) = (cluster.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: Vec::new() });
+        let rights_version = cluster.table().rights_version;
         cluster.machines.apply_restore(None, backup, at, &batch).unwrap();
-        assert_eq!((cluster.table(), cluster.machines.reader().view().namespaces()), (before.clone(), Vec::new()));
+        assert_eq!((cluster.table().groups.len(), cluster.machines.reader().view().namespaces()), (groups, Vec::new()));
+        assert!(cluster.table().groups.values().all(|group| group.version > rights_version));
         assert_eq!(cluster.take_backup().state_hash(), cluster.machines.state_hash());
     }
 }

@@ -227,7 +227,7 @@ fn idempotency_keys_move_and_leases_stop_while_closed() {
 }
 
 #[test]
-fn backup_from_the_middle_of_a_move_has_no_closed_store() {
+fn backup_from_the_middle_of_a_move_opens_its_store_and_is_not_restored_during_one() {
     for (from, to) in [(0, 1), (1, 0)] {
         let mut cluster = Cluster::with_namespace_in(from);
         cluster.copy(from, to);
@@ -235,12 +235,9 @@ fn backup_from_the_middle_of_a_move_has_no_closed_store() {
         founded.start_new_history(0, cluster.log(0).next_position(), Bytes::new()).unwrap();
         let log = cluster.log(0);
         let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: Vec::new() });
-        log.machines.apply_restore(None, restored, at, &batch).unwrap();
-        assert_eq!(log.table().current_move, None);
-        for machines in [&founded, &log.machines, &log.take_backup()] {
-            let closed: Vec<_> =
-                machines.readers().all().values().skip(1).map(|store| store.view().is_closed()).collect();
-            assert_eq!(closed, if from == 0 { vec![false] } else { Vec::new() });
-        }
+        let refused = log.machines.apply_restore(None, restored, at, &batch).unwrap().outcomes.remove(0).result;
+        assert_eq!(refused, Err(Rejection::ChangeInProgress));
+        let closed: Vec<_> = founded.readers().all().values().skip(1).map(|store| store.view().is_closed()).collect();
+        assert_eq!(closed, [false]);
     }
 }

@@ -1,11 +1,13 @@
 //! Collects the doctor's facts from inside a member, over the peer channel. It must not judge them.
 
 use super::facts::{
-    ClockOffset, ClusterFacts, Known, MemberFacts, MemberReport, SAMPLE_INTERVAL, Settings, Status, View,
+    ClockOffset, ClusterFacts, GroupFacts, Known, MemberFacts, MemberReport, MoveFacts, ReplicaFacts, SAMPLE_INTERVAL,
+    Settings, Status, View,
 };
 use super::page::Metrics;
 use crate::env::host_time;
 use crate::model::Need;
+use crate::service::groups::{GroupInfo, ReplicaInfo};
 use crate::service::reports::{Checkup, NoReport};
 use crate::service::{ClusterMember, Context, RequiredRights, Service};
 use futures_util::future::{join, join_all};
@@ -20,7 +22,7 @@ pub(in crate::node) async fn collect_facts(service: &Service, context: &Context)
         .map(|member| async move { (format_id(member.id), fetch_member_report(service, member.id).await) });
     let (view, reports) = join(fetch_view(service), join_all(reports)).await;
     let mut reports: BTreeMap<_, _> = reports.into_iter().collect();
-    let later = fetch_view(service).await;
+    let (later, groups) = join(fetch_view(service), fetch_groups(service)).await;
     // A member that was added in the meantime has no entry, and is left for the next examination.
     let members = view.members.iter().filter_map(|info| {
         let mut member = MemberFacts { info: info.clone(), ..MemberFacts::default() };
@@ -38,7 +40,7 @@ pub(in crate::node) async fn collect_facts(service: &Service, context: &Context)
     let operators =
         if has_authentication && later.leader.is_some() { list_operators(service, context).await } else { Vec::new() };
     let examiner = Some(service.header().member_name.to_string());
-    ClusterFacts { view, members, has_authentication, operators, examiner, ..ClusterFacts::default() }
+    ClusterFacts { view, members, groups, has_authentication, operators, examiner, ..ClusterFacts::default() }
 }
 
 fn format_id(id: u64) -> String {
@@ -55,6 +57,24 @@ async fn fetch_view(service: &Service) -> View {
     };
     view.normalize();
     view
+}
+
+async fn fetch_groups(service: &Service) -> Vec<GroupFacts> {
+    if !service.groups().has_others() {
+        return Vec::new();
+    }
+    let to_replica =
+        |replica: ReplicaInfo| ReplicaFacts { member: replica.member, state: replica.standing.name().to_owned() };
+    let to_facts = |group: GroupInfo| GroupFacts {
+        id: group.id,
+        state: group.state.name().to_owned(),
+        leader: group.leader,
+        namespaces: group.namespaces,
+        members: group.members,
+        replicas: group.replicas.into_iter().map(to_replica).collect(),
+        current_move: group.current_move.map(|current| MoveFacts { from: current.from, to: current.to }),
+    };
+    service.groups().list().await.body.into_iter().map(to_facts).collect()
 }
 
 fn to_known(member: ClusterMember) -> Known {

@@ -15,6 +15,8 @@ pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 pub struct ClusterFacts {
     pub view: View,
     pub members: Vec<MemberFacts>,
+    /// Empty if the members' release has no groups.
+    pub groups: Vec<GroupFacts>,
     /// Endpoints that did not respond and match no known member.
     pub silent_endpoints: Vec<SilentEndpoint>,
     pub foreign_stores: Vec<ForeignStore>,
@@ -185,6 +187,31 @@ pub struct Known {
     pub client_url: String,
     pub version: Option<String>,
     pub lag_entries: Option<u64>,
+}
+
+/// One entry of `/v1/groups`.
+#[derive(Debug, Clone, Deserialize)]
+pub struct GroupFacts {
+    pub id: u64,
+    pub state: String,
+    pub leader: Option<String>,
+    pub namespaces: usize,
+    pub members: Vec<String>,
+    pub replicas: Vec<ReplicaFacts>,
+    #[serde(rename = "move")]
+    pub current_move: Option<MoveFacts>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub struct ReplicaFacts {
+    pub member: String,
+    pub state: String,
+}
+
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub struct MoveFacts {
+    pub from: u64,
+    pub to: u64,
 }
 
 /// A named endpoint that does not answer.

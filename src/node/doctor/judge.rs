@@ -1,6 +1,7 @@
 //! Turns the collected facts into findings. Every check is a pure function of its argument.
 
 mod care;
+mod groups;
 mod reach;
 mod room;
 #[cfg(test)]
@@ -21,6 +22,7 @@ const CHECKS: &[Check] = &[
     room::check_storage_space,
     reach::check_quorum,
     reach::check_reachability,
+    groups::check_groups,
     reach::check_corruption_alarms,
     room::check_slow_fsyncs,
     reach::check_replication_lag,

@@ -5,7 +5,7 @@
 //! can be repeated by any replica of the source. This module must not know how the move is decided.
 
 use super::{GroupTransport, Groups};
-use crate::model::group::GROUP_0;
+use crate::model::group::{GROUP_0, GroupId};
 use crate::model::moves::Move;
 use crate::model::{Failure, Why, codec};
 use crate::raft::handle::consensus::Consensus;
@@ -28,7 +28,7 @@ const STRAGGLER_WAIT: Duration = Duration::from_millis(500);
 const ADOPT_TIMEOUT: Duration = Duration::from_secs(2);
 const ADOPT_RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// The replicas of a move's target, under their ids in that group.
+/// The replicas of a group, under their ids in that group.
 #[derive(Debug)]
 pub(crate) struct TargetReplicas {
     pub(crate) all: Vec<Peer>,
@@ -56,19 +56,21 @@ impl Groups {
         let not_frozen = || Failure::not_proposed(Why::NotReady);
         let image = image.ok_or_else(not_frozen)?;
         let (digest, _) = image.digest_and_size().ok_or_else(not_frozen)?;
-        let members = Arc::new(LocalFirst(self.clone()));
-        let transport: Arc<dyn Transport> = match current.to {
-            GROUP_0 => members,
-            group => {
-                let (cluster, is_superseded) = (self.cluster().clone(), Box::new(|_, _| false));
-                Arc::new(GroupTransport { group, cluster, members, is_superseded })
-            }
-        };
-        let delivery = Delivery { current, target, transport };
+        let delivery = Delivery { current, target, transport: self.build_transport_to(current.to) };
         let staged = delivery.stage_on_majority(&image).await;
         source.storage().discard_export(image);
         staged?;
         delivery.adopt(digest).await
+    }
+
+    /// Returns a transport that reaches the replicas of any group, whether or not this member has one.
+    pub(super) fn build_transport_to(&self, group: GroupId) -> Arc<dyn Transport> {
+        let members = Arc::new(LocalFirst(self.clone()));
+        if group == GROUP_0 {
+            return members;
+        }
+        let (cluster, is_superseded) = (self.cluster().clone(), Box::new(|_, _| false));
+        Arc::new(GroupTransport { group, cluster, members, is_superseded })
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod address;
 mod delivery;
+mod export;
 mod reconfigure;
 mod transport;
 

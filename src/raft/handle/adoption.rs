@@ -23,7 +23,7 @@ impl Restores {
             return Err(Failure::not_proposed(Why::NotStaged));
         }
         let adopt = GroupCommand::Adopt { id }.to_command()?;
-        self.propose_restore(image, Some(adopt), self.replica.clock().wall_ms()).await.map(drop)
+        self.propose_restore(image, vec![adopt], self.replica.clock().wall_ms()).await.map(drop)
     }
 
     /// Runs until stopped. It looks for images whenever the table of groups has changed, or the log has been purged.

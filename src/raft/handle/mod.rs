@@ -4,6 +4,7 @@
 
 pub(super) mod adoption;
 pub(super) mod consensus;
+mod export;
 pub(super) mod integrity;
 pub(super) mod leadership;
 pub(super) mod membership;

@@ -7,6 +7,7 @@
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Failure, Outcome, Why, codec};
 use crate::raft::handle::consensus::Consensus;
+use crate::raft::handle::export::answer_export;
 use crate::raft::link::agreement::DivergenceStatus;
 use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Change, Head, Purpose};
@@ -16,8 +17,8 @@ use crate::raft::snapshots::spool::Spool;
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::state::restored::RestoreTarget;
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt, TryStreamExt};
 use openraft::Snapshot;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError};
@@ -155,24 +156,19 @@ impl Responder<'_> {
 
     /// Receives a snapshot and responds twice: first with the number of bytes already here, then with the result.
     fn answer_snapshot(self, mut requests: BoxStream<'static, Bytes>) -> ResponseStream {
-        let (opening, receiving) = (self.0.clone(), self.0.clone());
-        let opened = async move {
+        let consensus = self.0.clone();
+        let open = async move {
             let head = requests.next().await.ok_or_else(|| to_transport_error("an empty snapshot stream"))?;
             let head: Head = codec::decode("snapshot head", &head).map_err(to_transport_error)?;
-            let spool = opening.responder().open_spool(&head).await?;
-            Ok((head, spool, requests))
-        };
-        let answers = stream::once(opened).flat_map(move |opened| {
-            let (head, spool, requests) = match opened {
-                Ok(opened) => opened,
-                Err(error) => return stream::once(std::future::ready(Err(error))).boxed(),
-            };
+            if let Purpose::Export(namespace) = head.purpose {
+                return Ok(answer_export(&consensus, namespace).await);
+            }
+            let spool = consensus.responder().open_spool(&head).await?;
             let held = encode_response(&spool.bytes);
-            let receiving = receiving.clone();
-            let taken = async move { receiving.responder().receive_snapshot(head, spool, requests).await };
-            stream::once(std::future::ready(held)).chain(stream::once(taken)).boxed()
-        });
-        answers.boxed()
+            let taken = async move { consensus.responder().receive_snapshot(head, spool, requests).await };
+            Ok::<_, TransportError>(stream::iter([held]).chain(stream::once(taken)).boxed())
+        };
+        stream::once(open).try_flatten().boxed()
     }
 
     /// Refuses an unwanted snapshot before any of it is sent.
@@ -191,7 +187,7 @@ impl Responder<'_> {
             Purpose::Repair if self.0.replica().link.agreement.divergence_status() != DivergenceStatus::Outvoted => {
                 return Err(to_transport_error("the state of this member is not to be rebuilt"));
             }
-            Purpose::Repair | Purpose::Stage | Purpose::StageIn(_) | Purpose::StageMoving(_) => {}
+            Purpose::Repair | Purpose::Stage | Purpose::StageIn(_) | Purpose::StageMoving(_) | Purpose::Export(_) => {}
         }
         self.0.replica().snapshots.open_spool(head).await.map_err(to_transport_error)
     }
@@ -224,6 +220,7 @@ impl Responder<'_> {
             Purpose::StageMoving(namespace) => {
                 encode_response(&self.0.restores().stage_and_load(*import, namespace).await)
             }
+            Purpose::Export(_) => Err(to_transport_error("an export sends no snapshot")),
             Purpose::Stage | Purpose::StageIn(_) => {
                 let namespace = head.purpose.staged_namespace().unwrap_or(DEFAULT_ID);
                 encode_response(&self.0.restores().stage_locally(*import, namespace).await)

@@ -8,6 +8,7 @@
 //! file stays until its entry is purged here and applied by every member.
 
 use crate::machine::{FEATURE_LEVEL_0_3, LeasePolicy, Machines};
+use crate::model::group::{GroupCommand, GroupId};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
     Batch, Caller, Command, Failure, Fault, NamespaceId, Outcome, Proposal, Rejection, Reply, Revision, Why, codec,
@@ -246,7 +247,8 @@ impl Restores {
         }
     }
 
-    /// On the leader, replaces the state of all members with a staged backup. Returns the new revision.
+    /// On the leader, replaces the state of all members with a staged backup. With `lost_group`, the namespace is taken
+    /// from that group. Returns the new revision.
     ///
     /// # Errors
     /// If this member does not lead, or an unknown outcome if the entry may have been appended.
@@ -255,21 +257,23 @@ impl Restores {
         policy: LeasePolicy,
         digest: Digest,
         namespace: NamespaceId,
+        lost_group: Option<GroupId>,
         wall_ms: u64,
     ) -> Result<Revision, Failure> {
-        let option = (policy == LeasePolicy::Keep).then_some(LeasePolicy::KEEP_COMMAND);
-        self.propose_restore(RestoreTarget { namespace, digest }, option, wall_ms).await
+        let mut options = Vec::from_iter((policy == LeasePolicy::Keep).then_some(LeasePolicy::KEEP_COMMAND));
+        options.extend(lost_group.map(|from| GroupCommand::TakeOver { from }.to_command()).transpose()?);
+        self.propose_restore(RestoreTarget { namespace, digest }, options, wall_ms).await
     }
 
-    /// Writes the entry that activates a staged file. `option` is the command that modifies the restore, if any.
+    /// Writes the entry that activates a staged file. `options` are the commands that modify the restore.
     pub(super) async fn propose_restore(
         &self,
         RestoreTarget { namespace, digest }: RestoreTarget,
-        option: Option<Command>,
+        options: Vec<Command>,
         wall_ms: u64,
     ) -> Result<Revision, Failure> {
         self.replica.ensure_writable()?;
-        let commands = [Command::Restore { digest }.in_namespace(namespace)].into_iter().chain(option);
+        let commands = [Command::Restore { digest }.in_namespace(namespace)].into_iter().chain(options);
         let proposals =
             commands.map(|command| Proposal { caller: Caller::System, idempotency: None, command }).collect();
         let (leading, applied_ms) =

@@ -1,12 +1,15 @@
 //! This member's log and snapshots, as backups and health checks need them.
 
+use crate::machine::Images;
 use crate::model::moves::MoveId;
 use crate::model::{Failure, Fault, LogPosition, NamespaceId, Rejection, Revision};
 use crate::raft::handle::replica::Replica;
 use crate::raft::settings::DiskStall;
+use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::stored::SnapshotHandle;
-use crate::storage::snapshot::RawSnapshot;
+use crate::storage::snapshot::{RawSnapshot, VerifiedImport};
 use crate::storage::wal::WalEntry;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -67,6 +70,31 @@ impl Storage {
     pub async fn export_namespace(&self, namespace: NamespaceId) -> Result<(Revision, RawSnapshot), Failure> {
         let written = self.replica.snapshots.export_namespace(&self.replica.link.applier, namespace).await?;
         written.ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()).into())
+    }
+
+    pub(in crate::raft) fn snapshots(&self) -> Arc<Snapshots> {
+        Arc::clone(&self.replica.snapshots)
+    }
+
+    /// Returns the images of all stores, as of the last applied entry.
+    pub(crate) async fn capture_images(&self) -> Images {
+        let applier = &self.replica.link.applier;
+        loop {
+            applier.wait_for_long_commands().await;
+            let machines = applier.lock_machines();
+            if !applier.readers().ids().into_iter().any(|id| applier.is_applying_long_command(id)) {
+                return machines.image();
+            }
+        }
+    }
+
+    /// Writes these images, and those of namespaces in other groups, to one temporary file.
+    pub(crate) async fn export_cluster(
+        &self,
+        own: Images,
+        placed: BTreeMap<NamespaceId, VerifiedImport>,
+    ) -> Result<RawSnapshot, Fault> {
+        self.replica.snapshots.export_cluster(own, placed).await
     }
 
     /// Writes the namespace that is frozen for a move to a temporary file. Returns `None` unless it is frozen here.

@@ -193,6 +193,8 @@ pub(crate) enum Purpose {
     StageIn(NamespaceId),
     /// Like `Stage`, for the image of a namespace that is moving to the receiver's group.
     StageMoving(NamespaceId),
+    /// Nothing follows the head. The receiver responds with this namespace's image instead (`handle::export`).
+    Export(NamespaceId),
 }
 
 impl Purpose {
@@ -201,7 +203,7 @@ impl Purpose {
         match self {
             Self::Stage => Some(DEFAULT_ID),
             Self::StageIn(namespace) | Self::StageMoving(namespace) => Some(*namespace),
-            Self::Install(_) | Self::Repair => None,
+            Self::Install(_) | Self::Repair | Self::Export(_) => None,
         }
     }
 }

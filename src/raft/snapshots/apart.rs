@@ -1,14 +1,15 @@
-//! Exports one namespace's state to a temporary file, which is removed once it has been read.
+//! Exports one namespace's state, or that of all groups, to a temporary file, which is removed once it has been read.
 
 use crate::env::yield_if_background;
-use crate::machine::Image;
+use crate::machine::{Image, Images};
 use crate::model::moves::MoveId;
 use crate::model::{Fault, LogPosition, NamespaceId, Revision, codec};
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::snapshots::{BuiltBy, Snapshots};
 use crate::raft::state::applier::Applier;
 use crate::raft::state::restored::Digest;
-use crate::storage::snapshot::{RawSnapshot, SnapshotMeta, SnapshotStore, SnapshotWriter};
+use crate::storage::snapshot::{RawSnapshot, SnapshotMeta, SnapshotStore, SnapshotWriter, VerifiedImport};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Returns the move that a staged file was exported for, or `None` for a backup.
@@ -70,13 +71,35 @@ impl Snapshots {
         }
     }
 
+    /// Writes the stores of group 0 and the images of the other groups' namespaces to one file.
+    pub(crate) async fn export_cluster(
+        self: &Arc<Self>,
+        own: Images,
+        placed: BTreeMap<NamespaceId, VerifiedImport>,
+    ) -> Result<RawSnapshot, Fault> {
+        let default = own.default_image().ok_or_else(|| Fault::Invariant("`default` has no image".into()))?;
+        let (last, extra) = (default.applied().unwrap_or_default(), codec::encode(&BuiltBy(self.id))?);
+        let (this, meta) = (self.clone(), self.build_export_meta(default, last, extra));
+        self.run_low_priority(move || {
+            let mut writer = this.store.begin_snapshot(meta)?;
+            let read_placed = |id| placed.get(&id).map(VerifiedImport::read).transpose();
+            own.write_with_placed(read_placed, &|| this.yield_or_stop(), &mut |bytes| writer.write_block(bytes))?;
+            writer.finish_without_publishing()
+        })
+        .await
+    }
+
+    fn yield_or_stop(&self) -> Result<(), Fault> {
+        yield_if_background();
+        if self.tasks.stopping().is_cancelled() {
+            Err(Fault::Invariant("this member is ending".into()))
+        } else {
+            Ok(())
+        }
+    }
+
     fn write_export(&self, image: &Image, mut writer: SnapshotWriter) -> Result<RawSnapshot, Fault> {
-        let stopping = self.tasks.stopping();
-        let go_on = || {
-            yield_if_background();
-            if stopping.is_cancelled() { Err(Fault::Invariant("this member is ending".into())) } else { Ok(()) }
-        };
-        image.write_to(&go_on, &mut |bytes| writer.write_block(bytes))?;
+        image.write_to(&|| self.yield_or_stop(), &mut |bytes| writer.write_block(bytes))?;
         writer.finish_without_publishing()
     }
 }

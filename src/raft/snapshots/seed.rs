@@ -4,7 +4,7 @@
 //! The files look as if bootstrap's first entry had produced the state, and that entry had then been purged after a
 //! snapshot. A member that starts on them elects itself.
 
-use crate::machine::{LeasePolicy, Machines, Options};
+use crate::machine::{LeasePolicy, Machines, Options, find_adoption};
 use crate::model::{Batch, Fault, LogPosition, Revision, codec, limits};
 use crate::raft::log::store::LogStore;
 use crate::raft::protocol::entry;
@@ -114,9 +114,6 @@ pub(crate) fn replay_with_restores(
     machine: &mut Machines,
 ) -> Result<Option<u64>, Fault> {
     while let Some(RestoreEntry { at, batch, wanted }) = replay_until_restore(wal, machine)? {
-        if machine.try_apply_restore_without_file(wanted.single_namespace(), at, &batch)?.is_some() {
-            continue;
-        }
         let Some(file) = snapshots.read_staged(&wanted.digest)? else { return Ok(Some(at.index)) };
         let backup = Machines::restore_with_shared_storage(&machine.reader(), options, file)?;
         machine.apply_restore(wanted.single_namespace(), backup, at, &batch)?;
@@ -171,10 +168,12 @@ pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64
             if until_ms.is_some_and(|until_ms| batch.proposed_at_ms > until_ms) {
                 return Ok(Replayed::Later);
             }
-            if find_restore_target(&batch).is_some() {
+            let Some(wanted) = find_restore_target(&batch) else {
+                return machine.apply_entry(at, &batch).map(|_| Replayed::Applied);
+            };
+            if machine.try_apply_restore_without_file(wanted.single_namespace(), at, &batch)?.is_none() {
                 return Ok(Replayed::Restores);
             }
-            drop(machine.apply_entry(at, &batch)?);
         }
     }
     Ok(Replayed::Applied)
@@ -184,6 +183,12 @@ pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64
 #[must_use]
 pub fn is_restore(logged: &Bytes) -> bool {
     RestoreEntry::parse(logged).is_some()
+}
+
+/// Returns the log time of this encoded entry, if it adopts a moving namespace.
+pub(crate) fn find_adoption_time(logged: &Bytes) -> Option<u64> {
+    let RestoreEntry { batch, .. } = RestoreEntry::parse(logged)?;
+    find_adoption(&batch).map(|_| batch.proposed_at_ms)
 }
 
 /// A log entry that replaces the state with a backup.

@@ -343,7 +343,9 @@ impl Applier {
         let Some((_, Restored { machine, store })) = prepared else { return Ok(Step::LoadBackup(wanted)) };
         let mut applied = current.apply_restore(only, machine, at, batch)?;
         self.record_state_hash(at, &current);
-        if let Some(namespace) = only.filter(|_| find_adoption(batch).is_some()) {
+        if let Some(Err(rejection)) = applied.outcomes.first().map(|outcome| &outcome.result) {
+            tracing::warn!(%rejection, "refused to restore a backup");
+        } else if let Some(namespace) = only.filter(|_| find_adoption(batch).is_some()) {
             tracing::info!(namespace, "adopted the copy of a moving namespace");
         } else if let Some(namespace) = only {
             tracing::info!(namespace, "restored a namespace from a backup");

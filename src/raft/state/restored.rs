@@ -1,6 +1,6 @@
 //! A state that was loaded from a file and is about to replace the current one.
 
-use crate::machine::{self, LeasePolicy, Machines, find_adoption};
+use crate::machine::{self, LeasePolicy, Machines, find_adoption, find_takeover};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Batch, Command, Fault, NamespaceId, Proposal, codec};
 use crate::raft::protocol::types::{StoredMembership, to_log_id};
@@ -40,14 +40,15 @@ pub(crate) struct Restored {
     pub(crate) store: Arc<BlockStore>,
 }
 
-/// Returns the backup that a batch restores, if any. Only a lease policy or an adoption may follow the restore command
-/// in its batch.
+/// Returns the backup that a batch restores, if any. Only a lease policy, an adoption or a takeover may follow the
+/// restore command in its batch.
 pub(crate) fn find_restore_target(batch: &Batch) -> Option<RestoreTarget> {
     let (Proposal { command, .. }, rest) = batch.proposals.split_first()?;
     let inner = if let Command::In { command, .. } = command { command } else { command };
     let Command::Restore { digest } = *inner else { return None };
-    let is_alone =
-        rest.is_empty() || LeasePolicy::from_batch(batch) == LeasePolicy::Keep || find_adoption(batch).is_some();
+    let is_alone = rest.is_empty()
+        || LeasePolicy::from_batch(batch) == LeasePolicy::Keep
+        || find_adoption(batch).or_else(|| find_takeover(batch)).is_some();
     is_alone.then_some(RestoreTarget { namespace: command.namespace(), digest })
 }
 

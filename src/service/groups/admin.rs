@@ -1,4 +1,4 @@
-//! An operator's changes to groups: adding one, choosing its members, and moving its leader.
+//! An operator's changes to groups: adding or removing one, choosing its members, and moving its leader.
 //!
 //! Invariant: a change is one entry in group 0's log, and waiting for its effect is optional. The API layer has checked
 //! the caller's rights. It must not know how a group carries a change out.
@@ -47,6 +47,23 @@ impl Groups<'_> {
         }
         let members = self.find_members(context, members).await?;
         self.change_and_describe(context, GroupCommand::SetMembers { group, members }, wait).await
+    }
+
+    /// Removes a group that has no namespaces. Its replicas delete their files.
+    ///
+    /// # Errors
+    /// `Invalid` for group 0, an unknown group, or one with namespaces.
+    pub(crate) async fn remove(self, context: &Context, id: GroupId) -> Result<Answer<()>, Failure> {
+        if id == GROUP_0 {
+            return Err(invalid("id", "group 0 cannot be removed".to_owned()));
+        }
+        self.core.cluster().read_barrier(context.timeout).await?;
+        self.core.group_table().require_group(id)?;
+        // The group must have stopped serving its deleted namespaces before their names are free.
+        let is_idle = |group: &Group| group.pending_deletions.is_empty() || self.is_lost(group);
+        self.wait_for_table(context.timeout, |table| table.groups.get(&id).is_none_or(is_idle)).await?;
+        self.propose(&GroupCommand::Remove { group: id }, context.timeout).await?;
+        Ok(Answer::new(self.core.header(), ()))
     }
 
     async fn find_members(self, context: &Context, names: &[String]) -> Result<BTreeSet<u64>, Failure> {

@@ -1,11 +1,14 @@
 //! Raft groups: where they run, and which of them run on this member. Group 0's log has the table of groups. Every other
 //! group follows that table by itself, so no step depends on the member that was asked for a change.
 //!
-//! `admin` changes the table, `status` describes the groups, `supervisor` runs this member's replicas, and `duties` is
-//! what a replica does to follow the table. `moves` begins a namespace's move, and `mover` carries it out. It must not know how a request reaches another member.
+//! `admin` changes the table, `status` and `health` describe the groups, `supervisor` runs this member's replicas, and `duties` is
+//! what a replica does to follow the table. `moves` begins a namespace's move, `mover` carries it out, and `gather`
+//! builds a snapshot of all groups. It must not know how a request reaches another member.
 
 mod admin;
 mod duties;
+mod gather;
+mod health;
 mod mover;
 mod moves;
 mod replica;
@@ -13,26 +16,33 @@ mod status;
 mod supervisor;
 
 pub use crate::model::moves::MoveStage;
-pub use replica::{ReplicaParts, ReplicaStore};
+pub use replica::{ReplicaBackups, ReplicaParts, ReplicaStore};
 pub use status::{GroupInfo, GroupState, MoveInfo, ReplicaInfo};
 pub use supervisor::Supervisor;
 
 use super::{Context, GroupMutant, Groups, Service, State, mark_outcome_unknown};
 use crate::model::group::{GROUP_0, Group, GroupId, GroupTable, Stage};
 use crate::model::namespace::DEFAULT_NAME;
-use crate::model::{Failure, Rejection, Why};
+use crate::model::{Failure, NamespaceId, Rejection, Why};
+use crate::raft;
 use parking_lot::RwLock;
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
-use std::sync::Weak;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{OnceLock, Weak};
 use std::time::Duration;
 
 /// How long a request for an unknown namespace or group waits for the newest table.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The services of this member's running replicas. They are held weakly, because each of them holds this list.
 #[derive(Debug, Default)]
-pub(super) struct LocalGroups(RwLock<BTreeMap<GroupId, Weak<State>>>);
+pub(super) struct LocalGroups {
+    /// The services of this member's running replicas. They are held weakly, because each of them holds this list.
+    running: RwLock<BTreeMap<GroupId, Weak<State>>>,
+    /// The groups whose replica has passed a readiness check since this member started.
+    caught_up: RwLock<BTreeSet<GroupId>>,
+    /// Set once the supervisor runs.
+    raft: OnceLock<raft::Groups>,
+}
 
 /// Chooses a group by rendezvous hashing, so that a new group takes only its share of the names.
 fn choose_group(groups: impl Iterator<Item = GroupId>, namespace: &str) -> GroupId {
@@ -48,7 +58,12 @@ impl Groups<'_> {
 
     /// Returns the handle on the root store of a group other than 0, if a replica of it runs here.
     pub(super) fn find_running(self, group: GroupId) -> Option<Service> {
-        self.state.0.read().get(&group)?.upgrade().map(Service::from_state)
+        self.state.running.read().get(&group)?.upgrade().map(Service::from_state)
+    }
+
+    /// Returns the handles on the root stores of the groups other than 0 that run here.
+    pub(super) fn list_running(self) -> Vec<Service> {
+        self.state.running.read().values().filter_map(Weak::upgrade).map(Service::from_state).collect()
     }
 
     /// Returns a namespace's group, or `None` if this member does not know the namespace.
@@ -105,6 +120,21 @@ impl Groups<'_> {
     fn is_lost(self, group: &Group) -> bool {
         let left = group.list_holders().filter(|member| self.core.cluster().roster().get(*member).is_some());
         left.count() <= group.voters.len() / 2
+    }
+
+    /// Returns a namespace's id and its group, which must be lost.
+    pub(super) fn find_in_lost_group(self, name: &str) -> Result<(NamespaceId, GroupId), Rejection> {
+        let view = self.core.table_view();
+        let id = view.find_namespace_id(name).ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()))?;
+        let group = view.group_table().group_of_namespace(id);
+        if view.group_table().groups.get(&group).is_some_and(|group| self.is_lost(group)) {
+            return Ok((id, group));
+        }
+        let problem = format!(
+            "{name} is in group {group}, which may still serve: remove its dead members with `tenure member remove \
+             --force` first"
+        );
+        Err(Rejection::Invalid { field: "lost_namespace".to_owned(), problem })
     }
 
     /// Refuses a name while a group may still be serving a deleted namespace under it.

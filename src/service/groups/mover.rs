@@ -65,7 +65,7 @@ impl Groups<'_> {
         }
         for _ in 0..DELIVERY_ATTEMPTS {
             let source = self.wait_until_leading_frozen_source(current).await;
-            let target = self.list_target_replicas(current.to);
+            let target = self.list_replicas(current.to);
             match replicas.deliver_namespace(&source.core.parts().consensus, current, target).await {
                 Ok(()) => return self.decide(&GroupCommand::FinishMove { id: current.id }).await,
                 // The target knows of a decision that this member has not applied yet.
@@ -91,7 +91,7 @@ impl Groups<'_> {
         }
     }
 
-    fn list_target_replicas(self, id: GroupId) -> TargetReplicas {
+    pub(super) fn list_replicas(self, id: GroupId) -> TargetReplicas {
         let (table, roster) = (self.core.group_table(), self.core.cluster().roster());
         let Some(group) = table.groups.get(&id) else {
             let all = roster.list().into_iter().map(|(id, member)| Peer { id, member });

@@ -10,12 +10,13 @@ use crate::model::group::{GroupId, ReplicaId};
 use crate::raft::{self, Consensus, GroupTransport, NewStore, StartError, Transport};
 use crate::service::compactor::{self, AutoCompact};
 use crate::service::core::GroupReplica;
-use crate::service::{Lessor, Parts, Service, Watchers, auth, lessor};
+use crate::service::{Groups, Lessor, Parts, Service, Watchers, auth, lessor};
 use crate::storage::Fatal;
 use crate::storage::snapshot::SnapshotStore;
 use crate::storage::wal::{Recovered, Wal};
 use crate::telemetry::Metrics;
 use crate::watch::{Hub, HubOptions, Hubs, LateHistory};
+use futures_util::future::BoxFuture;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +38,19 @@ pub trait ReplicaStore: fmt::Debug + Send + Sync + 'static {
 
     /// Deletes a stopped replica. After a crash, all of it is there or none.
     fn remove(&self, group: GroupId) -> Result<(), Fault>;
+}
+
+/// Writes a group's continuous backups.
+pub trait ReplicaBackups: Send + Sync + 'static {
+    /// Returns the task that does so for one replica. `service` is the handle on its root store.
+    fn run(&self, group: GroupId, service: &Service, parts: &Parts) -> BoxFuture<'static, ()>;
+}
+
+impl Groups<'_> {
+    /// Returns the task that backs up this handle's group.
+    pub(crate) fn run_backups(self, backups: &dyn ReplicaBackups) -> BoxFuture<'static, ()> {
+        backups.run(self.core.group_id(), self.service, self.core.parts())
+    }
 }
 
 /// A replica's opened files, and the settings to run it with.
@@ -115,6 +129,10 @@ impl RunningReplica {
         });
     }
 
+    pub(super) fn start_backups(&self, backups: &dyn ReplicaBackups) {
+        self.tasks().spawn_until_stop("backup", self.service.groups().run_backups(backups));
+    }
+
     pub(super) fn consensus(&self) -> &Consensus {
         &self.service.core.parts().consensus
     }
@@ -134,6 +152,7 @@ impl RunningReplica {
         self.consensus().shutdown().await;
         self.transport.close();
         self.wait_for_tasks().await;
+        self.service.health().set_backup_trouble(None);
         self.consensus().storage().close_history().await;
     }
 }

@@ -43,6 +43,19 @@ pub enum GroupState {
     /// The group does not vote on exactly the members that it should.
     Changing,
     Ready,
+    /// A majority of its voters have lost their files or left the cluster.
+    Lost,
+}
+
+impl GroupState {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Forming => "forming",
+            Self::Changing => "changing",
+            Self::Ready => "ready",
+            Self::Lost => "lost",
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -144,6 +157,7 @@ impl Groups<'_> {
         };
         let state = match group.stage {
             Stage::New | Stage::Founded => GroupState::Forming,
+            Stage::Formed if self.is_lost(group) => GroupState::Lost,
             Stage::Formed if group.is_settled() => GroupState::Ready,
             Stage::Formed => GroupState::Changing,
         };

@@ -6,7 +6,7 @@
 //! good. It must not know how a group changes its membership.
 
 use super::duties::TableWatch;
-use super::replica::{ReplicaParts, ReplicaStore, RunningReplica};
+use super::replica::{ReplicaBackups, ReplicaParts, ReplicaStore, RunningReplica};
 use crate::model::Fault;
 use crate::model::group::{Group, GroupCommand, GroupId, GroupTable};
 use crate::raft::{self, build_replica_node};
@@ -32,6 +32,8 @@ pub struct Supervisor {
     pub groups: raft::Groups,
     pub store: Arc<dyn ReplicaStore>,
     pub auto_compact: watch::Receiver<AutoCompact>,
+    /// Backs up each replica's group while that replica leads it.
+    pub backups: Option<Arc<dyn ReplicaBackups>>,
     /// Called if a replica cannot be started or deleted.
     pub fatal: Fatal,
 }
@@ -48,6 +50,7 @@ impl Supervisor {
     pub async fn run(self) {
         let this = Arc::new(self);
         let core = &this.service.core;
+        this.service.groups().state.raft.get_or_init(|| this.groups.clone());
         let mut due = match this.use_store(|store| store.list_groups()).await {
             Ok(stored) => stored,
             Err(fault) => return (this.fatal)(&fault),
@@ -89,15 +92,16 @@ impl Supervisor {
         };
         let (running, is_new) = started?;
         let id = running.service.core.raft_id();
+        self.backups.iter().for_each(|backups| running.start_backups(&**backups));
         self.service.core.record_other_group();
         self.groups.insert(group, id, running.consensus().clone());
-        self.service.groups().state.0.write().insert(group, Arc::downgrade(&running.service.state));
+        self.service.groups().state.running.write().insert(group, Arc::downgrade(&running.service.state));
         let Some(removed) = stopping.run_until_cancelled(run_until_removed(&running, is_new, table)).await else {
             running.wait_for_tasks().await;
             return Ok(());
         };
         removed?;
-        self.service.groups().state.0.write().remove(&group);
+        self.service.groups().state.running.write().remove(&group);
         self.groups.remove(group, id);
         running.stop().await;
         self.use_store(move |store| store.remove(group)).await?;

@@ -4,14 +4,15 @@ mod prefixes;
 
 pub use prefixes::PrefixSize;
 
+use super::Activity;
 use super::audit::RequestStats;
-use super::{Activity, Parts};
 use crate::env::yield_if_background;
 use crate::model::key::HIDDEN_PREFIX;
 use crate::model::{Caller, Failure, KeyRange, ListOp, Why};
 use crate::watch::SlowWatch;
 use parking_lot::Mutex;
 use prefixes::PrefixSizer;
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,16 +57,22 @@ impl Activity<'_> {
         if with_prefixes {
             self.refresh_prefix_sizes();
         }
-        let Parts { clock, hubs, .. } = self.core.parts();
-        let (began, published) = (clock.monotonic(), hubs.revisions());
+        let clock = &self.core.parts().clock;
+        let groups = std::iter::once(self.service.clone()).chain(self.service.groups().list_running());
+        let groups: Vec<_> = groups.map(|group| (group.core.parts().hubs.revisions(), group)).collect();
+        let began = clock.monotonic();
         if self.core.shutdown_token().run_until_cancelled(tokio::time::sleep(lasts)).await.is_none() {
             return Err(Failure::not_proposed(Why::ShuttingDown));
         }
         let took = clock.monotonic().saturating_sub(began);
         let prefixes = if with_prefixes { self.state.0.lock().sizes.clone() } else { None };
-        let view = self.core.view();
-        let slow = hubs.list_slow_watches(&published, SLOW_WATCHES_MAX).into_iter();
-        let watches = slow.map(|(namespace, slow)| (view.name_of_namespace(namespace), slow)).collect();
+        let slow = groups
+            .iter()
+            .flat_map(|(published, group)| group.core.parts().hubs.list_slow_watches(published, SLOW_WATCHES_MAX));
+        let view = self.core.table_view();
+        let mut watches: Vec<_> = slow.map(|(namespace, slow)| (view.name_of_namespace(namespace), slow)).collect();
+        watches.sort_by_key(|(_, slow)| Reverse(slow.revisions));
+        watches.truncate(SLOW_WATCHES_MAX);
         Ok(Top { took, seen: look.finish(), watches, prefixes })
     }
 

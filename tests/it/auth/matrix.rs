@@ -204,6 +204,7 @@ pub(crate) fn sample_rest_request(operation: &str) -> (&'static str, &'static st
         "groupList" | "groupAdd" => ("/v1/groups", "{}"),
         "groupGet" => ("/v1/groups/0", ""),
         "groupPatch" => ("/v1/groups/9", r#"{"members":["n1"]}"#),
+        "groupDelete" => ("/v1/groups/9", ""),
         "groupLeaderMove" => ("/v1/groups/9/leader", ""),
         "compact" => ("/v1/compact?revision=99999999", ""),
         "snapshotGet" => ("/v1/snapshot", ""),

@@ -1,4 +1,4 @@
-//! The group operations. They run last: a group cannot be removed, and takes the namespaces that are created after it.
+//! The group operations. They run last, because a group takes the namespaces that are created after it.
 
 use super::{ContractChecker, JSON, NO_HEADERS};
 use serde_json::json;
@@ -68,4 +68,7 @@ async fn check_changing(run: &mut ContractChecker) {
     assert_eq!(forming.json()["state"], "forming");
     let refused = run.call_and_check("memberRemove", "/v1/cluster/members/n6", NO_HEADERS, "", 409).await;
     assert_eq!(refused.error_code().as_deref(), Some("member-holds-replica"));
+    for (group, status) in [(0, 400), (1, 400), (2, 200), (2, 404)] {
+        run.call_and_check("groupDelete", &format!("/v1/groups/{group}"), NO_HEADERS, "", status).await;
+    }
 }

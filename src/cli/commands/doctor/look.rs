@@ -10,7 +10,7 @@ use crate::client::{Endpoint, Error, Kind, Method, Request};
 use crate::env::host_time;
 use crate::node::doctor::Metrics;
 use crate::node::doctor::facts::{
-    ClockOffset, ClusterFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, Settings, Status,
+    ClockOffset, ClusterFacts, GroupFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, Settings, Status,
 };
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
@@ -30,7 +30,10 @@ pub(super) async fn collect_facts(session: &Session, found: DiscoveredCluster) -
     let mut members = members.into_iter().collect::<Result<Vec<_>, _>>()?;
     let examined = places.iter().zip(&members).filter(|(_, member)| member.report.is_some());
     let answering: Vec<&Endpoint> = examined.filter_map(|(place, _)| place.endpoint.as_ref().ok()).collect();
-    let later = fetch_cluster_view(session, answering.iter().copied()).await?.unwrap_or_default();
+    let (later, groups) =
+        join(fetch_cluster_view(session, answering.iter().copied()), fetch_groups(session, answering.first().copied()))
+            .await;
+    let later = later?.unwrap_or_default();
     members.iter_mut().for_each(|member| member.record_later_lag(&later));
     let has_authentication = has_authentication(session, answering.into_iter()).await;
     let leader = places.iter().find(|place| has_authentication && later.leader.as_ref() == Some(&place.member.name));
@@ -41,12 +44,21 @@ pub(super) async fn collect_facts(session: &Session, found: DiscoveredCluster) -
     Ok(ClusterFacts {
         view: first,
         members,
+        groups,
         silent_endpoints: silent,
         foreign_stores: strangers,
         has_authentication,
         operators,
         examiner: None,
     })
+}
+
+/// Returns nothing if the member is too old to have groups.
+async fn fetch_groups(session: &Session, endpoint: Option<&Endpoint>) -> Vec<GroupFacts> {
+    let Some(endpoint) = endpoint else { return Vec::new() };
+    let answer = session.client.send_to(endpoint, &Request::new(Method::Get, "/v1/groups")).await;
+    let mut found: Value = answer.and_then(|answer| answer.json()).unwrap_or_default();
+    serde_json::from_value(found.get_mut("groups").map(Value::take).unwrap_or_default()).unwrap_or_default()
 }
 
 /// Returns the users and OIDC claims with the role `operator`, or nothing if the member is too old to list them.

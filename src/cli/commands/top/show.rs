@@ -1,13 +1,15 @@
 //! Prints a `top` report for people: one list below the other, with the widest column last.
 
 use super::sum::{Count, Report, Size, Thing, Watch};
+use crate::cli::commands::groups::format_move;
 use crate::cli::exit::CliError;
 use crate::cli::output::{Printer, escape_bytes};
 use indicatif::{HumanBytes, HumanCount};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Number of lines that are not list items: headers, blank lines and the first line.
-pub(super) const FRAME_LINES: usize = 14;
+/// Number of lines that are not list items: headers, blank lines and the first two lines.
+pub(super) const FRAME_LINES: usize = 15;
 pub(super) const LIST_COUNT: usize = 6;
 
 pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> Result<(), CliError> {
@@ -18,6 +20,7 @@ pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> R
     for (name, why) in &report.missing {
         out.print_line(format!("without {}: {}", escape_bytes(name.as_bytes()), escape_bytes(why.as_bytes())))?;
     }
+    print_groups(out, &report.groups)?;
     let operations = report.operations.iter().take(rows).map(|operation| {
         let [median, p99] = [operation.median_us, operation.p99_us].map(format_micros);
         let failed = if operation.failed == 0 { "-".to_owned() } else { HumanCount(operation.failed).to_string() };
@@ -52,6 +55,19 @@ pub(super) fn print_report(out: &mut Printer, report: &Report, rows: usize) -> R
         vec![HumanBytes(*bytes).to_string(), HumanCount(*keys).to_string(), format_key_or_client(thing)]
     };
     print_list(out, &["BYTES", "KEYS", "LARGEST PREFIX"], sizes.iter().take(rows).map(size).collect())
+}
+
+fn print_groups(out: &mut Printer, groups: &[Value]) -> Result<(), CliError> {
+    if groups.is_empty() {
+        return Ok(());
+    }
+    let describe = |group: &Value| match group["leader"].as_str() {
+        Some(leader) => format!("{} is led by {}", group["id"], escape_bytes(leader.as_bytes())),
+        None => format!("{} has no leader", group["id"]),
+    };
+    let leaders = groups.iter().map(describe).collect::<Vec<_>>().join(", ");
+    let moving = groups.iter().find_map(|group| group.get("move")).map(|current| format!("; {}", format_move(current)));
+    out.print_line(format!("groups: {leaders}{}", moving.unwrap_or_default()))
 }
 
 /// Prints a list, unless it is empty.

@@ -97,6 +97,9 @@ pub(super) struct Report {
     pub(super) watches: Vec<Watch>,
     /// The sizes of prefixes, or `None` if no member has computed them yet.
     pub(super) sizes: Option<Vec<Size>>,
+    /// The entries of `/v1/groups`, if there is a group besides 0.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) groups: Vec<serde_json::Value>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -124,6 +127,7 @@ pub(super) fn merge_member_stats(seen: Vec<Seen>, missing: BTreeMap<String, Stri
     let mut watches: Vec<Watch> = watches.collect();
     watches.sort_by_key(|watch| std::cmp::Reverse(watch.behind));
     Report {
+        groups: Vec::new(),
         missing,
         for_ms: for_ms.unwrap_or(0),
         requests: seen.iter().map(|seen| seen.requests).sum(),

@@ -169,23 +169,24 @@ fn is_externally_reachable(address: &str) -> bool {
 }
 
 pub(super) fn check_backups(examined: &ClusterFacts) -> Vec<Finding> {
-    let Some((name, leader)) = examined.leader() else { return Vec::new() };
+    let Some((_, leader)) = examined.leader() else { return Vec::new() };
     if leader.setting("backup-to").is_empty() {
         return check_missing_backups(examined).into_iter().collect();
     }
-    let mut findings = Vec::new();
-    if leader.has_alarm("backup-behind") {
-        let why = if leader.backup_warning.is_empty() { "its log says why" } else { &leader.backup_warning };
-        let (problem, advice) = if why.starts_with("the key object") || why.contains("age-keygen") {
-            (format!("the backup's key needs attention: {why}"), "see \"Encrypt\" in docs/backups.md".to_owned())
-        } else {
-            let advice = format!("see that {name} reaches {} and may write there", leader.setting("backup-to"));
-            (format!("the backup does not go on: {why}"), advice)
-        };
-        findings.push(Finding::new(Level::Soon, "backup-behind", problem).with_members([name]).with_advice(advice));
-    }
-    findings.extend(check_backup_image_age(leader));
-    findings
+    // Each group's leader writes that group's backups.
+    let alarmed = examined.member_reports().filter(|(_, own)| own.has_alarm("backup-behind"));
+    alarmed.map(|(name, own)| describe_backup_alarm(name, own)).chain(check_backup_image_age(leader)).collect()
+}
+
+fn describe_backup_alarm(name: &str, own: &MemberReport) -> Finding {
+    let why = if own.backup_warning.is_empty() { "its log says why" } else { &own.backup_warning };
+    let (problem, advice) = if why.contains("the key object") || why.contains("age-keygen") {
+        (format!("the backup's key needs attention: {why}"), "see \"Encrypt\" in docs/backups.md".to_owned())
+    } else {
+        let advice = format!("see that {name} reaches {} and may write there", own.setting("backup-to"));
+        (format!("the backup does not go on: {why}"), advice)
+    };
+    Finding::new(Level::Soon, "backup-behind", problem).with_members([name]).with_advice(advice)
 }
 
 /// Reports an overdue full image. A restore needs the newest image and the log since then.

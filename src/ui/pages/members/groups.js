@@ -17,5 +17,5 @@ export function describeReplica(replica) {
 
 /** Returns the groups that a namespace can move to, as a field's options. @param {Group[]} groups @param {number} from */
 export const listMoveTargets = (groups, from) => groups
-  .filter(({ id, state }) => id !== from && state !== "forming")
+  .filter(({ id, state }) => id !== from && state !== "forming" && state !== "lost")
   .map(({ id, members, leader }) => ({ value: String(id), title: `Group ${id} on ${members.join(", ")}${leader ? "" : " (no leader)"}` }));

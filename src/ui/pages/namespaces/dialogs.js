@@ -69,8 +69,7 @@ export function MoveNamespace({ shown: { name, group }, groups, onClose, onDone 
       45 seconds, and continues if you close this dialog.
     </p>
     ${target
-      ? html`<${Field} label="To" options=${options} value=${target} onChange=${setChosen}
-          hint=${target !== "0" && "The cluster's backups cover only group 0, so you will have to back up this namespace yourself."} />`
+      ? html`<${Field} label="To" options=${options} value=${target} onChange=${setChosen} />`
       : html`<${Notice} tone="warn" title="No other group has formed yet" />`}
   <//>`;
 }

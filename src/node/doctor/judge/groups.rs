@@ -1,0 +1,83 @@
+//! Checks the Raft groups other than 0.
+
+use crate::node::doctor::facts::{ClusterFacts, GroupFacts};
+use crate::node::doctor::finding::{Finding, Level, join_with_and};
+
+pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
+    let others = examined.groups.iter().filter(|group| group.id != 0);
+    others.filter_map(check_group).chain(find_move(examined)).collect()
+}
+
+fn check_group(group: &GroupFacts) -> Option<Finding> {
+    let GroupFacts { id, state, leader, namespaces, .. } = group;
+    let is_up = |member: &&String| group.replicas.iter().any(|up| up.member == **member && up.state != "unreachable");
+    let down: Vec<&String> = group.members.iter().filter(|member| !is_up(member)).collect();
+    let level = if *namespaces > 0 { Level::Now } else { Level::Soon };
+    let finding = if state == "lost" {
+        let finding = Finding::new(level, "group-lost", format!("group {id} has lost its majority for good"));
+        if *namespaces == 0 {
+            return Some(finding.with_advice("it has no namespaces").with_command(format!("tenure group remove {id}")));
+        }
+        finding
+            .with_advice("restore its namespaces from the backup, or from a survivor with `tenure recover --group`")
+            .with_command(format!("tenure restore --from BACKUPS --lost-group {id} --confirm tenure"))
+    } else if leader.is_none() && state != "forming" {
+        let advice = match &down[..] {
+            [] => "look at the network between its members' peer ports, and at their logs".to_owned(),
+            down => format!(
+                "bring back {}. If they are lost for good, remove them with `tenure member remove --force`",
+                join_with_and(down)
+            ),
+        };
+        let problem = format!("group {id} has no leader: its namespaces are unavailable");
+        Finding::new(level, "group-no-leader", problem).with_advice(advice)
+    } else if !down.is_empty() {
+        let problem = format!("group {id} has no running replica on {}", join_with_and(&down));
+        let advice = "start those members, replace them, or choose others with `tenure group set`";
+        Finding::new(Level::Soon, "group-replica-down", problem).with_advice(advice)
+    } else if state != "ready" {
+        Finding::new(Level::Note, "group-changing", format!("group {id} is {state}"))
+            .with_advice("it continues by itself")
+            .with_command("tenure group ls")
+    } else {
+        return None;
+    };
+    Some(finding.with_members(down))
+}
+
+fn find_move(examined: &ClusterFacts) -> Option<Finding> {
+    let current = examined.groups.iter().find_map(|group| group.current_move.as_ref())?;
+    let problem = format!("a namespace is moving from group {} to group {}", current.from, current.to);
+    let finding = Finding::new(Level::Note, "namespace-moving", problem);
+    Some(finding.with_advice("the cluster finishes or undoes the move by itself").with_command("tenure group ls"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn judge(changes: &Value, down: &[&str]) -> Vec<(Level, &'static str, Vec<String>)> {
+        let members = ["n4", "n5", "n6"];
+        let state = |member| if down.contains(&member) { "unreachable" } else { "follower" };
+        let replicas = members.map(|member| json!({"member": member, "state": state(member)}));
+        let mut group = json!({"id": 1, "state": "ready", "leader": "n4", "namespaces": 2, "members": members, "replicas": replicas});
+        changes.as_object().unwrap().iter().for_each(|(name, value)| group[name] = value.clone());
+        let facts = ClusterFacts { groups: vec![serde_json::from_value(group).unwrap()], ..ClusterFacts::default() };
+        check_groups(&facts).into_iter().map(|found| (found.level, found.check, found.members)).collect()
+    }
+
+    #[test]
+    fn each_state_of_a_group_has_one_finding() {
+        let names = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
+        assert_eq!(judge(&json!({}), &[]), []);
+        assert_eq!(judge(&json!({"id": 0, "leader": null}), &["n5"]), []);
+        assert_eq!(judge(&json!({}), &["n5"]), [(Level::Soon, "group-replica-down", names(&["n5"]))]);
+        let down = ["n5", "n6"];
+        assert_eq!(judge(&json!({"leader": null}), &down), [(Level::Now, "group-no-leader", names(&down))]);
+        assert_eq!(judge(&json!({"leader": null, "state": "lost"}), &down), [(Level::Now, "group-lost", names(&down))]);
+        assert_eq!(judge(&json!({"state": "lost", "namespaces": 0}), &down), [(Level::Soon, "group-lost", vec![])]);
+        assert_eq!(judge(&json!({"state": "changing"}), &[]), [(Level::Note, "group-changing", vec![])]);
+        assert_eq!(judge(&json!({"move": {"from": 0, "to": 1}}), &[]), [(Level::Note, "namespace-moving", vec![])]);
+    }
+}

@@ -1,0 +1,59 @@
+//! Splits a snapshot file for a running cluster with several Raft groups, each of which restores its own part.
+//!
+//! This module must not know how the parts reach the cluster.
+
+use super::backups::write_snapshot_file;
+use super::restore::{RestoreError, load_snapshot_file, open_scratch_engine};
+use crate::machine::Machines;
+use crate::model::group::GroupId;
+use crate::storage::realdisk::RealDisk;
+use crate::storage::snapshot::verify_file;
+use std::path::{Path, PathBuf};
+
+/// A loaded snapshot file. Its parts are written to a directory that the caller removes.
+#[derive(Debug)]
+pub struct SnapshotSplitter {
+    machines: Machines,
+    cluster_id: u64,
+    dir: PathBuf,
+}
+
+impl SnapshotSplitter {
+    pub fn open(file: &Path, dir: &Path) -> Result<Self, RestoreError> {
+        let cluster_id = verify_file(&RealDisk, file).map_err(RestoreError::from_read_fault)?.meta.cluster_id;
+        let machines = load_snapshot_file(file, open_scratch_engine(&dir.join("history"))?)?;
+        Ok(Self { machines, cluster_id, dir: dir.to_owned() })
+    }
+
+    #[must_use]
+    pub fn is_whole_cluster(&self) -> bool {
+        !self.machines.is_single_group()
+    }
+
+    #[must_use]
+    pub fn is_auth_enabled(&self) -> bool {
+        self.machines.reader().view().auth_status().0
+    }
+
+    /// Returns the namespaces that the file lists without their data.
+    #[must_use]
+    pub fn list_missing_namespaces(&self) -> Vec<String> {
+        self.machines.list_missing_namespaces()
+    }
+
+    /// Moves a namespace to a file of its own. Returns `None` if the snapshot lacks its data.
+    pub fn write_namespace(&mut self, name: &str, group: GroupId) -> Result<Option<PathBuf>, RestoreError> {
+        let part = self.machines.split_off_namespace(name, group);
+        part.map(|part| self.write(&part, &format!("namespace-{name}"))).transpose()
+    }
+
+    /// Writes what `write_namespace` has left.
+    pub fn write_rest(&self) -> Result<PathBuf, RestoreError> {
+        self.write(&self.machines, "rest")
+    }
+
+    fn write(&self, machines: &Machines, folder: &str) -> Result<PathBuf, RestoreError> {
+        write_snapshot_file(machines, self.cluster_id, &self.dir.join(folder))
+            .map_err(|fault| RestoreError::from_write_fault(&fault))
+    }
+}

@@ -1,0 +1,74 @@
+//! What this member's probes and metrics say about the groups other than 0.
+//!
+//! Invariant: a group that is down makes no member unready for long, because its other groups still serve. This module
+//! must not ask other members.
+
+use crate::model::group::GroupId;
+use crate::service::{Check, Context, Groups};
+use crate::telemetry::groups::{GroupSample, GroupsSample, ReplicaSample};
+use futures_util::future::join_all;
+use std::time::Duration;
+
+/// How long after its start a member waits for its groups' leaders before it reports that it is ready without them.
+const LEADER_PATIENCE: Duration = Duration::from_secs(10);
+
+struct Trouble {
+    text: String,
+    /// The replica has not caught up since this member started, and is expected to.
+    is_starting: bool,
+}
+
+/// These methods are called on the handle of `default`.
+impl Groups<'_> {
+    /// Checks the replicas that vote here, if any. A rolling restart thus waits until they have caught up.
+    pub(in crate::service) async fn check_replicas(self, timeout: Duration, uptime: Duration) -> Option<Check> {
+        let (table, member) = (self.core.group_table(), self.core.member().id);
+        let held = table.groups.iter().filter(|(_, group)| group.list_holders().any(|holder| holder == member));
+        let checked = join_all(held.map(|(id, _)| self.find_trouble(*id, timeout, uptime))).await;
+        if checked.is_empty() {
+            return None;
+        }
+        let troubles: Vec<Trouble> = checked.into_iter().flatten().collect();
+        let texts: Vec<&str> = troubles.iter().map(|trouble| trouble.text.as_str()).collect();
+        let result = if texts.is_empty() { Ok(()) } else { Err(texts.join("; ")) };
+        Some(Check { name: "groups", result, vital: troubles.iter().any(|trouble| trouble.is_starting) })
+    }
+
+    async fn find_trouble(self, group: GroupId, timeout: Duration, uptime: Duration) -> Option<Trouble> {
+        let running = self.find_running(group);
+        let (why, is_expected) = match running.filter(|running| running.core.header().leader_name.is_some()) {
+            None => ("no leader is known".to_owned(), uptime < LEADER_PATIENCE),
+            Some(running) => match running.core.read_barrier(&Context::system(timeout)).await {
+                Ok(()) => {
+                    self.state.caught_up.write().insert(group);
+                    return None;
+                }
+                Err(failure) => (failure.to_string(), true),
+            },
+        };
+        let is_starting = is_expected && !self.state.caught_up.read().contains(&group);
+        Some(Trouble { text: format!("group {group}: {why}"), is_starting })
+    }
+
+    pub(crate) fn sample_metrics(self) -> GroupsSample {
+        let table = self.core.group_table();
+        let groups = table.groups.iter().map(|(id, group)| GroupSample {
+            group: *id,
+            members: group.members.len(),
+            namespaces: table.list_namespaces_in(*id).count(),
+            is_changing: !group.is_settled(),
+        });
+        let replicas = self.list_running().into_iter().map(|running| {
+            let parts = running.core.parts();
+            let stats: Vec<_> = parts.consensus.readers().all().values().map(|reader| reader.view().stats()).collect();
+            ReplicaSample {
+                group: running.core.group_id(),
+                applied_index: parts.consensus.state().applied.unwrap_or_default(),
+                keys: stats.iter().map(|stats| stats.keys).sum(),
+                logical_bytes: stats.iter().map(|stats| stats.used_bytes).sum(),
+                metrics: parts.metrics.clone(),
+            }
+        });
+        GroupsSample { groups: groups.collect(), replicas: replicas.collect(), is_moving: table.current_move.is_some() }
+    }
+}
