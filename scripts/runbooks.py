@@ -3,6 +3,7 @@
 
 Each runbook gets three fresh members in network namespaces, with the settings of docs/production.md, and a writer
 whose acknowledged writes are checked at the end. Commands go to standard error, results to standard output.
+With --groups there are six members and two more Raft groups, and the writer also writes to a namespace in each.
 Needs root, `ip` and `unshare`. All namespaces and mounts are private, and end with the script.
 """
 
@@ -19,16 +20,22 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 
-HOSTS = {"n1": "10.0.0.1", "n2": "10.0.0.2", "n3": "10.0.0.3"}
-INITIAL_CLUSTER = ",".join(f"{name}=http://{host}:2380" for name, host in HOSTS.items())
+GROUP_NAMESPACES = {"one": 1, "two": 2}
+GROUP_MEMBERS = {1: "n1,n2,n3", 2: "n4,n5,n6"}
 
 
 def run(command: str) -> None:
     subprocess.run(shlex.split(command), check=True)
+
+
+def select(namespace: str) -> str:
+    """Returns the option that selects a namespace. It is empty for `default`, because 0.2.0 has no --ns."""
+    return "" if namespace == "default" else f"--ns {namespace} "
 
 
 def wait_until(what: str, condition: Callable[[], bool]) -> None:
@@ -39,11 +46,11 @@ def wait_until(what: str, condition: Callable[[], bool]) -> None:
         time.sleep(0.1)
 
 
-def create_network() -> None:
+def create_network(hosts: dict[str, str]) -> None:
     run("mount -t tmpfs tmpfs /run")
     run("ip link add name switch up type bridge")
     run("ip address add 10.0.0.9/24 dev switch")
-    for name, host in HOSTS.items():
+    for name, host in hosts.items():
         run(f"ip netns add {name}")
         run(f"ip link add name {name} up master switch type veth peer name eth0 netns {name}")
         run(f"ip -n {name} address add {host}/24 dev eth0")
@@ -51,82 +58,115 @@ def create_network() -> None:
         run(f"ip -n {name} link set lo up")
 
 
+@dataclass
+class Load:
+    """The writer's state for one namespace."""
+
+    headers: dict[str, str] = field(default_factory=dict)
+    acknowledged: dict[str, float] = field(default_factory=dict)
+    numbers: Iterator[int] = field(default_factory=itertools.count)
+    failed: int = 0
+    unauthorized: int = 0
+    # A restore is meant to drop the writes between these two times.
+    rolled_back: tuple[float, float] = (0.0, 0.0)
+
+
 class Writer:
-    """Writes new keys in turn through all members, each on a new connection, so certificates are always checked."""
+    """Writes new keys in turn through all members, each on a new connection, so certificates are always checked.
 
-    def __init__(self) -> None:
+    Each namespace has its own thread, so that an unavailable group does not hold up the writes to the others.
+    """
+
+    def __init__(self, hosts: dict[str, str], namespaces: list[str]) -> None:
+        self.hosts = hosts
         self.tls: ssl.SSLContext | None = None
-        self.headers: dict[str, str] = {}
-        self.acknowledged: dict[str, float] = {}
-        self.failed = self.unauthorized = 0
-        self.numbers = itertools.count()
+        self.loads = {namespace: Load() for namespace in namespaces}
         self.stopping = threading.Event()
-        self.thread = threading.Thread()
+        self.threads: list[threading.Thread] = []
 
-    def request(self, host: str, method: str, path: str, body: str = "") -> int:
+    @property
+    def failed(self) -> int:
+        return sum(load.failed for load in self.loads.values())
+
+    def request(self, host: str, method: str, path: str, body: str = "", namespace: str = "default") -> int:
         """Returns the status, or 0 if there was no answer."""
+        load = self.loads[namespace]
         connection = http.client.HTTPConnection(host, 2379, timeout=2)
         if self.tls:
             connection = http.client.HTTPSConnection(host, 2379, timeout=2, context=self.tls)
         try:
-            connection.request(method, path, body, self.headers)
+            connection.request(method, path, body, load.headers)
             status = connection.getresponse().status
-            self.unauthorized += status == 401
+            load.unauthorized += status == 401
             return status
         except (OSError, http.client.HTTPException):
             return 0
         finally:
             connection.close()
 
-    def write_keys(self) -> None:
-        hosts = itertools.cycle(HOSTS.values())
-        while not self.stopping.wait(0.01):
-            key = f"load/{next(self.numbers)}"
-            statuses = (self.request(next(hosts), "PUT", f"/v1/kv/{key}", key) for _ in HOSTS)
+    def write_keys(self, namespace: str) -> None:
+        load = self.loads[namespace]
+        hosts = itertools.cycle(self.hosts.values())
+        query = "" if namespace == "default" else f"?ns={namespace}"
+        while not self.stopping.wait(0.01 * len(self.loads)):
+            key = f"load/{next(load.numbers)}"
+            statuses = (self.request(next(hosts), "PUT", f"/v1/kv/{key}{query}", key, namespace) for _ in self.hosts)
             # Retry if the member is unavailable, or if the write was in flight when authentication came on.
             if next((status for status in statuses if status not in (0, 401, 503)), 0) in (200, 201):
-                self.acknowledged[key] = time.time()
+                load.acknowledged[key] = time.time()
             else:
-                self.failed += 1
+                load.failed += 1
 
     def start(self) -> None:
         self.stopping.clear()
-        self.thread = threading.Thread(target=self.write_keys)
-        self.thread.start()
+        self.threads = [threading.Thread(target=self.write_keys, args=(namespace,)) for namespace in self.loads]
+        for thread in self.threads:
+            thread.start()
 
     def stop(self) -> None:
         self.stopping.set()
-        if self.thread.is_alive():
-            self.thread.join()
+        for thread in self.threads:
+            thread.join()
 
-    def await_writes(self) -> None:
-        goal = len(self.acknowledged) + 50
-        wait_until("writes are acknowledged", lambda: len(self.acknowledged) >= goal)
+    def await_writes(self, *namespaces: str) -> None:
+        """Waits for more acknowledged writes in these namespaces, or in all if none is given."""
+        goals = {name: len(self.loads[name].acknowledged) + 50 // len(self.loads) for name in namespaces or self.loads}
+        wait_until(
+            f"writes are acknowledged in {', '.join(goals)}",
+            lambda: all(len(self.loads[name].acknowledged) >= goal for name, goal in goals.items()),
+        )
+
+    def allow_rollback(self, since: datetime, *namespaces: str) -> None:
+        """Accepts the loss of the writes from then until now in these namespaces, or in all if none is given."""
+        for name in namespaces or self.loads:
+            self.loads[name].rolled_back = (since.timestamp(), time.time())
 
 
 class Cluster:
-    """Three members, each with a directory of its name in the current one."""
+    """The members, each with a directory of its name in the current one."""
 
-    def __init__(self, current: Path, former: Path | None) -> None:
+    def __init__(self, hosts: dict[str, str], current: Path, former: Path | None, has_groups: bool) -> None:
+        self.hosts = hosts
+        self.has_groups = has_groups
+        # The group that each namespace besides `default` must be in at the end.
+        self.placement = dict(GROUP_NAMESPACES) if has_groups else {}
         self.binary = self.current = current
         self.former = former
-        self.writer = Writer()
+        self.writer = Writer(hosts, ["default", *self.placement])
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.settings = {
             "data-dir": "data",
             "listen-client": "0.0.0.0:2379",
             "advertise-client": "https://HOST:2379",
             "listen-peer": "0.0.0.0:2380",
-            "initial-cluster": INITIAL_CLUSTER,
+            "initial-cluster": ",".join(f"{name}=http://{host}:2380" for name, host in hosts.items()),
             "backup-to": str(Path("backups").resolve()),
         }
         self.environment = {
             "HOME": str(Path.cwd()),
-            "TENURE_ENDPOINTS": ",".join(f"{host}:2379" for host in HOSTS.values()),
+            "TENURE_ENDPOINTS": ",".join(f"{host}:2379" for host in self.hosts.values()),
         }
-        # A restore of everything is meant to drop the writes between these two times.
-        self.rolled_back = (0.0, 0.0)
-        for name in HOSTS:
+        for name in self.hosts:
             Path(name).mkdir()
 
     def spawn(self, command: str) -> subprocess.Popen[str]:
@@ -149,7 +189,7 @@ class Cluster:
     def start(self, name: str, printed: str = "") -> None:
         """Starts a member as systemd would, with the join options of a printed command in its environment."""
         settings = {"name": name} | {
-            key: value.replace("//HOST", f"//{HOSTS[name]}") for key, value in self.settings.items()
+            key: value.replace("//HOST", f"//{self.hosts[name]}") for key, value in self.settings.items()
         }
         Path(name, "tenure.toml").write_text("".join(f'{key} = "{value}"\n' for key, value in settings.items()))
         variables = {"--join": "TENURE_JOIN", "--join-token": "TENURE_JOIN_TOKEN"}
@@ -164,13 +204,14 @@ class Cluster:
 
     def await_ready(self, *names: str) -> None:
         wait_until(
-            f"{names} ready", lambda: all(self.writer.request(HOSTS[name], "GET", "/readyz") == 200 for name in names)
+            f"{names} ready",
+            lambda: all(self.writer.request(self.hosts[name], "GET", "/readyz") == 200 for name in names),
         )
 
     def start_all(self) -> None:
-        for name in HOSTS:
+        for name in self.hosts:
             self.start(name)
-        self.await_ready(*HOSTS)
+        self.await_ready(*self.hosts)
 
     def stop(self, *names: str) -> None:
         for name in names:
@@ -186,21 +227,29 @@ class Cluster:
             shutil.rmtree(f"{name}/data")
 
     def restart_in_turn(self) -> None:
-        for name in HOSTS:
+        for name in self.hosts:
             self.stop(name)
             self.start(name)
             self.await_ready(name)
 
     def add_others(self) -> None:
         wait_until("n1 has its key", lambda: "now identify this member by its key" in Path("n1/log").read_text())
-        wait_until("n1 has its address", lambda: f"{HOSTS['n1']}:2380" in self.tenure("member ls"))
-        for name in ("n2", "n3"):
-            self.start(name, self.tenure(f"member add {name} http://{HOSTS[name]}:2380"))
+        wait_until("n1 has its address", lambda: f"{self.hosts['n1']}:2380" in self.tenure("member ls"))
+        self.add_members(*list(self.hosts)[1:])
+
+    def add_members(self, *names: str) -> None:
+        for name in names:
+            self.start(name, self.tenure(f"member add {name} http://{self.hosts[name]}:2380"))
             self.await_ready(name)
             self.tenure(f"member promote {name}")
 
+    def create_groups(self) -> None:
+        for namespace, group in self.placement.items():
+            self.tenure(f"group add --on {GROUP_MEMBERS[group]}")
+            self.tenure(f"ns create {namespace} --group {group}")
+
     def issue_certificates(self, ca: str = "tls", lasts: str = "1y") -> None:
-        for name, host in HOSTS.items():
+        for name, host in self.hosts.items():
             self.tenure(f"cert issue --init --dir {ca} --server {name} --san {host} --lasts {lasts}")
             shutil.copy(f"{ca}/{name}.key", f"{name}/tls.key")
             shutil.copy(f"{ca}/{name}.crt", f"{name}/tls.crt")
@@ -210,7 +259,7 @@ class Cluster:
         context = ssl.create_default_context(cafile=ca)
         self.environment |= {
             "TENURE_CA": ca,
-            "TENURE_ENDPOINTS": ",".join(f"https://{host}:2379" for host in HOSTS.values()),
+            "TENURE_ENDPOINTS": ",".join(f"https://{host}:2379" for host in self.hosts.values()),
         }
         if client:
             context.load_cert_chain(f"{client}.crt", f"{client}.key")
@@ -218,27 +267,34 @@ class Cluster:
         self.writer.tls = context
 
     def enable_authentication(self) -> None:
-        self.tenure("role set app --read load/ --write load/")
-        self.tenure("user add app --no-password --role app")
-        self.issue_token()
+        for namespace in self.writer.loads:
+            self.tenure(f"{select(namespace)}role set app --read load/ --write load/")
+            self.tenure(f"{select(namespace)}user add app --no-password --role app")
+        self.issue_tokens()
         self.writer.await_writes()
         self.tenure("auth enable --user root:s3cret")
         self.environment["TENURE_USER"] = "root:s3cret"
 
-    def issue_token(self) -> None:
-        self.writer.headers = {"Authorization": "Bearer " + self.tenure("token add app --as app").strip()}
+    def issue_tokens(self, *namespaces: str) -> None:
+        for namespace in namespaces or self.writer.loads:
+            token = self.tenure(f"{select(namespace)}token add app --as app").strip()
+            self.writer.loads[namespace].headers = {"Authorization": f"Bearer {token}"}
 
     def set_up(self) -> None:
         self.issue_certificates()
         self.use_tls()
         self.start_all()
+        self.create_groups()
         self.writer.start()
         self.enable_authentication()
         self.writer.await_writes()
 
     def mark_moment(self) -> datetime:
         """Returns a moment that has writes before and after it, and is in the backup."""
-        wait_until("the backup has an image", lambda: any(Path("backups").rglob("*.proof")))
+        wait_until(
+            "the backup has an image of each group",
+            lambda: len({proof.parent for proof in Path("backups").rglob("*.proof")}) > len(self.placement),
+        )
         time.sleep(1)
         moment = datetime.now(UTC).replace(microsecond=0)
         time.sleep(2)
@@ -247,34 +303,50 @@ class Cluster:
     def verify(self) -> str:
         self.writer.await_writes()
         self.writer.stop()
-        self.await_ready(*HOSTS)
+        self.await_ready(*self.hosts)
         members = self.tenure("member ls")
-        assert members.count("voter") == members.count("https://10.") == members.count("http://10.") == len(HOSTS)
+        assert members.count("voter") == members.count("https://10.") == members.count("http://10.") == len(self.hosts)
         assert "NOW " not in self.tenure("doctor", code=None)
-        acknowledged = self.writer.acknowledged
-        since, until = self.rolled_back
-        for host in HOSTS.values():
-            self.tenure(f"export load/ --file stored.ndjson --endpoints https://{host}:2379")
+        if not self.has_groups:
+            return self.verify_writes("default")
+        self.tenure("group ls")
+        for namespace, group in self.placement.items():
+            assert json.loads(self.tenure(f"ns show {namespace} -o json"))["group"] == group
+        return "; ".join(f"{namespace}: {self.verify_writes(namespace)}" for namespace in self.writer.loads)
+
+    def verify_writes(self, namespace: str) -> str:
+        load = self.writer.loads[namespace]
+        acknowledged = load.acknowledged
+        since, until = load.rolled_back
+        for host in self.hosts.values():
+            self.tenure(f"{select(namespace)}export load/ --file stored.ndjson --endpoints https://{host}:2379")
             entries = map(json.loads, Path("stored.ndjson").read_text().splitlines())
             stored = {entry.get("key"): entry.get("value") for entry in entries}
             missing = [key for key in acknowledged if stored.get(key) != key]
-            assert all(since <= acknowledged[key] <= until for key in missing), f"lost on {host}: {missing}"
+            assert all(since <= acknowledged[key] <= until for key in missing), f"{namespace} lost on {host}: {missing}"
         gap = max(later - earlier for earlier, later in itertools.pairwise(acknowledged.values()))
         return (
-            f"longest gap {gap:.2f} s, {len(acknowledged)} acknowledged, {self.writer.failed} failed, "
-            f"{self.writer.unauthorized} retried after 401, {len(missing)} rolled back"
+            f"longest gap {gap:.2f} s, {len(acknowledged)} acknowledged, {load.failed} failed, "
+            f"{load.unauthorized} retried after 401, {len(missing)} rolled back"
         )
 
 
 def lost_disk(cluster: Cluster) -> None:
     cluster.set_up()
     cluster.tenure("leader move n3")
+    if cluster.has_groups:
+        cluster.tenure("group leader 1 n3")
     cluster.destroy("n3")
     cluster.await_finding("n3 does not answer")
     with cluster.spawn("member replace n3") as replace:
         assert replace.stdout
         cluster.start("n3", next(line for line in replace.stdout if line.startswith("  tenure serve")))
         assert replace.wait() == 0
+    if cluster.has_groups:
+        # `member replace` does not wait for the replicas in groups above 0.
+        wait_until("group 1 is ready", lambda: "changing" not in cluster.tenure("group ls").split())
+        # Only a voter that has caught up can lead.
+        cluster.tenure("group leader 1 n3")
     # The member must also start without the join options.
     cluster.restart_in_turn()
 
@@ -283,21 +355,76 @@ def lost_quorum(cluster: Cluster) -> None:
     cluster.set_up()
     # Only the leader is sure to hold every acknowledged write.
     cluster.tenure("leader move n1")
-    cluster.destroy("n2", "n3")
+    if cluster.has_groups:
+        cluster.tenure("group leader 1 n1")
+        cluster.tenure("group leader 2 n4")
+    survivors = ("n1", "n4") if cluster.has_groups else ("n1",)
+    cluster.destroy(*(name for name in cluster.hosts if name not in survivors))
     cluster.await_finding("no quorum")
-    cluster.stop("n1")
-    Path("n1/data").rename("n1/old")
+    cluster.stop(*survivors)
+    for name in survivors:
+        Path(name, "data").rename(f"{name}/old")
     cluster.tenure("recover --data-dir n1/old --into n1/data --name n1 --force-new-cluster")
     cluster.start("n1")
     cluster.await_ready("n1")
+    if cluster.has_groups:
+        cluster.tenure("recover --data-dir n4/old --group 2 --into two.snap")
+        cluster.tenure("ns create two")
+        cluster.tenure("--ns two snapshot restore two.snap --confirm two")
+        cluster.issue_tokens("two")
+        cluster.placement = dict.fromkeys(cluster.placement, 0)
     cluster.add_others()
+
+
+def lose_group(cluster: Cluster) -> None:
+    """Destroys the majority of group 2 and removes those members."""
+    # Only the leader is sure to hold every acknowledged write.
+    cluster.tenure("group leader 2 n4")
+    cluster.destroy("n5", "n6")
+    wait_until("doctor reports group 2", lambda: "group 2 has no leader" in cluster.tenure("doctor", code=None))
+    cluster.writer.await_writes("default", "one")
+    for name in ("n5", "n6"):
+        cluster.tenure(f"member remove {name} --force")
+    wait_until("group 2 is lost", lambda: "lost" in cluster.tenure("group ls").split())
+
+
+def rebuild_group(cluster: Cluster) -> None:
+    """Moves the restored namespace from group 0 to a new group on the old group's machines."""
+    assert json.loads(cluster.tenure("ns show two -o json"))["group"] == 0
+    cluster.issue_tokens("two")
+    cluster.writer.await_writes()
+    cluster.add_members("n5", "n6")
+    cluster.tenure(f"group add --on {GROUP_MEMBERS[2]}")
+    cluster.tenure("ns move two --group 3")
+    cluster.tenure("group remove 2")
+    cluster.placement["two"] = 3
+
+
+def lost_group_backup(cluster: Cluster) -> None:
+    cluster.set_up()
+    moment = cluster.mark_moment()
+    lose_group(cluster)
+    cluster.writer.allow_rollback(moment, "two")
+    cluster.tenure("restore --from backups --lost-group 2 --confirm tenure")
+    rebuild_group(cluster)
+
+
+def lost_group_survivor(cluster: Cluster) -> None:
+    cluster.set_up()
+    lose_group(cluster)
+    cluster.stop("n4")
+    cluster.tenure("recover --data-dir n4/data --group 2 --into two.snap")
+    cluster.start("n4")
+    cluster.await_ready("n4")
+    cluster.tenure("snapshot restore two.snap --lost-group 2 --confirm tenure")
+    rebuild_group(cluster)
 
 
 def full_disk(cluster: Cluster) -> None:
     def fill(name: str) -> None:
         run(f"fallocate -l {shutil.disk_usage(name).free - (8 << 20)} {name}/ballast")
 
-    for name in HOSTS:
+    for name in cluster.hosts:
         run(f"mount -t tmpfs -o size=512m tmpfs {name}")
     cluster.set_up()
     fill("n3")
@@ -305,9 +432,15 @@ def full_disk(cluster: Cluster) -> None:
     time.sleep(6)
     assert cluster.writer.failed == 0
     fill("n2")
+    if cluster.has_groups:
+        # Group 1 now has no majority with free space. Group 0 has one until a third disk is full.
+        wait_until("group 1 refuses writes", lambda: cluster.writer.loads["one"].failed > 0)
+        cluster.writer.await_writes("default", "two")
+        cluster.tenure("doctor", code=None)
+        fill("n4")
     cluster.await_finding("growth is refused")
-    for name in ("n2", "n3"):
-        Path(name, "ballast").unlink()
+    for name in cluster.hosts:
+        Path(name, "ballast").unlink(missing_ok=True)
     cluster.tenure("top --once")
     cluster.tenure("compact --keep 1s")
 
@@ -353,23 +486,23 @@ def restore_running(cluster: Cluster) -> None:
     cluster.set_up()
     moment = cluster.mark_moment()
     cluster.writer.stop()
-    cluster.rolled_back = (moment.timestamp(), time.time())
+    cluster.writer.allow_rollback(moment)
     cluster.tenure("snapshot save before-restore.snap")
     cluster.tenure("backup status --from backups")
     cluster.tenure(f"restore --from backups --at {moment.isoformat()} --confirm tenure")
-    cluster.issue_token()
+    cluster.issue_tokens()
     cluster.writer.start()
 
 
 def restore_lost(cluster: Cluster) -> None:
     cluster.set_up()
     moment = cluster.mark_moment()
-    cluster.destroy(*HOSTS)
-    cluster.rolled_back = (moment.timestamp(), time.time())
-    for name in HOSTS:
-        cluster.tenure(
-            f"restore --from backups --name {name} --data-dir {name}/data --initial-cluster {INITIAL_CLUSTER}"
-        )
+    cluster.destroy(*cluster.hosts)
+    cluster.writer.allow_rollback(moment)
+    members = cluster.settings["initial-cluster"]
+    for name in cluster.hosts:
+        cluster.tenure(f"restore --from backups --name {name} --data-dir {name}/data --initial-cluster {members}")
+    cluster.placement = dict.fromkeys(cluster.placement, 0)
     cluster.start_all()
 
 
@@ -412,8 +545,8 @@ def way_back(cluster: Cluster) -> None:
     cluster.writer.await_writes()
     cluster.writer.stop()
     cluster.tenure("export --file now.ndjson")
-    cluster.stop(*HOSTS)
-    for name in HOSTS:
+    cluster.stop(*cluster.hosts)
+    for name in cluster.hosts:
         Path(name, "data").rename(f"{name}/old")
     cluster.binary = cluster.former
     del cluster.settings["initial-cluster"]
@@ -431,6 +564,7 @@ def way_back(cluster: Cluster) -> None:
 def turn_on_security(cluster: Cluster) -> None:
     cluster.settings["advertise-client"] = "http://HOST:2379"
     cluster.start_all()
+    cluster.create_groups()
     cluster.writer.start()
     cluster.writer.await_writes()
     cluster.issue_certificates()
@@ -451,6 +585,8 @@ RUNBOOKS = {
     for runbook in (
         lost_disk,
         lost_quorum,
+        lost_group_backup,
+        lost_group_survivor,
         full_disk,
         expired_certificate,
         replaced_ca,
@@ -465,10 +601,10 @@ RUNBOOKS = {
 }
 
 
-def walk(runbook: str, current: Path, former: Path | None) -> None:
+def walk(runbook: str, hosts: dict[str, str], current: Path, former: Path | None, has_groups: bool) -> None:
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)
-        cluster = Cluster(current, former)
+        cluster = Cluster(hosts, current, former, has_groups)
         try:
             RUNBOOKS[runbook](cluster)
             print(f"{runbook}: {cluster.verify()}", flush=True)
@@ -479,7 +615,7 @@ def walk(runbook: str, current: Path, former: Path | None) -> None:
         finally:
             cluster.writer.stop()
             cluster.stop(*cluster.processes)
-            for name in filter(os.path.ismount, HOSTS):
+            for name in filter(os.path.ismount, cluster.hosts):
                 run(f"umount {name}")
 
 
@@ -487,16 +623,23 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
     parser.add_argument("--former", type=Path, help="the former release's binary, for way-back")
-    parser.add_argument("--only", nargs="+", choices=RUNBOOKS, default=RUNBOOKS)
+    parser.add_argument("--only", nargs="+", choices=RUNBOOKS)
+    parser.add_argument("--groups", action="store_true", help="use six members and two more Raft groups")
     parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
+    excluded = ("way-back",) if arguments.groups else ("lost-group-backup", "lost-group-survivor")
+    runbooks = arguments.only or [runbook for runbook in RUNBOOKS if runbook not in excluded]
+    for runbook in runbooks:
+        if runbook in excluded:
+            parser.error(f"{runbook} {'does not work with' if arguments.groups else 'needs'} --groups")
     if not arguments.isolated:
         unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
         os.execvp("unshare", [*unshare, sys.executable, *sys.argv, "--isolated"])
     current, former = arguments.binary.resolve(), arguments.former and arguments.former.resolve()
-    create_network()
-    for runbook in arguments.only:
-        walk(runbook, current, former)
+    hosts = {f"n{number}": f"10.0.0.{number}" for number in range(1, 7 if arguments.groups else 4)}
+    create_network(hosts)
+    for runbook in runbooks:
+        walk(runbook, hosts, current, former, arguments.groups)
 
 
 if __name__ == "__main__":
