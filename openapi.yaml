@@ -4494,7 +4494,8 @@ paths:
         useful after losing a disk. The old member must not be running, and is named `NAME-replaced` until the swap.
 
         The new member also takes the old one's place in its groups. If the old one is a group's only member, the
-        response is 409 `member-holds-replica`.
+        response is 409 `member-holds-replica`. In a cluster with groups you can also replace a learner, whose successor
+        stays one. The groups may still be `changing` when the response arrives.
       x-curl: |
         curl --json '{"name":"n5","peer_url":"http://10.0.0.5:2380","wait":"1s"}' localhost:2379/v1/cluster/members/n4/replace   # → 404 {…"code":"member-not-found"…
       parameters:

@@ -343,8 +343,6 @@ def lost_disk(cluster: Cluster) -> None:
         cluster.start("n3", next(line for line in replace.stdout if line.startswith("  tenure serve")))
         assert replace.wait() == 0
     if cluster.has_groups:
-        # `member replace` does not wait for the replicas in groups above 0.
-        wait_until("group 1 is ready", lambda: "changing" not in cluster.tenure("group ls").split())
         # Only a voter that has caught up can lead.
         cluster.tenure("group leader 1 n3")
     # The member must also start without the join options.
@@ -433,11 +431,9 @@ def full_disk(cluster: Cluster) -> None:
     assert cluster.writer.failed == 0
     fill("n2")
     if cluster.has_groups:
-        # Group 1 now has no majority with free space. Group 0 has one until a third disk is full.
+        # Only group 1 has no majority with free space.
         wait_until("group 1 refuses writes", lambda: cluster.writer.loads["one"].failed > 0)
         cluster.writer.await_writes("default", "two")
-        cluster.tenure("doctor", code=None)
-        fill("n4")
     cluster.await_finding("growth is refused")
     for name in cluster.hosts:
         Path(name, "ballast").unlink(missing_ok=True)

@@ -151,12 +151,13 @@ impl<'a> Health<'a> {
         if self.state.has_split_restore.load(Ordering::Relaxed) {
             alarms.push(SPLIT_RESTORE);
         }
-        if self.core.view().stats().is_full || self.service.disk().ensure_cluster_has_space().is_err() {
+        let replicas = self.list_replicas();
+        let lacks_space = |replica: &Service| replica.disk().ensure_cluster_has_space().is_err();
+        if self.core.view().stats().is_full || replicas.iter().any(lacks_space) {
             alarms.push("storage-full");
         } else if self.service.disk().is_low() {
             alarms.push(DISK_LOW);
         }
-        let replicas = self.list_replicas();
         let mut logs = replicas.iter().map(|replica| &replica.core.parts().consensus);
         if logs.clone().any(|consensus| consensus.integrity().divergence_status() != DivergenceStatus::Sound) {
             alarms.push("corrupt");

@@ -1,4 +1,5 @@
-//! Prepares for a new member to replace a voter, possibly under the voter's own name and address.
+//! Prepares for a new member to replace a voter, possibly under the voter's own name and address. In a cluster with
+//! groups it can also replace a learner, which may vote in one of them.
 //!
 //! Invariants: the voters do not change here, so the cluster tolerates as many failures as before; every step can be
 //! repeated after an interruption. It must not know how the new member is started.
@@ -9,7 +10,7 @@ use crate::model::{Failure, Rejection};
 use crate::raft::{Change, Member};
 use std::time::Duration;
 
-/// Names are unique, so a voter whose successor keeps its name gets this suffix until the swap.
+/// Names are unique, so a member whose successor keeps its name gets this suffix until the swap.
 const OUTGOING_SUFFIX: &str = "-replaced";
 
 #[derive(Debug, Clone, Copy)]
@@ -22,7 +23,7 @@ pub(crate) struct Replacement {
 
 impl Membership<'_> {
     /// Replaces a voter: adds the new member as a learner if needed, waits for it to catch up, and swaps the two in one
-    /// change. The new member takes the old one's place in the other groups too.
+    /// change. The new member takes the old one's place in the other groups too. The successor of a learner stays one.
     ///
     /// # Errors
     /// The same as for `add`, `promote` and `remove`.
@@ -37,10 +38,14 @@ impl Membership<'_> {
         let Replacement { old, new: id, .. } = self.prepare_replacement(context, old, new).await?;
         let clock = &self.core.parts().clock;
         let until = clock.monotonic() + wait;
+        let has_replicas = self.service.groups().hand_over_replicas(context, old, id).await?;
+        if !self.core.cluster().roster().voters().contains(&old) {
+            self.service.groups().wait_until_member_left(old, wait).await?;
+            self.remove(context, &format!("{old:x}"), false).await?;
+            return self.describe(&format!("{id:x}")).await;
+        }
         // While it runs, the old member may be part of a group's majority.
-        if self.service.groups().hand_over_replicas(context, old, id).await?
-            && self.describe(&format!("{old:x}")).await?.body.standing != MemberStanding::Unreachable
-        {
+        if has_replicas && self.describe(&format!("{old:x}")).await?.body.standing != MemberStanding::Unreachable {
             self.service.groups().wait_until_member_left(old, wait).await?;
         }
         let wait = until.saturating_sub(clock.monotonic());
@@ -48,19 +53,16 @@ impl Membership<'_> {
             .await
     }
 
-    /// Finds the voter being replaced, with the name that it had before any replacement began.
-    pub(crate) fn find_outgoing_voter(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
-        let consensus = self.core.cluster();
-        let find_voter =
-            |name: &str| consensus.roster().find(name).filter(|(id, _)| consensus.roster().voters().contains(id));
-        let Some((id, member)) =
-            find_voter(id_or_name).or_else(|| find_voter(&format!("{id_or_name}{OUTGOING_SUFFIX}")))
-        else {
-            let is_learner = consensus.roster().find(id_or_name).is_some();
-            return Err(if is_learner {
-                Rejection::NotAVoter(id_or_name.to_owned())
-            } else {
-                Rejection::MemberNotFound(id_or_name.to_owned())
+    /// Finds the member being replaced, with the name that it had before any replacement began.
+    pub(crate) fn find_outgoing_member(self, id_or_name: &str) -> Result<(u64, Member), Failure> {
+        let roster = self.core.cluster().roster();
+        let (named, renamed) = (roster.find(id_or_name), roster.find(&format!("{id_or_name}{OUTGOING_SUFFIX}")));
+        let voter = [&named, &renamed].into_iter().flatten().find(|(id, _)| roster.voters().contains(id));
+        let learner = renamed.as_ref().or(named.as_ref()).filter(|_| self.service.groups().has_others());
+        let Some((id, member)) = voter.or(learner).cloned() else {
+            return Err(match named {
+                Some(_) => Rejection::NotAVoter(id_or_name.to_owned()),
+                None => Rejection::MemberNotFound(id_or_name.to_owned()),
             }
             .into());
         };
@@ -78,7 +80,7 @@ impl Membership<'_> {
         context.audit_member_change(old)?;
         context.audit_member_change(&new.name)?;
         self.core.read_barrier(context).await?;
-        let (old, outgoing) = self.find_outgoing_voter(old)?;
+        let (old, outgoing) = self.find_outgoing_member(old)?;
         self.service.groups().ensure_not_sole_member(old)?;
         let old_id = format!("{old:x}");
         let namesake = self.core.cluster().roster().find(&new.name);

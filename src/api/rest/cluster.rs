@@ -245,7 +245,7 @@ fn parse_new_member(
         match (scalars.take_string("name")?, parse_url_param(scalars, "peer_url")?, replaces) {
             (Some(name), Some(peer_url), _) => (name, peer_url, client_url.unwrap_or_default()),
             (None, None, Some(old)) => {
-                let (_, old) = call.service.membership().find_outgoing_voter(old)?;
+                let (_, old) = call.service.membership().find_outgoing_member(old)?;
                 (old.name, old.peer_url, client_url.unwrap_or(old.client_url))
             }
             (None, ..) => return Err(missing("name")),

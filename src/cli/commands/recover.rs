@@ -78,7 +78,8 @@ fn save_group(args: &Recover, group: u64, mode: Mode, out: &mut Printer) -> Resu
     out.flush()?;
     print_note(COMPARE_SURVIVORS);
     print_note(&format!(
-        "next: tenure snapshot restore {} --lost-group {group} --confirm tenure",
+        "next: tenure snapshot restore {} --lost-group {group} --confirm tenure; in a new cluster, create each \
+         namespace and restore it with --ns instead",
         quote(args.into.as_os_str().as_encoded_bytes())
     ));
     Ok(())

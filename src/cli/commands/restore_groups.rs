@@ -83,7 +83,8 @@ async fn is_confirmed(session: &Session, target: &RestoreTarget) -> bool {
 pub(super) fn warn_about_missing_namespaces(names: &[String]) {
     if !names.is_empty() {
         print_note(&format!(
-            "warning: the data of these namespaces is missing, and not restored: {}",
+            "warning: the data of these namespaces is missing, and not restored: {}. Restore each with --ns from another \
+             backup, or from a member of its group with `tenure recover --group`",
             names.join(", ")
         ));
     }

@@ -1,10 +1,13 @@
-//! What is kept and what is refused while a group's only replica, or group 0, is gone.
+//! What is kept and what is refused while a group's replica, or group 0, is gone.
 
-use super::{HOLDER, RELAY, RelayPair, create_namespace, get_with_retries, send_with_retries};
-use crate::api::TIMEOUT;
-use crate::support::eventually;
+use super::{HOLDER, RELAY, RelayPair, add_group, create_namespace, get_with_retries, send_with_retries};
+use crate::api::{Api, TIMEOUT};
+use crate::support::members::Cluster;
+use crate::support::{binary_path, eventually};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::process::Stdio;
+use tokio::io::{AsyncBufReadExt, BufReader};
 
 const ROOT_USER: &str = r#"{"name":"root","password":"rootpw","roles":["root"]}"#;
 
@@ -24,7 +27,7 @@ async fn only_replica_is_set_aside_and_serves_again_when_it_is_put_back() {
     fs::set_permissions(&data_dir, fs::Permissions::from_mode(0o755)).unwrap();
     pair.cluster.restart(HOLDER).await;
     assert_eq!(fs::metadata(&data_dir).unwrap().permissions().mode() & 0o077, 0, "`group` counts as the member's own");
-    wait_for_group_state(&pair, "changing").await;
+    wait_for_group_state(&pair, "lost").await;
     // The blank replica must not found the group again, which would serve an empty namespace.
     assert_eq!(pair.holder.send("GET /v1/kv/k?ns=team&timeout=500ms", "").await.0, 503);
     assert_eq!(create_namespace(&pair.relay, "next", None).await["group"], 0);
@@ -72,4 +75,32 @@ async fn login_of_a_cluster_user_expires_while_group_0_is_down() {
         matches!(root.send("GET /v1/kv/k?ns=team", "").await.0, 503 | 504)
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replacing_a_learner_of_group_0_rebuilds_its_replica() {
+    let mut cluster = Cluster::start(1, &[]).await;
+    for _ in 0..2 {
+        cluster.join_new_member().await;
+    }
+    let (address, lost) = (cluster.client_address(0), 2);
+    let api = Api::new(&address);
+    let group = add_group(&api, &["n1", "n2", "n3"]).await;
+    create_namespace(&api, "team", Some(group)).await;
+    assert!(send_with_retries(&api, "PUT /v1/kv/k?ns=team", "v").await.0 < 300);
+    cluster.kill(lost);
+    cluster.delete_data_dir(lost);
+
+    let mut command = tokio::process::Command::new(binary_path());
+    command.args(["--endpoints", &address, "member", "replace", "n3"]);
+    let mut replacing = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let mut lines = BufReader::new(replacing.stdout.take().unwrap()).lines();
+    lines.next_line().await.unwrap();
+    cluster.launch_in_shell(lost, &lines.next_line().await.unwrap().unwrap(), "");
+    assert!(tokio::time::timeout(2 * TIMEOUT, replacing.wait()).await.unwrap().unwrap().success());
+    assert_eq!(lines.next_line().await.unwrap().unwrap(), "n3 is in the place of the old member");
+    assert_eq!(api.get(&format!("/v1/groups/{group}")).await["state"], "ready");
+    assert_eq!(api.get("/v1/cluster").await["members"].as_array().unwrap().len(), 3);
+    cluster.kill(1);
+    assert_eq!(send_with_retries(&api, "PUT /v1/kv/k?ns=team", "w").await.0, 200);
 }

@@ -5,8 +5,9 @@
 
 use super::MEMBER_CHANGE_TIMEOUT;
 use crate::cli::args::MemberReplace;
-use crate::cli::commands::listing::format_cell;
-use crate::cli::exit::CliError;
+use crate::cli::commands::accounts::fetch_or_null;
+use crate::cli::commands::listing::{array_items, format_cell};
+use crate::cli::exit::{CliError, OUTCOME_UNKNOWN};
 use crate::cli::output::Mode;
 use crate::cli::session::{Session, print_note};
 use crate::client::{Answer, Error, Kind, Method, Request, format_api_duration};
@@ -62,13 +63,37 @@ pub(super) async fn replace_member(session: &mut Session, args: &MemberReplace) 
             }
             Err(error) => return Err(error.into()),
         };
+    let new: Value = answer.json()?;
+    let name = format_cell(&new["name"]);
+    wait_for_replicas(session, &name, wait).await?;
     if mode != Mode::Human {
         return session.out.print_raw_json(&answer.body);
     }
-    let name = format_cell(&answer.json::<Value>()?["name"]);
+    let verb = if new["role"] == "voter" { "votes" } else { "is" };
     session
         .out
-        .print_line(format!("{name} votes in the place of {}", if is_in_place { "the old member" } else { &args.old }))
+        .print_line(format!("{name} {verb} in the place of {}", if is_in_place { "the old member" } else { &args.old }))
+}
+
+/// Waits until the member's groups have all their replicas, so that the next member can be stopped safely.
+async fn wait_for_replicas(session: &Session, name: &str, wait: Duration) -> Result<(), CliError> {
+    let deadline = host_time() + wait;
+    loop {
+        let found = fetch_or_null(session, &Request::new(Method::Get, "/v1/groups")).await;
+        let mut held =
+            array_items(&found["groups"]).iter().filter(|group| array_items(&group["members"]).contains(&name.into()));
+        let Some(group) = held.find(|group| group["state"] != "ready") else { return Ok(()) };
+        if group["state"] == "lost" || host_time() >= deadline {
+            let message = format!(
+                "{name} has replaced the old member, but group {} is {}",
+                group["id"],
+                format_cell(&group["state"])
+            );
+            let hint = "do not run this command again: `tenure doctor` says what the group needs".to_owned();
+            return Err(CliError::Failed { message, hint: Some(hint), code: OUTCOME_UNKNOWN });
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
 }
 
 fn replace_request(old: &str) -> Request {
@@ -101,7 +126,8 @@ async fn wait_for_swap(session: &Session, new: &Value, wait: Duration) -> Result
     let swap = replace_request(&format_cell(&new["replaces"]))
         .with("name", format_cell(&new["name"]))
         .with("peer_url", format_cell(&new["peer_url"]));
-    let deadline = host_time() + wait;
+    let old = Request::for_named_resource(Method::Get, MEMBERS, &format_cell(&new["replaces"]), "");
+    let (was_voter, deadline) = (fetch_or_null(session, &old).await["role"] != "learner", host_time() + wait);
     loop {
         let error = match session
             .client
@@ -117,7 +143,8 @@ async fn wait_for_swap(session: &Session, new: &Value, wait: Duration) -> Result
                 .client
                 .send(&Request::for_named_resource(Method::Get, MEMBERS, &format_cell(&new["id"]), ""))
                 .await?;
-            return if found.json::<Value>()?["role"] == "voter" { Ok(found) } else { Err(error) };
+            let is_swapped = found.json::<Value>()?["role"] == "voter" || !was_voter;
+            return if is_swapped { Ok(found) } else { Err(error) };
         }
         let is_busy =
             error.problem().is_some_and(|problem| matches!(&*problem.code, "learner-behind" | "change-in-progress"));

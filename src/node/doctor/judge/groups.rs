@@ -5,10 +5,11 @@ use crate::node::doctor::finding::{Finding, Level, join_with_and};
 
 pub(super) fn check_groups(examined: &ClusterFacts) -> Vec<Finding> {
     let others = examined.groups.iter().filter(|group| group.id != 0);
-    others.filter_map(check_group).chain(find_move(examined)).collect()
+    let can_change_members = examined.view.leader.is_some();
+    others.filter_map(|group| check_group(group, can_change_members)).chain(find_move(examined)).collect()
 }
 
-fn check_group(group: &GroupFacts) -> Option<Finding> {
+fn check_group(group: &GroupFacts, can_change_members: bool) -> Option<Finding> {
     let GroupFacts { id, state, leader, namespaces, .. } = group;
     let is_up = |member: &&String| group.replicas.iter().any(|up| up.member == **member && up.state != "unreachable");
     let down: Vec<&String> = group.members.iter().filter(|member| !is_up(member)).collect();
@@ -24,8 +25,9 @@ fn check_group(group: &GroupFacts) -> Option<Finding> {
     } else if leader.is_none() && state != "forming" {
         let advice = match &down[..] {
             [] => "look at the network between its members' peer ports, and at their logs".to_owned(),
+            down if !can_change_members => format!("bring back {}", join_with_and(down)),
             down => format!(
-                "bring back {}. If they are lost for good, remove them with `tenure member remove --force`",
+                "bring back {}. If they are lost for good, do not replace them: see \"Lost group\" in docs/on-call.md",
                 join_with_and(down)
             ),
         };
