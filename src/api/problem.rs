@@ -124,7 +124,7 @@ impl Problem {
         self
     }
 
-    /// Has the request sent to its namespace's new group, whatever it has changed so far.
+    /// Marks the request to be sent again to its namespace's new group, even though it may have changed something.
     pub(crate) fn with_repeat(mut self) -> Self {
         self.0.should_repeat = true;
         self

@@ -1,7 +1,8 @@
 //! Restores a snapshot file into a running cluster with several Raft groups: all of it, or one lost group's namespaces.
 //!
-//! Invariants: each namespace is replaced in one step; group 0 comes last, because it replaces the user who restores;
-//! what the cluster would refuse is checked before the first step. This module must not know the format of the file.
+//! Invariants: each namespace is replaced in one step; group 0 comes last, because restoring it replaces the cluster's
+//! users and may end this command's login; the confirmation and authentication are checked before the first step. This
+//! module must not know the format of the file.
 
 use super::accounts::fetch_or_null;
 use super::backup::{build_restore_request, restore_error_to_cli, upload_backup};
@@ -26,10 +27,6 @@ fn index_groups_by_namespace(listed: &Value) -> BTreeMap<String, u64> {
     array_items(&listed["namespaces"]).iter().filter_map(placement).collect()
 }
 
-fn refusal(code: u8, message: String, hint: &str) -> CliError {
-    CliError::Failed { message, hint: Some(hint.to_owned()), code }
-}
-
 /// Restores the namespaces that are not in group 0, and returns the file for group 0. If the cluster has none, or will
 /// refuse the restore anyway, it returns the file as it is.
 pub(super) async fn restore_other_groups(
@@ -49,7 +46,8 @@ pub(super) async fn restore_other_groups(
     }
     if let Some(down) = groups.iter().find(|group| group["namespaces"] != 0 && group["leader"].is_null()) {
         let message = format!("group {} has no leader, so nothing was restored", down["id"]);
-        return Err(refusal(UNAVAILABLE, message, "bring it back first, or restore it with --lost-group"));
+        return Err(CliError::new(UNAVAILABLE, message)
+            .with_hint("bring it back first, or restore it with --lost-group".to_owned()));
     }
     let mut backup = SnapshotSplitter::open(file, scratch.path()).map_err(restore_error_to_cli)?;
     let may_open = target.without_auth || backup.is_auth_enabled();
@@ -60,7 +58,8 @@ pub(super) async fn restore_other_groups(
     let missing = backup.list_missing_namespaces();
     if let Some(name) = missing.iter().find(|name| running.get(*name) == Some(&0)) {
         let message = format!("the backup lacks the data of the namespace {name}, so nothing was restored");
-        return Err(refusal(OTHER, message, "delete that namespace, or move it out of group 0 to keep it as it is"));
+        return Err(CliError::new(OTHER, message)
+            .with_hint("delete that namespace, or move it out of group 0 to keep it as it is".to_owned()));
     }
     for (name, group) in running.iter().filter(|(_, group)| **group != 0) {
         let Some(part) = backup.write_namespace(name, *group).map_err(restore_error_to_cli)? else { continue };
@@ -103,7 +102,9 @@ pub(super) async fn restore_lost_group(
     lost.retain(|_, placed| *placed == group);
     if lost.is_empty() {
         let message = format!("group {group} has no namespaces");
-        return Err(refusal(NOT_FOUND, message, "`tenure ns ls` shows the group of each namespace"));
+        return Err(
+            CliError::new(NOT_FOUND, message).with_hint("`tenure ns ls` shows the group of each namespace".to_owned())
+        );
     }
     let scratch = TempDirGuard::new("parts");
     let mut backup = SnapshotSplitter::open(file, scratch.path()).map_err(restore_error_to_cli)?;
@@ -125,7 +126,8 @@ pub(super) async fn restore_lost_group(
     }
     if !missing.is_empty() {
         let message = format!("the backup lacks these namespaces of group {group}: {}", missing.join(", "));
-        return Err(refusal(OTHER, message, "restore each from another backup with --lost-namespace, or delete it"));
+        return Err(CliError::new(OTHER, message)
+            .with_hint("restore each from another backup with --lost-namespace, or delete it".to_owned()));
     }
     if mode != Mode::Human {
         return session.out.print_json(&json!({ "namespaces": restored }));

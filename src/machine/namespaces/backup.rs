@@ -16,15 +16,27 @@ use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Rejection, R
 use bytes::Bytes;
 use std::sync::Arc;
 
+/// Returns the group command at the end of a log entry with several commands. It says what kind of restore the entry is.
+pub(super) fn find_closing_group_command(batch: &Batch) -> Option<GroupCommand> {
+    let [_, .., last] = &batch.proposals[..] else { return None };
+    let Command::Namespace(command) = &last.command else { return None };
+    GroupCommand::from_command(command).ok()?
+}
+
 /// Returns the lost group from which a log entry takes over a namespace. Such an entry is a restore that ends with
 /// `TakeOver`.
 pub(crate) fn find_takeover(batch: &Batch) -> Option<GroupId> {
-    let [_, .., last] = &batch.proposals[..] else { return None };
-    let Command::Namespace(command) = &last.command else { return None };
-    match GroupCommand::from_command(command) {
-        Ok(Some(GroupCommand::TakeOver { from })) => Some(from),
+    match find_closing_group_command(batch)? {
+        GroupCommand::TakeOver { from } => Some(from),
         _ => None,
     }
+}
+
+/// Drops what ties a store to its cluster: the table of namespaces, and the flags that stop its writes.
+fn clear_cluster_state(machine: &mut Machine) {
+    machine.root.clear_namespaces();
+    machine.root.set_stopped(false);
+    machine.root.set_closed(false);
 }
 
 impl Machines {
@@ -88,8 +100,8 @@ impl Machines {
     ///
     /// With `only`, that namespace gets the backup's only store, or the store of the same name. Without it, all
     /// namespaces are replaced, and those that the backup lacks are deleted. Either way, a namespace that exists keeps
-    /// its id, limits and host names. One in another group keeps its data too, or is deleted. An entry that adopts a moving
-    /// namespace adds the backup's only store as it is.
+    /// its id, limits and host names. A namespace in another group keeps its data if the backup lists it. An entry that
+    /// adopts a moving namespace adds the backup's only store as it is.
     ///
     /// # Errors
     /// As `Machine::replace_with_backup`.
@@ -148,8 +160,8 @@ impl Machines {
         Ok(applied)
     }
 
-    /// Places a namespace of a lost group here, with an empty store that is ahead of anything the group can have reached.
-    /// Readers see neither yet.
+    /// Assigns a namespace of a lost group to group 0, and gives it an empty store with a revision above any that the lost
+    /// group can have reached. Nothing is published, so that no reader sees the empty store.
     fn take_over_namespace(&mut self, id: NamespaceId, backup: &Machine) -> Result<(), Fault> {
         let unplace = |Machine { root, .. }: &mut Machine| root.namespaces.clear_placement(id, &mut root.sum);
         let placement = self.update_store(DEFAULT_ID, unplace).flatten().ok_or_else(default_detached_error)?;
@@ -170,7 +182,7 @@ impl Machines {
         let placed = lacking.filter(|(_, id)| !ours.namespaces.is_hosted(*id));
         self.update_store(DEFAULT_ID, |Machine { root, .. }| {
             placed.for_each(|(_, id)| drop(root.namespaces.delete(id, &mut root.sum)));
-            // The backup has other users.
+            // The backup replaces the cluster's users, so every group must learn who is root now.
             root.namespaces.mark_all_groups_changed(true, &mut root.sum);
         });
         self.reload_cluster_state();
@@ -256,9 +268,7 @@ impl Machines {
     }
 
     pub(super) fn from_store_alone(mut machine: Machine) -> Self {
-        machine.root.clear_namespaces();
-        machine.root.set_stopped(false);
-        machine.root.set_closed(false);
+        clear_cluster_state(&mut machine);
         machine.root.set_limits(Limits::default());
         machine.publish();
         Self::from_default(machine)
@@ -267,9 +277,7 @@ impl Machines {
     fn into_store(mut self, name: &str) -> Result<Machine, Rejection> {
         let id = self.find_store(name)?;
         let mut machine = self.remove_store(id).ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()))?;
-        machine.root.clear_namespaces();
-        machine.root.set_stopped(false);
-        machine.root.set_closed(false);
+        clear_cluster_state(&mut machine);
         Ok(machine)
     }
 }

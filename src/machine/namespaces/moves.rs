@@ -4,6 +4,7 @@
 //! closed from its adoption. Only the entry that shows the group the decision opens or drops either. This module must
 //! not know who proposes these entries.
 
+use super::backup::find_closing_group_command;
 use super::entry::{Entry, rejected_outcome};
 use super::{AppliedEntry, Machines, default_detached_error};
 use crate::machine::apply::Outcome;
@@ -11,15 +12,13 @@ use crate::machine::writer::{LeaseChange, Machine};
 use crate::model::group::{GROUP_0, GroupCommand, GroupTable};
 use crate::model::moves::{Move, MoveId};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Rejection, Reply};
+use crate::model::{Batch, Fault, LogPosition, NamespaceId, Rejection, Reply};
 use crate::storage::mutant::GroupMutant;
 
 /// Returns the move for which a log entry adopts a copy. Such an entry is a restore, followed by `Adopt`.
 pub(crate) fn find_adoption(batch: &Batch) -> Option<MoveId> {
-    let [_, second] = &batch.proposals[..] else { return None };
-    let Command::Namespace(command) = &second.command else { return None };
-    match GroupCommand::from_command(command) {
-        Ok(Some(GroupCommand::Adopt { id })) => Some(id),
+    match find_closing_group_command(batch)? {
+        GroupCommand::Adopt { id } if batch.proposals.len() == 2 => Some(id),
         _ => None,
     }
 }

@@ -262,7 +262,7 @@ impl Namespaces {
         self.groups.copied_version != 0
     }
 
-    /// Whether a namespace belongs to the group with this table. A copy that it has only adopted does not.
+    /// Whether a namespace is assigned to the group with this table. One that is still moving to that group is not.
     pub(crate) fn is_hosted(&self, id: NamespaceId) -> bool {
         self.names.contains_key(&id) && !self.groups.placements.contains_key(&id)
     }

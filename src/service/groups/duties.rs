@@ -78,7 +78,7 @@ impl Groups<'_> {
         }
     }
 
-    /// Takes barriers in this group and in group 0, then plans and takes one step.
+    /// Catches up with this group's log and with group 0's, then reports the membership or makes one change to it.
     async fn do_membership_work(self) -> Result<(), Failure> {
         // The leader must have applied any adoption before it removes the replicas that have the image.
         self.core.read_barrier(&Context::system(STEP_TIMEOUT)).await?;

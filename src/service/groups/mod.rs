@@ -1,9 +1,9 @@
 //! Raft groups: where they run, and which of them run on this member. Group 0's log has the table of groups. Every other
 //! group follows that table by itself, so no step depends on the member that was asked for a change.
 //!
-//! `admin` changes the table, `status` and `health` describe the groups, `supervisor` runs this member's replicas, and `duties` is
-//! what a replica does to follow the table. `moves` begins a namespace's move, `mover` carries it out, and `gather`
-//! builds a snapshot of all groups. It must not know how a request reaches another member.
+//! `admin` changes the table, `status` and `health` describe the groups, `supervisor` runs this member's replicas,
+//! and `duties` is what a replica does to follow the table. `moves` begins a namespace's move, `mover` carries it out,
+//! and `gather` builds a snapshot of all groups. It must not know how a request reaches another member.
 
 mod admin;
 mod duties;

@@ -98,7 +98,7 @@ fn inject_faults(world: &mut World, lost: &LostReplicas) -> u64 {
     faults
 }
 
-/// Returns whether a replica was due to be lost.
+/// Kills a member and deletes its replica, if such a loss is scheduled. Returns whether it was.
 fn lose_due_replica(world: &mut World, rng: &mut Rng, lost: &LostReplicas) -> bool {
     let Some((member, replica)) = lost.take_due() else { return false };
     world.trace().record(format!("{} ms: member {member} loses replica {replica:x}", world.now_us() / 1000));

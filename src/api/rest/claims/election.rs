@@ -136,9 +136,16 @@ pub(crate) async fn observe(call: &mut Call) -> Outcome {
     let admission = call.reserve_response_budget(0)?;
     let answer = call.service.claim().observe_election(&context, read, &of).await?;
     let (observer, request_id) = (Some(answer.body), call.request_id.clone());
-    let (service, resume_params) = (call.service.clone(), ResumeParams::default());
-    let resumption = (service, resume_params.clone());
-    let telling = LeaderStream { observer, has_started: false, format: form, bookmarks, request_id, resumption };
+    let resume_params = ResumeParams::default();
+    let telling = LeaderStream {
+        observer,
+        has_started: false,
+        format: form,
+        bookmarks,
+        request_id,
+        service: call.service.clone(),
+        resume_params: resume_params.clone(),
+    };
     let lines = unfold(telling, |mut telling| async move {
         let line = telling.next_event().await?;
         Some((Ok::<_, io::Error>(line), telling))
@@ -159,8 +166,9 @@ struct LeaderStream {
     format: StreamFormat,
     bookmarks: Option<Duration>,
     request_id: String,
-    /// What is needed to continue the stream after its namespace has moved.
-    resumption: (Service, ResumeParams),
+    service: Service,
+    /// Set if the stream ends because its namespace has moved, so that it continues in the new group.
+    resume_params: ResumeParams,
 }
 
 impl LeaderStream {
@@ -192,8 +200,8 @@ impl LeaderStream {
                 }
                 json.write_string("lease", &format!("{:016x}", leader.lease));
             })),
-            Err(_) if self.resumption.0.has_moved() => {
-                self.resumption.1.0.get_or_init(|| format!("min_revision={}", observer.revision()));
+            Err(_) if self.service.has_moved() => {
+                self.resume_params.0.get_or_init(|| format!("min_revision={}", observer.revision()));
                 None
             }
             Err(failure) => {

@@ -1,4 +1,4 @@
-// The table of Raft groups, for a cluster that has more than group 0.
+// Lists the Raft groups on the Members page. It is shown only if there is a group besides group 0.
 import { count } from "../../core/format.js";
 import { html } from "../../core/html.js";
 import { Badge } from "../../parts/figures.js";
