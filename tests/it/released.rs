@@ -19,6 +19,8 @@ use tenure::storage::wal::{Wal, WalOptions};
 
 /// The size of a log segment on disk. The repository stores segments without their trailing zeros.
 const SEGMENT_BYTES: u64 = 64 << 20;
+/// The same for the groups other than 0.
+const GROUP_SEGMENT_BYTES: u64 = 16 << 20;
 /// Longer texts are compared by digest, to keep `contents.json` readable.
 const TEXT_BYTES_MAX: usize = 1_000;
 /// Server flags. Automatic compaction is off, so that history does not expire during the test.
@@ -31,8 +33,11 @@ pub(crate) struct Release(PathBuf);
 /// One section of `contents.json`: requests and their recorded responses.
 pub(crate) type RecordedResponses = Map<String, Value>;
 
-fn is_wal_segment(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "wal" || extension == "spare")
+/// Returns the file's size on disk if it is a log segment.
+fn find_segment_bytes(path: &Path) -> Option<u64> {
+    let is_segment = path.extension().is_some_and(|extension| extension == "wal" || extension == "spare");
+    let is_in_group = path.ancestors().nth(3).is_some_and(|dir| dir.ends_with("group"));
+    is_segment.then_some(if is_in_group { GROUP_SEGMENT_BYTES } else { SEGMENT_BYTES })
 }
 
 /// Copies a data directory, calling `copy` for each file. Skips the files that every start recreates.
@@ -74,8 +79,8 @@ impl Release {
         let data = TempDataDir::new();
         copy_data_dir(&self.file_path("data"), &data.path(), |from, to| {
             std::fs::copy(from, to).unwrap();
-            if is_wal_segment(from) {
-                std::fs::File::options().write(true).open(to).unwrap().set_len(SEGMENT_BYTES).unwrap();
+            if let Some(length) = find_segment_bytes(from) {
+                std::fs::File::options().write(true).open(to).unwrap().set_len(length).unwrap();
             }
         });
         data
@@ -84,16 +89,19 @@ impl Release {
     pub(crate) fn pack_data_dir(&self, data: &TempDataDir) {
         copy_data_dir(&data.path(), &self.file_path("data"), |from, to| {
             let mut bytes = std::fs::read(from).unwrap();
-            if is_wal_segment(from) {
-                assert_eq!(bytes.len() as u64, SEGMENT_BYTES, "{}", from.display());
+            if let Some(length) = find_segment_bytes(from) {
+                assert_eq!(bytes.len() as u64, length, "{}", from.display());
                 bytes.truncate(len_without_trailing_zeros(&bytes));
             }
             std::fs::write(to, bytes).unwrap();
         });
     }
 
-    /// Returns the snapshot file in the data directory, which also serves as a backup.
+    /// Returns the release's backup. Before there were groups, the snapshot in the data directory served as one.
     pub(crate) fn backup_path(&self) -> PathBuf {
+        if self.file_path("backup.snap").exists() {
+            return self.file_path("backup.snap");
+        }
         let files: Vec<_> = std::fs::read_dir(self.file_path("data/snapshot")).unwrap().collect();
         assert_eq!(files.len(), 1, "{files:?}");
         files.into_iter().next().unwrap().unwrap().path()
@@ -139,6 +147,12 @@ pub(crate) async fn send_as_root(node: &Node, request: &str) -> Value {
     let (status, text) = (answer.status(), answer.text().await.unwrap());
     assert!(status.is_success(), "{request}: {status} {text}");
     serde_json::from_str(&text).unwrap()
+}
+
+pub(crate) async fn download_backup(node: &Node) -> bytes::Bytes {
+    let backup = build_root_request(node, "GET", "/v1/snapshot").send().await.unwrap().bytes().await.unwrap();
+    assert!(backup.len() > 1_000, "a snapshot of {} bytes", backup.len());
+    backup
 }
 
 /// Increments the counter `once` with a fixed idempotency key, so that only the first call has an effect.
@@ -251,9 +265,7 @@ async fn data_dirs_of_released_versions_open_with_their_recorded_contents() {
             assert_auth_still_enforced(&node).await;
             assert_idempotency_key_replayed(&node).await;
             // Make this version write a snapshot, which the second start then loads.
-            let size =
-                build_root_request(&node, "GET", "/v1/snapshot").send().await.unwrap().bytes().await.unwrap().len();
-            assert!(size > 1_000, "a snapshot of {size} bytes");
+            download_backup(&node).await;
             assert!(node.stop().await.success());
         }
         let node = Node::start_with(&data, SERVER_FLAGS).await;
@@ -271,7 +283,7 @@ async fn backups_of_released_versions_restore_with_their_recorded_contents() {
         assert_no_differences(&release, "in a new directory", &diff_against_recorded(&node, &contents).await);
         assert_auth_still_enforced(&node).await;
         // A running store continues above its own revisions, so the recorded ones need adjusting.
-        let node = Node::start().await;
+        let node = Node::start_with(&TempDataDir::new(), SERVER_FLAGS).await;
         let backup = std::fs::read(release.backup_path()).unwrap();
         let answer = build_root_request(&node, "POST", "/v1/restore?confirm=tenure").body(backup).send().await.unwrap();
         assert_eq!(answer.status(), StatusCode::OK, "{}", answer.text().await.unwrap());

@@ -1,10 +1,11 @@
 //! Writes `tests/released/VERSION` for the version that is about to be released, which `released` later reads. A node
 //! receives some of every kind of data: half before the single snapshot in its data directory, and half after it.
+//! Between the halves, a namespace moves to a second group, and a backup is taken.
 //!
 //! `TENURE_TEST_BINARY` selects a binary other than the one built for the tests.
 
 use crate::released::{
-    RecordedResponses, Release, SERVER_FLAGS, build_root_request, increment_with_idempotency_key,
+    RecordedResponses, Release, SERVER_FLAGS, build_root_request, download_backup, increment_with_idempotency_key,
     replace_long_strings_with_digests, restore_into_new_dir, send_as_root,
 };
 use crate::released_flags;
@@ -15,7 +16,8 @@ use std::time::Duration;
 
 /// Fields that differ between responses, or between nodes that a backup is restored onto. Hashes depend on the feature
 /// level, which rises automatically, so they are compared by replaying the released log instead.
-const VOLATILE_FIELDS: &[&str] = &["header", "remaining_ms", "expires_at", "hash", "applied_index", "authRevision"];
+const VOLATILE_FIELDS: &[&str] =
+    &["header", "remaining_ms", "expires_at", "hash", "applied_index", "authRevision", "client_url"];
 
 /// Requests that create root and ann with passwords, and the keys that the tests look up by name.
 const SETUP_REQUESTS: &[&str] = &[
@@ -83,7 +85,17 @@ const SAMPLE_DATA_REQUESTS: &[&str] = &[
     "POST /v1/locks/deploy?ns=@&ttl=300d&owner=ci",
     r#"POST /v1/namespaces {"name":"@-gone"}"#,
     "DELETE /v1/namespaces/@-gone?confirm=@-gone",
+    "PUT /v1/kv/_tenure/guards/@/guarded/ @",
     "POST /v1/compact?keep_revisions=80",
+];
+
+/// Requests that add a second group, with one namespace that has moved there and one that was created there.
+const GROUP_REQUESTS: &[&str] = &[
+    r#"POST /v1/groups?timeout=30s {"members":["d1"]}"#,
+    r#"POST /v1/namespaces/early/move?timeout=30s {"group":1}"#,
+    "PUT /v1/kv/color?ns=early moved",
+    r#"POST /v1/namespaces?timeout=30s {"name":"placed","group":1}"#,
+    "PUT /v1/kv/color?ns=placed red",
 ];
 
 async fn write_sample_data(node: &Node, half: &str, digit: &str) {
@@ -92,8 +104,9 @@ async fn write_sample_data(node: &Node, half: &str, digit: &str) {
     }
     let lock = send_as_root(node, &format!("POST /v1/locks/{half}?ttl=300d&owner=ci")).await;
     let fence = format!("{half}={}", lock["token"]);
-    let fenced =
-        build_root_request(node, "PUT", &format!("/v1/kv/{half}/fenced")).header("tenure-fence", fence).body("x");
+    let fenced = build_root_request(node, "PUT", &format!("/v1/kv/{half}/guarded/fenced"))
+        .header("tenure-fence", fence)
+        .body("x");
     assert!(fenced.send().await.unwrap().status().is_success());
     eventually("the short time to live is over", Duration::from_secs(30), async || {
         let brief = build_root_request(node, "GET", &format!("/v1/kv/{half}/brief")).send().await.unwrap();
@@ -167,18 +180,21 @@ async fn record_what_this_version_writes() {
         send_as_root(&node, request).await;
     }
     write_sample_data(&node, "early", "1").await;
-    assert!(
-        build_root_request(&node, "GET", "/v1/snapshot").send().await.unwrap().bytes().await.unwrap().len() > 1_000
-    );
+    for request in GROUP_REQUESTS {
+        send_as_root(&node, request).await;
+    }
+    // The download also leaves a snapshot in the data directory.
+    let backup = download_backup(&node).await;
     write_sample_data(&node, "late", "2").await;
     assert!(increment_with_idempotency_key(&node).await.status().is_success());
-    let held = query_all_contents(&node, &["early", "late"]).await;
+    let held = query_all_contents(&node, &["early", "placed", "late"]).await;
     let hash = send_as_root(&node, "GET /v1/hash").await["hash"].take();
     let document = build_root_request(&node, "GET", "/openapi.yaml").send().await.unwrap().bytes().await.unwrap();
     assert!(node.stop().await.success());
     release.pack_data_dir(&data);
+    std::fs::write(release.file_path("backup.snap"), backup).unwrap();
     let node = Node::start_with(&restore_into_new_dir(&release.backup_path()), SERVER_FLAGS).await;
-    let mut from_backup = query_all_contents(&node, &["early"]).await;
+    let mut from_backup = query_all_contents(&node, &["early", "placed"]).await;
     // Tokens are not promised to survive a restore.
     from_backup.remove("GET /v1/tokens");
     let sections = json!({"hash": hash, "data": held, "restored": from_backup});
