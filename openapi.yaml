@@ -6767,8 +6767,9 @@ paths:
       summary: Replace all data with a backup
       description: |
         Replaces all data with the backup. With `ns`, replaces only that namespace, using the backup's only store or the
-        one with the same name. A majority of the voters test-load the backup before anything changes. Then all members
-        switch to it at the same log position. A large backup can take minutes.
+        one with the same name. A backup of this whole cluster must have that namespace. A majority of the voters
+        test-load the backup before anything changes. Then all members switch to it at the same log position. A large
+        backup can take minutes.
 
         Without `ns`, a backup is rejected with 400 if it has the data of a namespace that is now outside group 0:
         `tenure snapshot restore` sends each group its part.

@@ -197,15 +197,6 @@ impl CatalogBuilder {
     }
 }
 
-/// Returns the index of the newest entry in the backup, or `None` if there is no image to continue from.
-pub(super) async fn find_last_backed_up_index(
-    place: &Place,
-    group: &str,
-    applied: u64,
-) -> Result<Option<u64>, BackupError> {
-    Ok(Catalog::fetch_images_and_last_segment(place, group, applied).await?.newest_index())
-}
-
 /// Searches backwards from `applied` in growing steps, so that the cost does not depend on the number of segments.
 async fn find_last_segment(place: &Place, group: &str, applied: u64) -> Result<Option<Segment>, BackupError> {
     let mut distance = 256_u64;

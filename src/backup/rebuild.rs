@@ -11,6 +11,7 @@ use super::segment::SegmentContent;
 use crate::env::{TaskSet, format_timestamp};
 use crate::machine::Machines;
 use crate::model::group::{GROUP_0, GroupId};
+use crate::model::namespace::DEFAULT_NAME;
 use crate::model::{Fault, Revision};
 use crate::raft::{Replayed, find_adoption_time, replay_entry};
 use crate::storage::sled::SledEngine;
@@ -108,6 +109,13 @@ async fn select_cluster_catalog(wanted: &RebuildRequest) -> Result<(u64, Catalog
 pub async fn rebuild(wanted: &RebuildRequest, dir: &Path, tasks: &TaskSet) -> Result<Rebuilt, BackupError> {
     let rebuilt = rebuild_groups(wanted, wanted.namespace.as_deref(), dir, tasks).await?;
     let Some(name) = &wanted.namespace else { return Ok(rebuilt) };
+    // These are backups of a whole cluster, so `extract_namespace` must not fall back to the only store.
+    if name != DEFAULT_NAME && rebuilt.machines.reader().view().find_namespace_id(name).is_none() {
+        let time = format_timestamp(wanted.at_ms.unwrap_or(rebuilt.moment.at_ms));
+        return Err(BackupError::Wanted(format!(
+            "the namespace {name} did not exist at {time}, so nothing was restored. Choose another time with --at"
+        )));
+    }
     let extracted = rebuilt.machines.extract_namespace(name);
     Ok(Rebuilt { machines: extracted.map_err(|rejection| BackupError::Wanted(rejection.to_string()))?, ..rebuilt })
 }

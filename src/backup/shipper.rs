@@ -3,14 +3,14 @@
 //!
 //! A new leader continues where the last one stopped, going by the object names. A new image starts a new chain
 //! wherever the log has a gap: either it was purged here while the store was unreachable, or a restore replaced the
-//! state.
+//! state. A new leader looks for such a restore in the log that earlier leaders have shipped.
 
 mod alarm;
 mod images;
 mod tidy;
 
 use self::alarm::{AlarmState, FailureStreak};
-use super::catalog::{self, Segment};
+use super::catalog::{self, Catalog, Segment};
 use super::error::BackupError;
 use super::place::Place;
 use super::rebuild;
@@ -20,6 +20,7 @@ use crate::env::{Clock, TaskSet, block_in_place_if};
 use crate::model::group::{GROUP_0, GroupId};
 use crate::raft::{Consensus, Progress, is_restore, log_time};
 use crate::storage::snapshot::SnapshotStore;
+use crate::storage::wal::WalEntry;
 use crate::telemetry::Metrics;
 use parking_lot::Mutex;
 use std::fmt;
@@ -92,6 +93,8 @@ struct TermState {
     alarms: Mutex<AlarmState>,
     /// The index of the newest entry that is known to be in the backup.
     shipped_index: AtomicU64,
+    /// The newest entry that a restore cannot replay. The backup needs an image at or after it.
+    unreplayable_index: AtomicU64,
     has_logged_retention: AtomicBool,
     wants_image: AtomicBool,
     image_check_wakeup: Notify,
@@ -101,6 +104,18 @@ impl TermState {
     fn request_image(&self) {
         self.wants_image.store(true, Ordering::Relaxed);
         self.image_check_wakeup.notify_one();
+    }
+
+    /// Records the entries that restore a backup or adopt a moving namespace. Their data is not in the log.
+    fn record_restores(&self, entries: &[WalEntry]) {
+        if let Some(restore) = entries.iter().rfind(|entry| is_restore(&entry.bytes)) {
+            self.require_image_from(restore.index);
+        }
+    }
+
+    fn require_image_from(&self, index: u64) {
+        self.unreplayable_index.fetch_max(index, Ordering::Relaxed);
+        self.request_image();
     }
 }
 
@@ -144,9 +159,12 @@ impl GroupShipper {
             let work = TermState { term, ..TermState::default() };
             let leads = async { drop(leading.wait_for(|now| *now != Some(term)).await) };
             let ships = async {
-                let next = self.find_first_unshipped_index(&work).await;
+                let found = self.fetch_end_of_backup(&work).await;
+                let first = || self.consensus.storage().first_log_index();
+                let next = found.newest_index().map_or_else(first, |end| end.saturating_add(1));
                 tokio::join!(
                     self.ship_log(&work, next),
+                    self.find_restores_in_shipped_log(&work, &found),
                     Box::pin(self.run_image_loop(&work)),
                     self.keep_key_object_present(&work)
                 )
@@ -232,15 +250,16 @@ impl GroupShipper {
         }
     }
 
-    /// Returns the index of the first entry to send. Retries until the store responds.
-    async fn find_first_unshipped_index(&self, work: &TermState) -> u64 {
+    /// Returns the backup's images and its last segment. Retries until the store responds.
+    async fn fetch_end_of_backup(&self, work: &TermState) -> Catalog {
         work.alarms.lock().behind_since = Some(self.clock.monotonic());
         let mut pause = RETRY_MIN;
         loop {
             let applied = self.consensus.reads().watch_applied().borrow().applied.map_or(0, |at| at.index);
-            let end = catalog::find_last_backed_up_index(&self.place, &self.group_folder(), applied).await;
-            self.record_attempt(&mut work.alarms.lock().log, end.as_ref().err());
-            if let Ok(end) = end {
+            let found = Catalog::fetch_images_and_last_segment(&self.place, &self.group_folder(), applied).await;
+            self.record_attempt(&mut work.alarms.lock().log, found.as_ref().err());
+            if let Ok(found) = found {
+                let end = found.newest_index();
                 work.shipped_index.store(end.unwrap_or(0), Ordering::Relaxed);
                 if let Some(end) = end.filter(|end| *end > applied) {
                     // Nothing is sent until this member has applied that far. If that takes long, the alarm needs a
@@ -254,10 +273,28 @@ impl GroupShipper {
                         .log
                         .set_likely_cause(BackupError::store(self.place.display_name(), why), self.clock.monotonic());
                 }
-                return end.map_or_else(|| self.consensus.storage().first_log_index(), |end| end.saturating_add(1));
+                return found;
             }
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(RETRY_MAX);
+        }
+    }
+
+    /// Reads the entries between the newest verified image and the end of the backup. An earlier leader shipped them,
+    /// and may have stopped before it added the image that one of them needs. If this member no longer has them all, it
+    /// assumes so.
+    async fn find_restores_in_shipped_log(&self, work: &TermState, found: &Catalog) {
+        let (Some(image), Some(end)) = (found.newest_verified_image(), found.newest_index()) else { return };
+        if self.consensus.reads().watch_applied().wait_for(|applied| applied.covers(end)).await.is_err() {
+            return;
+        }
+        let mut last = image.index;
+        while last < end {
+            let entries = self.consensus.storage().read_log(last + 1, SEGMENT_BYTES).await.ok().flatten();
+            let entries = entries.unwrap_or_default();
+            let Some(newest) = entries.last() else { return work.require_image_from(end) };
+            work.record_restores(&entries);
+            last = newest.index;
         }
     }
 
@@ -314,9 +351,7 @@ impl GroupShipper {
         let Some(last) = entries.last().map(|last| last.index) else {
             return Ok(ShipOutcome { last: next.saturating_sub(1), has_more: false });
         };
-        if entries.iter().any(|entry| is_restore(&entry.bytes)) {
-            work.request_image();
-        }
+        work.record_restores(&entries);
         let at_ms = log_time(&entries)?.unwrap_or(progress.now_ms);
         let segment = Segment { first: next, last, term: work.term, at_ms, bytes: 0, is_sealed: false };
         let content = SegmentContent { entries, revision: (last == applied).then_some(progress.revision) };

@@ -195,6 +195,65 @@ async fn running_cluster_namespace_or_prefix_is_restored_to_a_past_time() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn namespace_is_not_restored_from_before_it_existed() {
+    let dir = TempDir::new().unwrap();
+    let [from, file, unused] =
+        ["backups", "before.snap", "unused"].map(|name| dir.path().join(name).display().to_string());
+    let node = Node::start_with(&TempDataDir::new(), &["--backup-to", &from]).await;
+    let client = Client::new(&node.url());
+    let in_team = |node: &Node, arguments: &[&str]| run_tenure(&node.url(), &[&["--ns", "team"], arguments].concat());
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    client.put("secret", "of default").await;
+    let before = mark_log_time(&client).await;
+    run_tenure(&node.url(), &["snapshot", "save", &file]).assert_exit_code(0);
+    run_tenure(&node.url(), &["ns", "create", "team"]).assert_exit_code(0);
+    in_team(&node, &["put", "mine", "1"]).assert_exit_code(0);
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+
+    for target in [&["--confirm", "team"][..], &["--confirm", "team", "--prefix", "s"], &["--data-dir", &unused]] {
+        let refused = in_team(&node, &[&["restore", "--from", &from, "--at", &before], target].concat());
+        assert!(refused.assert_exit_code(1).stderr.contains("the namespace team did not exist"));
+    }
+    let from_file = ["snapshot", "restore", &file, "--confirm", "team"];
+    let refused = in_team(&node, &from_file).stderr;
+    assert!(refused.contains("has no namespace team"), "{refused}");
+    assert_eq!(in_team(&node, &["ls"]).assert_exit_code(0).stdout.trim(), "mine");
+
+    // Another cluster may take the file in as one of its namespaces.
+    let other = Node::start().await;
+    run_tenure(&other.url(), &["ns", "create", "team"]).assert_exit_code(0);
+    in_team(&other, &from_file).assert_exit_code(0);
+    assert_eq!(in_team(&other, &["get", "secret"]).stdout.trim(), "of default");
+}
+
+/// The location is left as it is when a leader ships a restore's log entry, and stops before it adds the image.
+#[tokio::test(flavor = "multi_thread")]
+async fn next_leader_adds_the_image_that_a_restore_needs() {
+    let dir = TempDir::new().unwrap();
+    let [from, file] = ["backups", "saved.snap"].map(|name| dir.path().join(name).display().to_string());
+    let data = TempDataDir::new();
+    let mut node = Node::start_with(&data, &["--backup-to", &from]).await;
+    let client = Client::new(&node.url());
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    let cluster = std::fs::read_dir(&from).unwrap().next().unwrap().unwrap().path();
+    let list_images = || std::fs::read_dir(cluster.join("0/image")).unwrap().map(|entry| entry.unwrap().path());
+    let earlier: Vec<_> = list_images().collect();
+    run_tenure(&node.url(), &["snapshot", "save", &file]).assert_exit_code(0);
+    let replaced = mark_log_time(&client).await;
+    run_tenure(&node.url(), &["snapshot", "restore", &file, "--confirm", "tenure"]).assert_exit_code(0);
+    wait_for_verified_image(&from, "from", &replaced).await;
+    node.kill();
+    list_images().filter(|path| !earlier.contains(path)).for_each(|path| std::fs::remove_file(path).unwrap());
+
+    let node = Node::start_with(&data, &["--backup-to", &from]).await;
+    let client = Client::new(&node.url());
+    client.put("after", "1").await;
+    wait_for_verified_image(&from, "from", &replaced).await;
+    wait_until_backed_up(&from, &mark_log_time(&client).await).await;
+    assert_eq!(restore_and_export_keys(&from, &[]).await, KeyValues::from([("after".to_owned(), "1".to_owned())]));
+}
+
 /// Backups resume after a kill, whichever step it interrupted.
 #[tokio::test(flavor = "multi_thread")]
 async fn backups_stay_complete_across_repeated_kills() {

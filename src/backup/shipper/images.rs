@@ -52,7 +52,7 @@ impl GroupShipper {
         let shipped = work.shipped_index.load(Ordering::Relaxed);
         let mut catalog = Catalog::fetch(&self.place, &self.group_folder()).await?;
         self.abort_abandoned_uploads(work, &catalog).await;
-        let is_due = self.is_image_due(&catalog, shipped) || !self.check_newest_image_key(seal, &catalog).await?;
+        let is_due = self.is_image_due(work, &catalog, shipped) || !self.check_newest_image_key(seal, &catalog).await?;
         let is_wanted = work.wants_image.swap(false, Ordering::Relaxed);
         if is_wanted || is_due {
             if let Err(error) = self.add_image(work, seal, &catalog).await {
@@ -68,8 +68,11 @@ impl GroupShipper {
     }
 
     /// Whether a new image is due. `shipped` is an index that was in the backup before the catalog was listed.
-    fn is_image_due(&self, catalog: &Catalog, shipped: u64) -> bool {
-        let Some(newest) = catalog.newest_verified_image() else { return true };
+    fn is_image_due(&self, work: &TermState, catalog: &Catalog, shipped: u64) -> bool {
+        let unreplayable = work.unreplayable_index.load(Ordering::Relaxed);
+        let Some(newest) = catalog.newest_verified_image().filter(|image| image.index >= unreplayable) else {
+            return true;
+        };
         let (reached, _) = catalog.last_restorable_entry(newest);
         if reached < shipped {
             tracing::warn!(after = reached, "part of the backup's log is missing; adding a new full image");

@@ -32,6 +32,10 @@ pub(crate) fn find_takeover(batch: &Batch) -> Option<GroupId> {
     }
 }
 
+fn missing_namespace_error(name: &str) -> Rejection {
+    Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}"))
+}
+
 /// Drops what ties a store to its cluster: the table of namespaces, and the flags that stop its writes.
 fn clear_cluster_state(machine: &mut Machine) {
     machine.root.clear_namespaces();
@@ -249,13 +253,24 @@ impl Machines {
         self.find_store(name).map(drop)
     }
 
+    /// Like `require_namespace`, for a backup that the restored cluster made itself. Its `default` never stands in for
+    /// another namespace, whereas another cluster's only store can be restored under any name.
+    pub(crate) fn require_own_namespace(&self, name: &str) -> Result<(), Rejection> {
+        // Only `default` records the membership, so the backup of a single namespace has none.
+        let is_whole_cluster = self.membership().is_some_and(|(_, members)| !members.is_empty());
+        if is_whole_cluster && self.cluster.namespaces.find_id(name).is_none() {
+            return Err(missing_namespace_error(name));
+        }
+        self.require_namespace(name)
+    }
+
     fn find_store(&self, name: &str) -> Result<NamespaceId, Rejection> {
         let has_one_store = self.cluster.namespaces.iter().next().is_none() && !self.is_single_group();
         let found = self.cluster.namespaces.find_id(name).or(has_one_store.then_some(DEFAULT_ID));
         match found {
             Some(id) if self.stores.contains_key(&id) => Ok(id),
             Some(_) => Err(Rejection::BadSnapshot(format!("it lacks the data of the namespace {name}"))),
-            None => Err(Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}"))),
+            None => Err(missing_namespace_error(name)),
         }
     }
 

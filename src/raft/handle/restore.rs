@@ -80,6 +80,7 @@ impl Restores {
         inspect: impl FnOnce(&Machines) -> T,
     ) -> Result<(Staged, T), Failure> {
         let (digest, file_bytes) = (import.summary().digest, import.summary().file_bytes);
+        let is_own = import.summary().meta.cluster_id == self.replica.options.cluster_id;
         self.stage_locally(import, namespace).await?;
         let prepared = self.replica.link.applier.prepared.lock();
         let loaded = prepared.as_ref().filter(|(prepared, _)| *prepared == RestoreTarget { namespace, digest });
@@ -87,7 +88,7 @@ impl Restores {
         let (_, restored) = loaded.ok_or(Failure::not_proposed(Why::Overloaded))?;
         let machines = &restored.machine;
         if let Some(name) = self.replica.link.applier.default_reader().view().name_of_namespace(namespace) {
-            machines.require_namespace(&name)?;
+            if is_own { machines.require_own_namespace(&name) } else { machines.require_namespace(&name) }?;
         }
         let auth_enabled = machines.reader().view().auth_status().0;
         Ok((Staged { digest, file_bytes, auth_enabled, namespace }, inspect(machines)))
