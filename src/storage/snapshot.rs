@@ -37,6 +37,8 @@ const TEMPORARY_SUFFIX: &str = ".tmp";
 const STAGED_SUFFIX: &str = ".staged";
 /// A marker file. If it exists, this member's state was found to be wrong.
 const SUSPECT_MARKER: &str = "SUSPECT";
+/// A file whose presence means that the member has lost log entries that it acknowledged.
+const ROLLED_BACK_MARKER: &str = "ROLLED-BACK";
 /// How many good files are kept. The log is purged up to the older one.
 const SNAPSHOTS_KEPT: usize = 2;
 
@@ -305,7 +307,17 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault.
     pub fn is_suspect(&self) -> Result<bool, Fault> {
-        Ok(self.inner.list_file_names()?.iter().any(|name| name == SUSPECT_MARKER))
+        self.has_marker(SUSPECT_MARKER)
+    }
+
+    /// Returns whether `mark_rolled_back` was ever called on this directory.
+    pub(crate) fn is_rolled_back(&self) -> Result<bool, Fault> {
+        self.has_marker(ROLLED_BACK_MARKER)
+    }
+
+    /// Durably records that the member has lost log entries that it acknowledged.
+    pub(crate) fn mark_rolled_back(&self) -> Result<(), Fault> {
+        self.set_marker(ROLLED_BACK_MARKER, true)
     }
 
     /// Durably marks the state in these snapshots as suspect, or clears the mark.
@@ -313,10 +325,18 @@ impl SnapshotStore {
     /// # Errors
     /// A disk fault.
     pub fn set_suspect(&self, suspect: bool) -> Result<(), Fault> {
-        let path = self.inner.dir.join(SUSPECT_MARKER);
-        match (suspect, self.is_suspect()?) {
+        self.set_marker(SUSPECT_MARKER, suspect)
+    }
+
+    fn has_marker(&self, marker: &str) -> Result<bool, Fault> {
+        Ok(self.inner.list_file_names()?.iter().any(|name| name == marker))
+    }
+
+    fn set_marker(&self, marker: &str, is_set: bool) -> Result<(), Fault> {
+        let path = self.inner.dir.join(marker);
+        match (is_set, self.has_marker(marker)?) {
             (true, false) => {
-                self.inner.disk.create(&path).map_err(|error| Fault::io("note a suspicion", &error))?;
+                self.inner.disk.create(&path).map_err(|error| Fault::io(format!("create {marker}"), &error))?;
             }
             (false, true) => self.inner.remove_file(&path)?,
             _ => return Ok(()),

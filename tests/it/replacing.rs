@@ -6,6 +6,7 @@ use crate::support::run::run_tenure;
 use crate::support::{binary_path, eventually};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -23,6 +24,44 @@ async fn wait_for_alarms(cluster: &Cluster, member: usize, alarms: Value) {
 fn format_initial_cluster_setting(cluster: &Cluster) -> String {
     let members: Vec<String> = (0..3).map(|at| format!("n{}={}", at + 1, cluster.peer_url(at))).collect();
     format!("initial-cluster = '{}'", members.join(","))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_on_an_older_copy_of_its_disk_stops_and_is_not_counted() {
+    // Only the leader that got the acknowledgements can notice, so there must be no election.
+    let mut cluster = Cluster::start(3, &["--election-timeout", "3s..4s"]).await;
+    let leader = cluster.wait_for_leader().await;
+    let (follower, client) = ((leader + 1) % 3, cluster.client(leader));
+    let (data, older) = (cluster.data_dir(follower), tempfile::TempDir::new().unwrap());
+    let copy = |from: &Path, to: &Path| {
+        assert!(std::process::Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+    };
+    cluster.terminate(follower).await;
+    copy(&data, &older.path().join("data"));
+    cluster.restart(follower).await;
+    assert_eq!(client.put("forgotten", "v").await, Outcome::Done);
+    let read_cluster = async || client.request("GET", "/v1/cluster", "").await.json::<Value>().await.unwrap();
+    eventually("all members have acknowledged the write", TIMEOUT, async || {
+        read_cluster().await["members"].as_array().unwrap().iter().all(|member| member["lag_entries"] == 0)
+    })
+    .await;
+    cluster.terminate(follower).await;
+    cluster.delete_data_dir(follower);
+    copy(&older.path().join("data"), &data);
+
+    cluster.launch(follower);
+    assert_eq!(cluster.wait_for_exit(follower).await, Some(74));
+    let count_hints = |cluster: &Cluster| cluster.log(follower).matches("tenure member replace").count();
+    let hints = count_hints(&cluster);
+    assert!(hints > 0, "{}", cluster.log(follower));
+    eventually("no failure is tolerated", TIMEOUT, async || read_cluster().await["tolerates"] == 0).await;
+    assert_eq!(client.put("later", "v").await, Outcome::Done);
+
+    // A new leader would not know what this member had acknowledged.
+    cluster.terminate(leader).await;
+    cluster.launch(follower);
+    assert_eq!(cluster.wait_for_exit(follower).await, Some(1));
+    assert!(count_hints(&cluster) > hints, "{}", cluster.log(follower));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -15,6 +15,7 @@ use crate::raft::handle::questions::Questions;
 use crate::raft::handle::reads::Reads;
 use crate::raft::handle::replica::{Replica, State};
 use crate::raft::handle::restore::Restores;
+use crate::raft::handle::rollback;
 use crate::raft::handle::roster::Roster;
 use crate::raft::handle::storage::Storage;
 use crate::raft::link::agreement::Agreement;
@@ -41,6 +42,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 /// How long a leader may be silent before it is considered lost, in multiples of the longest election timeout.
 const LEADER_SILENCE_FACTOR: u32 = 2;
@@ -118,6 +120,9 @@ impl Consensus {
         let Parts { wal, recovered, snapshots, new_store, machine, transport, publisher, clock, metrics, tasks, fatal } =
             parts;
         let raft_config = settings::build_raft_config(&options)?;
+        if snapshots.is_rolled_back()? {
+            return Err(rollback::rolled_back_error().into());
+        }
         let log = LogStore::new(wal.clone(), &recovered)?;
         let snapshots = Snapshots::new(
             &options,
@@ -185,6 +190,7 @@ impl Consensus {
             batcher,
             recovered,
             shutting_down: ending,
+            rolled_back: CancellationToken::new(),
             metrics,
             tasks,
             request_tasks: answering,
@@ -205,6 +211,7 @@ impl Consensus {
                 stall::run_watchdog(disk, link.clone(), metrics.clone(), fatal.clone()),
             );
         }
+        tasks.spawn_until_stop("rollback watch", rollback::exit_when_rolled_back(replica.clone(), fatal.clone()));
         let (lead, leading) = watch::channel(None);
         tasks.spawn_until_stop("raft watch", leadership::monitor_raft_state(replica.clone(), lead, fatal));
         let roster = Arc::new(Roster::new(replica.clone()));

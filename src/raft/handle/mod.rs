@@ -13,5 +13,6 @@ pub(super) mod questions;
 pub(super) mod reads;
 pub(super) mod replica;
 pub(super) mod restore;
+mod rollback;
 pub(super) mod roster;
 pub(super) mod storage;

@@ -47,7 +47,7 @@ impl Responder<'_> {
         let call = codec::decode::<Call>("peer's request", &request).map_err(to_transport_error)?;
         let is_for_raft =
             matches!(call, Call::Vote(_) | Call::PreVote(_) | Call::TransferLeader(_) | Call::Heartbeat(_));
-        if is_for_raft && replica.is_shutting_down() {
+        if is_for_raft && !replica.takes_part_in_raft() {
             return Err(to_transport_error("this member shuts down"));
         }
         match call {
@@ -61,8 +61,10 @@ impl Responder<'_> {
             }
             Call::Heartbeat(beat) => {
                 let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
-                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    replica.link.leader_contact.record();
+                match response {
+                    AppendEntriesResponse::HigherVote(_) => {}
+                    AppendEntriesResponse::Conflict => replica.rolled_back.cancel(),
+                    _ => replica.link.leader_contact.record(),
                 }
                 encode_response(&response)
             }
@@ -140,7 +142,7 @@ impl Responder<'_> {
         let receiver = self.0.clone();
         let requests = requests
             .map(|request| codec::decode::<AppendEntriesRequest<Types>>("peer's append", &request))
-            .take_while(move |request| std::future::ready(request.is_ok() && !receiver.replica().is_shutting_down()))
+            .take_while(move |request| std::future::ready(request.is_ok() && receiver.replica().takes_part_in_raft()))
             .filter_map(|request| std::future::ready(request.ok()));
         let consensus = self.0.clone();
         let answers = self.0.replica().link.raft.stream_append(requests).map(move |answer| {

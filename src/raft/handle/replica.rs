@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 /// This member's role and progress in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +59,8 @@ pub(super) struct Replica {
     pub(super) recovered: watch::Receiver<bool>,
     /// Set at shutdown. From then on it is not a fault if Raft ends.
     pub(super) shutting_down: AtomicBool,
+    /// Cancelled once a heartbeat shows that this member has lost entries that it acknowledged.
+    pub(super) rolled_back: CancellationToken,
     pub(super) metrics: Metrics,
     pub(super) tasks: TaskSet,
     /// Runs the batcher and the barriers. Requests are answered until the end, so it outlasts `tasks`.
@@ -77,6 +80,11 @@ impl Replica {
 
     pub(super) fn is_shutting_down(&self) -> bool {
         self.shutting_down.load(Ordering::SeqCst)
+    }
+
+    /// Whether this member still answers votes, heartbeats and appends.
+    pub(super) fn takes_part_in_raft(&self) -> bool {
+        !self.is_shutting_down() && !self.rolled_back.is_cancelled()
     }
 
     /// Like `ensure_ready`, but also refuses while any divergence is suspected.

@@ -2,7 +2,8 @@
 //!
 //! openraft's messages are encoded here and nowhere else, so a transport need not understand them. Invariants: an
 //! unreachable peer never counts as granting a vote (openraft's default for pre-vote would count it); the appends of
-//! one stream are answered in order, and the responses end when the stream does.
+//! one stream are answered in order, and the responses end when the stream does; no append carries a commit index from
+//! a later term than its vote; a member that has lost entries that it acknowledged counts as unreachable.
 
 use crate::model::{Fault, codec};
 use crate::raft::link::commit_notices::CommitNotices;
@@ -10,7 +11,7 @@ use crate::raft::link::offer;
 use crate::raft::log::store::LogStore;
 use crate::raft::protocol::message::{Call, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError};
-use crate::raft::protocol::types::{Member, MemberId, Types, Vote};
+use crate::raft::protocol::types::{LogId, Member, MemberId, Types, Vote};
 use crate::raft::snapshots::stored::SnapshotHandle;
 #[cfg(debug_assertions)]
 use crate::storage::mutant::{self, Mutant};
@@ -88,6 +89,7 @@ impl Network {
             id,
             member: member.clone(),
             append_lane,
+            acknowledged: None,
             has_refreshed_snapshot: false,
             call_metrics: calls,
             commit_notices,
@@ -119,6 +121,8 @@ pub(crate) struct Client {
     /// The member's details from when this client was created.
     member: Member,
     append_lane: Lane,
+    /// The last entry that the member has acknowledged to this client.
+    acknowledged: Option<LogId>,
     /// Whether a fresh snapshot was already written for this member. Once is enough, however fast the log grows.
     has_refreshed_snapshot: bool,
     call_metrics: PeerCalls,
@@ -148,12 +152,38 @@ impl Client {
         match answer {
             AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => Ok(Ok(prev_log_id)),
             AppendEntriesResponse::HigherVote(vote) => Ok(Err(StreamAppendError::HigherVote(vote))),
-            AppendEntriesResponse::Conflict => match prev_log_id {
-                Some(conflict) => Ok(Err(StreamAppendError::Conflict(conflict))),
-                None => Err(RPCError::Network(NetworkError::from_string("a conflict with nothing"))),
-            },
+            // A heartbeat names the last entry that the member has acknowledged.
+            AppendEntriesResponse::Conflict => Err(lost_entries_error()),
         }
     }
+}
+
+/// Removes a commit index that belongs to a later leadership of this member.
+///
+/// openraft checks that a stream's leadership still holds, and only then reads the commit index (its issue 2245). If
+/// this member is elected again in between, a follower of the old term would apply entries that were never committed.
+/// A leader advances the commit index only to entries of its own, so the entry's leader reveals this case.
+fn drop_later_commit(mut append: AppendEntriesRequest<Types>) -> AppendEntriesRequest<Types> {
+    append.leader_commit = append.leader_commit.filter(|commit| commit.leader_id <= append.vote.leader_id);
+    append
+}
+
+/// Records an acknowledgement, and turns a conflict with an acknowledged entry into an error. openraft would count such
+/// a conflict as a sign of life.
+fn check_append_result(
+    acknowledged: &mut Option<LogId>,
+    result: StreamAppendResult<Types>,
+) -> Result<StreamAppendResult<Types>, RPCError<Types>> {
+    match &result {
+        Ok(matching) => *acknowledged = (*acknowledged).max(*matching),
+        Err(StreamAppendError::Conflict(at)) if Some(*at) <= *acknowledged => return Err(lost_entries_error()),
+        Err(_) => {}
+    }
+    Ok(result)
+}
+
+fn lost_entries_error() -> RPCError<Types> {
+    RPCError::Unreachable(Unreachable::from_string("the member has lost entries that it acknowledged"))
 }
 
 fn map_codec_error(fault: Fault) -> RPCError<Types> {
@@ -210,6 +240,7 @@ impl NetStreamAppend<Types> for Client {
     where
         S: futures_util::Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
+        let input = input.map(drop_later_commit);
         if self.append_lane == Lane::Control {
             let this = &*self;
             let answers: RaftStream<'s, _> =
@@ -232,6 +263,7 @@ impl NetStreamAppend<Types> for Client {
         let requests = requests.take_while(|request| std::future::ready(request.is_ok()));
         let requests = requests.filter_map(|request| std::future::ready(request.ok())).boxed();
         let answers = self.transport.stream(self.peer(), Lane::Append, requests, option.soft_ttl());
+        let acknowledged = &mut self.acknowledged;
         Box::pin(async move {
             let answers = match answers.await {
                 Ok(answers) => answers,
@@ -242,9 +274,9 @@ impl NetStreamAppend<Types> for Client {
                     return Err(map_transport_error(error));
                 }
             };
-            let answers = answers.map(|answer| {
-                codec::decode::<StreamAppendResult<Types>>("peer's answer", &answer.map_err(map_transport_error)?)
-                    .map_err(map_codec_error)
+            let answers = answers.map(move |answer| {
+                let result = codec::decode("peer's answer", &answer.map_err(map_transport_error)?);
+                check_append_result(acknowledged, result.map_err(map_codec_error)?)
             });
             #[cfg(debug_assertions)]
             if mutant::is_active(Mutant::AckBeforeQuorum) {
@@ -329,5 +361,43 @@ impl NetSnapshot<Types> for Client {
             closed = cancel => Err(StreamingError::Closed(closed)),
             result = exchange => result.map_err(StreamingError::from),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::LogPosition;
+    use crate::raft::protocol::types::to_log_id;
+
+    fn log_id(term: u64, index: u64) -> LogId {
+        to_log_id(LogPosition { term, node: 1, index })
+    }
+
+    #[test]
+    fn append_keeps_its_commit_index_unless_that_is_from_a_later_term() {
+        let send = |commit| {
+            let append = AppendEntriesRequest {
+                vote: Vote::new_committed(5, 1),
+                prev_log_id: Some(log_id(5, 9)),
+                entries: Vec::new(),
+                leader_commit: Some(commit),
+            };
+            drop_later_commit(append).leader_commit
+        };
+        assert_eq!(send(log_id(4, 7)), Some(log_id(4, 7)));
+        assert_eq!(send(log_id(5, 8)), Some(log_id(5, 8)));
+        assert_eq!(send(log_id(7, 8)), None);
+    }
+
+    #[test]
+    fn conflict_is_an_error_only_at_an_acknowledged_entry() {
+        let mut acknowledged = None;
+        let mut is_passed_on = |result| check_append_result(&mut acknowledged, result).is_ok();
+        let conflict = |index| Err(StreamAppendError::Conflict(log_id(5, index)));
+        assert!(is_passed_on(conflict(8)));
+        assert!(is_passed_on(Ok(Some(log_id(5, 6)))));
+        assert!(is_passed_on(conflict(7)));
+        assert!(!is_passed_on(conflict(6)));
     }
 }

@@ -326,6 +326,12 @@ impl Snapshots {
         &self.partial
     }
 
+    /// Records on disk that this member has lost log entries that it acknowledged.
+    pub(crate) async fn mark_rolled_back(&self) -> Result<(), Fault> {
+        let store = self.store.clone();
+        self.run_blocking(move || store.mark_rolled_back()).await
+    }
+
     /// Loads from disk whether this member's state was suspected of divergence when it last stopped.
     pub(crate) fn load_suspect_flag(&self) -> Result<bool, Fault> {
         let suspect = self.store.is_suspect()?;
