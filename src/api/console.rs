@@ -80,7 +80,9 @@ pub(super) fn try_serve_file(request: Request, options: &Options) -> ControlFlow
     if path == "/ui" || path == "/" && accepts_html(request.headers()) {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
-        response.headers_mut().insert(LOCATION, HeaderValue::from_static(PATH));
+        // The query may name the namespace.
+        let with_query = request.uri().query().and_then(|query| format!("{PATH}?{query}").try_into().ok());
+        response.headers_mut().insert(LOCATION, with_query.unwrap_or(HeaderValue::from_static(PATH)));
         return Break(response);
     }
     let name = path.strip_prefix(PATH).map(|name| if name.is_empty() { "index.html" } else { name });
