@@ -11,11 +11,11 @@ use super::problem::{Problem, ProblemContext};
 use super::relay::{self, Destination, Relay, Relayed, RepeatableRequest, Reroute, Route};
 use super::request_id::{self, X_REQUEST_ID};
 use super::routes::{Operation, ROUTES, RouteMatch};
-use super::status::Code;
-use super::until::{OnExpiry, end_stream_after};
+use super::status::{Applied, Code};
+use super::until::TokenLimits;
 use super::{State, addressed, browser, console, limits, refusal, rest};
-use crate::model::Failure;
 use crate::model::limits::CONNECTIONS_MAX;
+use crate::model::{AuthRefusal, Failure};
 use crate::net::relay::{RelayHandler, RelayTransport};
 use crate::net::{OverCapacity, Unprotected};
 use crate::service::audit::{Ending, Request as Told, Trail};
@@ -30,10 +30,11 @@ use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use rest::query;
+use std::io;
 use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 use sync_wrapper::SyncWrapper;
 use tower::ServiceExt;
 
@@ -295,11 +296,11 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
     let request_id = request_id::find_or_generate(&parts.headers, state);
     let mutates = operation.is_some_and(|operation| operation.def().effect.is_write());
     let trail = operation.and_then(|operation| begin_audit_trail(operation.def(), &parts, &request_id, state));
-    let mut token_ends_ms = None;
+    let mut token = TokenLimits::default();
     let mut response = match next {
         NextStep::Run { operation, rest } => match identify_caller(&parts, operation, state, trail.as_deref()).await {
-            Ok(IdentifiedCaller { caller, service, token_expires_ms: ends_ms, permission }) => {
-                token_ends_ms = ends_ms;
+            Ok(IdentifiedCaller { caller, service, token_limits, permission }) => {
+                token = token_limits;
                 let call = Call {
                     service,
                     caller,
@@ -314,7 +315,7 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
                     pretty: false,
                     dry_run: None,
                 };
-                run_operation(operation, call, permission).await
+                run_operation(operation, call, permission, &token).await
             }
             Err(problem) => error_response(&state.service, problem, &request_id, mutates, false),
         },
@@ -336,9 +337,7 @@ async fn answer_rest_request(api: Arc<RestApi>, found: RouteMatch, request: Requ
     let took = (!waits).then(|| state.clock.monotonic().saturating_sub(started));
     state.http.observe(operation.map_or(ROUTES.len(), Operation::index), response.status().as_u16(), took);
     let response = relay::append_resume_trailer(response.map(axum::body::Body::new));
-    let Some(ends_ms) = token_ends_ms else { return response };
-    let left = Duration::from_millis(ends_ms.saturating_sub(state.clock.wall_ms()));
-    response.map(|body| end_stream_after(body, left, OnExpiry::Abort))
+    token.limit_stream(response, &*state.clock, |_| Err(axum::Error::new(io::Error::other("the token has ended"))))
 }
 
 fn is_relayed(parts: &Parts) -> bool {
@@ -504,7 +503,12 @@ fn method_not_allowed_error(method: &Method, path: &str, methods: &[&'static str
         .with_alternatives(ALLOW, methods)
 }
 
-async fn run_operation(operation: Operation, mut call: Call, permission: Result<(), Failure>) -> hyper::Response<Body> {
+async fn run_operation(
+    operation: Operation,
+    mut call: Call,
+    permission: Result<(), Failure>,
+    token: &TokenLimits,
+) -> hyper::Response<Body> {
     let (state, service) = (Arc::clone(&call.state), call.service.clone());
     let (mutates, request_id) = (call.operation.effect.is_write(), call.request_id.clone());
     if let Err(failure) = permission {
@@ -512,13 +516,13 @@ async fn run_operation(operation: Operation, mut call: Call, permission: Result<
         let problem = Box::pin(refusal::audit_and_explain_forbidden(&mut call, failure.into())).await;
         return error_response(&state.service, problem, &request_id, mutates, false);
     }
-    let outcome = match AssertUnwindSafe(call_handler_or_dry_run(operation, &mut call)).catch_unwind().await {
+    let outcome = match AssertUnwindSafe(call_until_revoked(operation, &mut call, token)).catch_unwind().await {
         Ok(outcome) => outcome,
         Err(_) => {
             state.http.count_panic();
             tracing::error!(operation = call.operation.route.operation_id, "a handler panicked");
             Err(Problem::new(Code::Internal, "the request failed with an internal error")
-                .with_applied(super::status::Applied::Unknown))
+                .with_applied(Applied::Unknown))
         }
     };
     match outcome {
@@ -534,6 +538,23 @@ async fn run_operation(operation: Operation, mut call: Call, permission: Result<
                 problem = problem.with_namespace_if_limit(name).with_header_if_unset(service.header());
             }
             error_response(&service, problem, &request_id, mutates, call.pretty)
+        }
+    }
+}
+
+/// Calls the handler. A read, or a wait for a claim, is refused if the caller's token is revoked meanwhile.
+async fn call_until_revoked(operation: Operation, call: &mut Call, token: &TokenLimits) -> Outcome {
+    let (is_write, waits_for_claim) = (call.operation.effect.is_write(), call.operation.waits_for_claim);
+    let handler = pin!(call_handler_or_dry_run(operation, call));
+    if is_write && !waits_for_claim {
+        return handler.await;
+    }
+    match token.run_until_revoked(handler).await {
+        Some(outcome) if is_write || !token.is_revoked() => outcome,
+        _ => {
+            let problem = Problem::from(Failure::from(AuthRefusal::InvalidToken));
+            // A claim with an id stays in its queue until its TTL ends.
+            Err(if is_write { problem.with_applied(Applied::Unknown) } else { problem })
         }
     }
 }

@@ -7,6 +7,7 @@
 
 use super::State;
 use super::credentials::{Credentials, client_ip};
+use super::until::TokenLimits;
 use crate::model::limits::{TIMEOUT_DEFAULT_MS, TIMEOUT_ETCD_MS};
 use crate::model::namespace::USER_NAMESPACE_HEADER;
 use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection};
@@ -61,8 +62,7 @@ pub(super) struct IdentifiedCaller {
     pub(super) caller: Caller,
     /// The service of the namespace that the request is for.
     pub(super) service: Service,
-    /// When the caller's token expires. A stream must end then.
-    pub(super) token_expires_ms: Option<u64>,
+    pub(super) token_limits: TokenLimits,
     /// Whether the caller may request the operation. A denial still identifies the caller, so that REST can explain it.
     pub(super) permission: Result<(), Failure>,
 }
@@ -88,7 +88,7 @@ impl Guard<'_> {
             return Ok(IdentifiedCaller {
                 caller: Caller::Anonymous,
                 service,
-                token_expires_ms: None,
+                token_limits: TokenLimits::default(),
                 permission: Ok(()),
             });
         }
@@ -111,12 +111,18 @@ impl Guard<'_> {
         if let Some(trail) = self.trail {
             entered.login().audit_caller(trail, &caller, credentials.as_borrowed());
         }
+        let revocable = entered.tokens().track(&caller, credentials.as_borrowed());
         let service = if is_in_namespace { entered } else { state.service.clone() };
         if let (Some(trail), Some(name)) = (self.trail, service.namespace()) {
             trail.record_namespace(name);
         }
         let permission = self.authorize(&service, &caller).await;
-        Ok(IdentifiedCaller { caller, service, token_expires_ms: ends_ms, permission })
+        Ok(IdentifiedCaller {
+            caller,
+            service,
+            token_limits: TokenLimits { expires_ms: ends_ms, revocable },
+            permission,
+        })
     }
 
     async fn authorize(&self, service: &Service, caller: &Caller) -> Result<(), Failure> {

@@ -62,6 +62,8 @@ pub(crate) struct OperationDef {
     /// The operation only watches the cluster. It does not count as traffic, and its successful calls are not among the
     /// recent audit lines unless it is always audited.
     pub(crate) is_monitoring: bool,
+    /// The operation may wait for a claim. Unlike other writes, it is abandoned if the caller's token is revoked.
+    pub(crate) waits_for_claim: bool,
 }
 
 impl OperationDef {
@@ -76,6 +78,7 @@ impl OperationDef {
             audit_name: route.operation_id,
             is_always_audited: administers,
             is_monitoring: false,
+            waits_for_claim: false,
         }
     }
 

@@ -93,41 +93,44 @@ operations! {
 
     LockList GET "/v1/locks" "lockList": Reads, Users, Namespace => claims::list_queues(Lock);
     LockGet GET "/v1/locks/{name}" "lockGet": Reads, Users, Namespace => claims::get_queue(Lock);
-    LockAcquire POST "/v1/locks/{name}" "lockAcquire": Writes, Users, Namespace => claims::acquire(Lock);
+    LockAcquire POST "/v1/locks/{name}" "lockAcquire":
+        Writes, Users, Namespace, waits_for_claim = true => claims::acquire(Lock);
     LockBreak DELETE "/v1/locks/{name}" "lockBreak": Writes, Users, Namespace => claims::force_release(Lock);
-    LockHold POST "/v1/locks/{name}/hold" "lockHold": Writes, Users, Namespace => claims::hold(Lock);
+    LockHold POST "/v1/locks/{name}/hold" "lockHold":
+        Writes, Users, Namespace, waits_for_claim = true => claims::hold(Lock);
     LockClaimGet GET "/v1/locks/{name}/claims/{lease}" "lockClaimGet":
         Reads, Users, Namespace => claims::get_claim(Lock);
     LockClaimPut PUT "/v1/locks/{name}/claims/{lease}" "lockClaimPut":
-        WritesUnfenced, Users, Namespace => claims::put_claim(Lock);
+        WritesUnfenced, Users, Namespace, waits_for_claim = true => claims::put_claim(Lock);
     LockRelease DELETE "/v1/locks/{name}/claims/{lease}" "lockRelease":
         Writes, Users, Namespace => claims::release(Lock);
 
     SemaphoreList GET "/v1/semaphores" "semaphoreList": Reads, Users, Namespace => claims::list_queues(Semaphore);
     SemaphoreGet GET "/v1/semaphores/{name}" "semaphoreGet": Reads, Users, Namespace => claims::get_queue(Semaphore);
     SemaphoreAcquire POST "/v1/semaphores/{name}" "semaphoreAcquire":
-        Writes, Users, Namespace => claims::acquire(Semaphore);
+        Writes, Users, Namespace, waits_for_claim = true => claims::acquire(Semaphore);
     SemaphoreBreak DELETE "/v1/semaphores/{name}" "semaphoreBreak":
         Writes, Users, Namespace => claims::force_release(Semaphore);
     SemaphoreHold POST "/v1/semaphores/{name}/hold" "semaphoreHold":
-        Writes, Users, Namespace => claims::hold(Semaphore);
+        Writes, Users, Namespace, waits_for_claim = true => claims::hold(Semaphore);
     SemaphoreClaimGet GET "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimGet":
         Reads, Users, Namespace => claims::get_claim(Semaphore);
     SemaphoreClaimPut PUT "/v1/semaphores/{name}/claims/{lease}" "semaphoreClaimPut":
-        WritesUnfenced, Users, Namespace => claims::put_claim(Semaphore);
+        WritesUnfenced, Users, Namespace, waits_for_claim = true => claims::put_claim(Semaphore);
     SemaphoreRelease DELETE "/v1/semaphores/{name}/claims/{lease}" "semaphoreRelease":
         Writes, Users, Namespace => claims::release(Semaphore);
 
     ElectionList GET "/v1/elections" "electionList": Reads, Users, Namespace => claims::list_queues(Election);
     ElectionGet GET "/v1/elections/{name}" "electionGet": Reads, Users, Namespace => claims::get_or_wait_for_leader;
     ElectionCampaign POST "/v1/elections/{name}" "electionCampaign":
-        Writes, Users, Namespace => claims::acquire(Election);
-    ElectionHold POST "/v1/elections/{name}/hold" "electionHold": Writes, Users, Namespace => claims::hold(Election);
+        Writes, Users, Namespace, waits_for_claim = true => claims::acquire(Election);
+    ElectionHold POST "/v1/elections/{name}/hold" "electionHold":
+        Writes, Users, Namespace, waits_for_claim = true => claims::hold(Election);
     ElectionObserve GET "/v1/elections/{name}/observe" "electionObserve": Streams, Users, Namespace => claims::observe;
     ElectionClaimGet GET "/v1/elections/{name}/claims/{lease}" "electionClaimGet":
         Reads, Users, Namespace => claims::get_claim(Election);
     ElectionProclaim PUT "/v1/elections/{name}/claims/{lease}" "electionProclaim":
-        Writes, Users, Namespace => claims::put_or_proclaim;
+        Writes, Users, Namespace, waits_for_claim = true => claims::put_or_proclaim;
     ElectionResign DELETE "/v1/elections/{name}/claims/{lease}" "electionResign":
         Writes, Users, Namespace => claims::release(Election);
 

@@ -25,7 +25,7 @@ pub(crate) struct ClientProbe(Arc<ProbeState>);
 #[derive(Debug, Default)]
 struct ProbeState {
     pings: OnceLock<Arc<Pings>>,
-    is_relay_lost: AtomicBool,
+    is_cut_off: AtomicBool,
 }
 
 impl ClientProbe {
@@ -39,13 +39,14 @@ impl ClientProbe {
         heard.await;
     }
 
-    /// Records that the stream ends because the member that relayed it went away, and not its client.
-    pub(crate) fn mark_relay_lost(&self) {
-        self.0.is_relay_lost.store(true, Release);
+    /// Records that the stream ends although its client may still be there: the member that relayed it went away, or
+    /// the client's token has ended.
+    pub(crate) fn mark_cut_off(&self) {
+        self.0.is_cut_off.store(true, Release);
     }
 
-    pub(crate) fn is_relay_lost(&self) -> bool {
-        self.0.is_relay_lost.load(Acquire)
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.0.is_cut_off.load(Acquire)
     }
 
     pub(super) fn attach_to(&self, pings: &Arc<Pings>) {

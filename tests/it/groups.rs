@@ -1,7 +1,7 @@
 //! Several Raft groups on real processes. This file has the setup that the tests share.
 //!
 //! - A member that holds nothing relays every operation (`operations`), bodies and streams (`relay`), gRPC (`grpc`),
-//!   holds (`holds`) and the caller's identity (`auth`).
+//!   holds (`holds`) and the caller's identity (`auth`). A revoked token's requests end there too (`revocation`).
 //! - Two groups on six members, through failures and changes: `six_members`.
 //! - A namespace moves to another group: `moves`.
 //! - Backups, restores and recovery, probes and metrics: `backups`.
@@ -15,6 +15,7 @@ mod moves;
 mod operations;
 mod outages;
 mod relay;
+mod revocation;
 mod six_members;
 
 use crate::api::{Api, TIMEOUT};

@@ -72,11 +72,11 @@ pub(super) fn etcd_error_to_status((code, text): EtcdError) -> Status {
     Status::new(code, text)
 }
 
-/// Returns the trailers that end a stream with this failure, whose message must be a known constant.
-pub(super) fn failure_to_trailers(failure: &Failure) -> HeaderMap {
+/// Returns the trailers that end a stream with this status, whose message must be a known constant.
+pub(super) fn status_to_trailers(status: &Status) -> HeaderMap {
     let mut trailers = HeaderMap::new();
     // This cannot fail for a known message.
-    failure_to_status(failure).add_header(&mut trailers).ok();
+    status.add_header(&mut trailers).ok();
     trailers
 }
 

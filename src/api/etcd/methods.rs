@@ -11,6 +11,8 @@ pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(super) const PUT: &str = "/etcdserverpb.KV/Put";
 pub(super) const TXN: &str = "/etcdserverpb.KV/Txn";
 pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
+pub(super) const LOCK: &str = "/v3lockpb.Lock/Lock";
+pub(super) const CAMPAIGN: &str = "/v3electionpb.Election/Campaign";
 pub(super) const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 pub(super) const HEALTH_CHECK: &str = "/grpc.health.v1.Health/Check";
 
@@ -79,9 +81,9 @@ pub(super) static METHODS: &[MethodDef] = &[
     define_method("/etcdserverpb.Auth/RoleDelete", Users).inherit_from_rest(Operation::RoleDelete),
     define_method("/etcdserverpb.Auth/RoleGrantPermission", Users).inherit_from_rest(Operation::RolePatch),
     define_method("/etcdserverpb.Auth/RoleRevokePermission", Users).inherit_from_rest(Operation::RolePatch),
-    define_method("/v3lockpb.Lock/Lock", Users).inherit_from_rest(Operation::LockAcquire),
+    define_method(LOCK, Users).inherit_from_rest(Operation::LockAcquire),
     define_method("/v3lockpb.Lock/Unlock", Users).inherit_from_rest(Operation::LockRelease),
-    define_method("/v3electionpb.Election/Campaign", Users).inherit_from_rest(Operation::ElectionCampaign),
+    define_method(CAMPAIGN, Users).inherit_from_rest(Operation::ElectionCampaign),
     define_method("/v3electionpb.Election/Proclaim", Users).inherit_from_rest(Operation::ElectionProclaim),
     define_method("/v3electionpb.Election/Leader", Users).inherit_from_rest(Operation::ElectionGet),
     define_method("/v3electionpb.Election/Observe", Users)

@@ -33,7 +33,7 @@ pub(super) use measured::read_method_totals;
 
 use super::guard::{Guard, IdentifiedCaller, IdentifyError, Protocol, RequiredAccess};
 use super::relay::{Relay, Relayed, RepeatableRequest, Reroute};
-use super::until::{OnExpiry, end_stream_after};
+use super::until::{TokenEnd, TokenLimits};
 use super::{State, addressed};
 use crate::model::limits::{TIMEOUT_ETCD_MS, TIMEOUT_MAX_MS};
 use crate::model::{AuthRefusal, Caller, Failure, Rejection, Why};
@@ -43,11 +43,12 @@ use crate::service::{Admission, Context, Service};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use errors::{NO_LEADER, etcd_error_to_status, failure_to_status, failure_to_trailers, translate_size_error};
+use errors::{NO_LEADER, etcd_error_to_status, failure_to_status, status_to_trailers, translate_size_error};
 use futures_util::stream::BoxStream;
+use hyper::body::Frame;
 use hyper::header::CONTENT_TYPE;
 use hyper::{StatusCode, Version, http};
-use methods::{HEALTH_CHECK, UNKNOWN_METHOD_ACCESS, WATCH, find_method};
+use methods::{CAMPAIGN, HEALTH_CHECK, LOCK, UNKNOWN_METHOD_ACCESS, WATCH, find_method};
 use pb::etcdserverpb as etcd;
 use pieces::{BudgetPolicy, attach_final_body};
 use std::convert::Infallible;
@@ -160,12 +161,9 @@ impl Etcd {
             Guard { protocol: Protocol::Etcd, required_access: right, namespace: named, headers, extensions, trail };
         let checked = guard.identify_and_authorize(&self.handler.state).await;
         let failure = match checked {
-            Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_expires_ms: token_ends_ms }) => {
+            Ok(IdentifiedCaller { permission: Ok(()), caller, service, token_limits }) => {
                 request.extensions_mut().insert(Identity(Ok(caller)));
-                return Ok(AuthorizedCall {
-                    handler: self.handler.for_request(service, request),
-                    token_expires_ms: token_ends_ms,
-                });
+                return Ok(AuthorizedCall { handler: self.handler.for_request(service, request), token_limits });
             }
             Ok(IdentifiedCaller { permission: Err(failure), .. }) => failure,
             Err(IdentifyError::Namespace(failure)) => {
@@ -188,7 +186,7 @@ impl Etcd {
         request.extensions_mut().insert(Identity(Err(failure)));
         Ok(AuthorizedCall {
             handler: self.handler.for_request(self.handler.service.clone(), request),
-            token_expires_ms: None,
+            token_limits: TokenLimits::default(),
         })
     }
 
@@ -215,19 +213,21 @@ impl Etcd {
     }
 
     async fn dispatch_to_service(&self, mut request: Request, right: RequiredAccess) -> Response {
-        let AuthorizedCall { handler: door, token_expires_ms: token_ends_ms } =
-            match self.identify_caller(&mut request, right).await {
-                Ok(admitted) => admitted,
-                Err(status) => return status_response(status),
-            };
+        let AuthorizedCall { handler: door, token_limits } = match self.identify_caller(&mut request, right).await {
+            Ok(admitted) => admitted,
+            Err(status) => return status_response(status),
+        };
         let answer = match direct::try_serve_directly(&door, request, self.message_bytes_max).await {
             ControlFlow::Break(answer) => answer,
+            ControlFlow::Continue(request) if matches!(request.uri().path(), LOCK | CAMPAIGN) => {
+                let mut wait = Box::pin(self.serve_with_tonic(door, request));
+                let answer = token_limits.run_until_revoked(wait.as_mut()).await;
+                answer.unwrap_or_else(|| status_response(failure_to_status(&AuthRefusal::InvalidToken.into())))
+            }
             ControlFlow::Continue(request) => Box::pin(self.serve_with_tonic(door, request)).await,
         };
-        let Some(ends_ms) = token_ends_ms else { return answer };
-        let left = Duration::from_millis(ends_ms.saturating_sub(self.handler.state.clock.wall_ms()));
-        let token_expired = failure_to_trailers(&AuthRefusal::InvalidToken.into());
-        answer.map(|body| end_stream_after(body, left, OnExpiry::Trailers(token_expired)))
+        token_limits
+            .limit_stream(answer, &*self.handler.state.clock, |end| Ok(Frame::trailers(token_end_trailers(end))))
     }
 
     async fn serve_with_tonic(&self, handler: GrpcHandler, request: Request) -> Response {
@@ -272,7 +272,16 @@ impl Etcd {
 /// A call that has passed the guard.
 struct AuthorizedCall {
     handler: GrpcHandler,
-    token_expires_ms: Option<u64>,
+    token_limits: TokenLimits,
+}
+
+/// A revocation is reported as unavailable. Only then does etcd's client open its streams again, with a new token if it
+/// has a password. It needs that after a restore, which revokes all tokens.
+fn token_end_trailers(end: TokenEnd) -> http::HeaderMap {
+    status_to_trailers(&match end {
+        TokenEnd::Expired => failure_to_status(&AuthRefusal::InvalidToken.into()),
+        TokenEnd::Revoked => unavailable_status("the auth token was revoked"),
+    })
 }
 
 /// Builds a gRPC response that has only a status.

@@ -2,7 +2,7 @@
 //!
 //! This module must not know which member is chosen, or how it is reached.
 
-use super::errors::{failure_to_status, failure_to_trailers};
+use super::errors::{failure_to_status, status_to_trailers};
 use super::status_response;
 use crate::api::State;
 use crate::api::guard::{Protocol, RequiredAccess};
@@ -51,5 +51,6 @@ fn end_with_status_on_error(body: Body) -> Body {
 }
 
 fn connection_lost_frame() -> Frame<Bytes> {
-    Frame::trailers(failure_to_trailers(&Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown }))
+    let failure = Failure::Unavailable { why: Why::NoLeader, outcome: Outcome::Unknown };
+    Frame::trailers(status_to_trailers(&failure_to_status(&failure)))
 }

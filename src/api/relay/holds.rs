@@ -65,7 +65,7 @@ impl Drop for DropAfterPing {
         let (lines, relay) = (self.lines.take(), self.relay.clone());
         self.tasks.spawn_until_stop("end of a relayed hold", async move {
             if tokio::time::timeout(RELAY_PING_TIMEOUT, relay.wait_for_client()).await.is_err() {
-                relay.mark_relay_lost();
+                relay.mark_cut_off();
             }
             drop(lines);
         });

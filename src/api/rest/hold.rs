@@ -211,7 +211,7 @@ struct RevokeOnDrop {
 
 impl Drop for RevokeOnDrop {
     fn drop(&mut self) {
-        if !self.revoke || self.service.stopping().is_cancelled() || self.probe.is_relay_lost() {
+        if !self.revoke || self.service.stopping().is_cancelled() || self.probe.is_cut_off() {
             return;
         }
         let (service, id, context) = (self.service.clone(), self.id, self.context.clone());

@@ -1,9 +1,10 @@
 //! Background tasks for authentication: they renew tokens in use, remove expired ones, and notify streams when rights
-//! change.
+//! change or their token is revoked.
 //!
 //! Invariants: many uses cause one renewal; nothing is proposed while no token is used or due; a change is announced
 //! only once it can be read.
 
+use super::open_tokens::check_open_tokens;
 use crate::model::{AuthCommand, Command, NamespaceId, TokenHash};
 use crate::service::{Context, Service};
 use std::time::Duration;
@@ -18,6 +19,7 @@ const BATCH_DELAY: Duration = Duration::from_millis(10);
 pub async fn run(service: Service) {
     tokio::join!(
         notify_rights_changes(&service),
+        check_open_tokens(&service),
         renew_used_tokens(&service),
         expire_tokens(&service),
         record_logins(&service)

@@ -4,6 +4,7 @@
 //! therefore issued for longer than promised, and renewed while more than the promised time is left.
 
 use super::jwt::Bearer;
+use super::open_tokens::OpenTokens;
 use super::password::random_bytes;
 use super::{AUTHENTICATE_TIMEOUT, reject_auth};
 use crate::machine::{FEATURE_LEVEL_0_3, NamedTokenInfo, OWNERS_FEATURE_LEVEL, TokenInfo, TokenLife};
@@ -55,6 +56,7 @@ pub(in crate::service) struct TokenState {
     /// Tokens waiting to be renewed, with their namespaces.
     pending_renewals: Mutex<BTreeSet<(NamespaceId, TokenHash)>>,
     pub(super) renewal_requested: Notify,
+    pub(super) open: OpenTokens,
     /// Users whose login is waiting to be recorded.
     pub(super) pending_logins: Mutex<BTreeSet<(NamespaceId, String)>>,
     /// Whether `log_time` is known to include the time that this member was down.
@@ -68,6 +70,7 @@ impl TokenState {
             log_time: Mutex::new((0, now)),
             pending_renewals: Mutex::default(),
             renewal_requested: Notify::new(),
+            open: OpenTokens::default(),
             pending_logins: Mutex::default(),
             is_time_current: AtomicBool::new(false),
         }
@@ -176,10 +179,14 @@ impl Tokens<'_> {
             Some(ends_ms) => Some(self.check_expiry(ends_ms).await?),
             None => None,
         };
-        if self.is_renewal_due(&token) {
+        self.record_use(hash, &token);
+        Ok(Bearer { caller: token.caller, ends_ms })
+    }
+
+    pub(super) fn record_use(self, hash: TokenHash, token: &TokenInfo) {
+        if self.is_renewal_due(token) {
             self.state.queue_renewal(self.core.namespace.id, hash);
         }
-        Ok(Bearer { caller: token.caller, ends_ms })
     }
 
     /// Whether a login token's time has run out, unless it was renewed in an entry that this member lacks.

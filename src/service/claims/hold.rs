@@ -31,7 +31,7 @@ pub struct Hold {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        if self.held && (self.queued.service.stopping().is_cancelled() || self.probe.is_relay_lost()) {
+        if self.held && (self.queued.service.stopping().is_cancelled() || self.probe.is_cut_off()) {
             self.queued.keep_after_drop();
         }
     }

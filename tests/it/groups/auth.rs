@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 /// A source address that differs from the one that the members use.
 const CLIENT_ADDRESS: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
 
-fn with_token(api: &Api, issued: &Value) -> Api {
+pub(super) fn with_token(api: &Api, issued: &Value) -> Api {
     api.with_header("authorization", &format!("Bearer {}", issued["token"].as_str().unwrap()))
 }
 
@@ -76,7 +76,7 @@ async fn check_client_ports_believe_no_relay(pair: &RelayPair, hello: &str) {
 }
 
 /// Creates the cluster's `root` and the user `ann` of `team`, and turns authentication on.
-async fn enable_auth(pair: &RelayPair) {
+pub(super) async fn enable_auth(pair: &RelayPair) {
     let relay = &pair.relay;
     relay.expect_status(201, "POST /v1/users", r#"{"name":"root","password":"rootpw","roles":["root"]}"#).await;
     relay.expect_status(201, "POST /v1/users?ns=team", r#"{"name":"ann","password":"annpw","roles":["root"]}"#).await;

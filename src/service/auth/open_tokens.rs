@@ -1,0 +1,114 @@
+//! Tracks the tokens that requests in progress were made with, so that revoking one ends its streams and waits.
+//!
+//! Invariants: a token is kept from expiring while a request is open, so that it can still be revoked; a token that
+//! expires anyway, as in a long outage, ends nothing; turning authentication off ends nothing. This module must not know
+//! how a request is ended.
+
+use super::PresentedCredentials;
+use super::jwt;
+use super::tokens::hash_token;
+use crate::machine::TokenLife;
+use crate::model::{Caller, Need, TokenHash};
+use crate::service::{Service, Tokens};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Requests end at the second check that misses their token. Until then, a stream whose user was deleted or has a new
+/// password can end by itself, with a last line that says why.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The open tokens of one group's namespaces.
+#[derive(Debug, Default)]
+pub(super) struct OpenTokens(Mutex<BTreeMap<TokenHash, Weak<OpenToken>>>);
+
+/// A stored token, shared by all requests in progress that were made with it.
+#[derive(Debug)]
+pub(crate) struct OpenToken {
+    /// The namespace that stores the token.
+    home: Service,
+    hash: TokenHash,
+    caller: Caller,
+    /// The log time at which a login token expires, as last seen. `u64::MAX` for a named token.
+    idle_end_ms: AtomicU64,
+    was_missing: AtomicBool,
+    revoked: CancellationToken,
+}
+
+impl OpenToken {
+    /// Completes shortly after this member has applied the token's revocation.
+    pub(crate) async fn wait_until_revoked(&self) {
+        self.revoked.cancelled().await;
+    }
+
+    /// Whether data must be withheld now. Call it after the data was read, so that nothing that was written after the
+    /// revocation goes out. A caller whose account has changed is refused wherever data is read, so that needs no check.
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.is_missing() && self.home.auth().authorize(&self.caller, &Need::Grant).is_ok()
+    }
+
+    fn is_missing(&self) -> bool {
+        let view = self.home.core.view();
+        let Some(token) = view.token(&self.hash) else {
+            let has_expired = self.idle_end_ms.load(Ordering::Relaxed) <= view.now_ms();
+            return !has_expired && view.auth_status().0 && self.home.core.ensure_exists().is_ok();
+        };
+        if let TokenLife::Renewed { ends_ms, .. } = token.life {
+            self.idle_end_ms.store(ends_ms, Ordering::Relaxed);
+        }
+        false
+    }
+}
+
+impl Tokens<'_> {
+    /// Tracks the token that identified `caller` until the result is dropped. Returns `None` for credentials that cannot
+    /// be revoked.
+    pub(crate) fn track(self, caller: &Caller, shown: PresentedCredentials<'_>) -> Option<Arc<OpenToken>> {
+        let PresentedCredentials::Token(token) = shown else { return None };
+        if caller.account().is_none() || jwt::is_signed(token) {
+            return None;
+        }
+        let (home, hash) = (self.service.namespace_table().find_caller_namespace(caller), hash_token(token));
+        let mut all = home.tokens().state.open.0.lock();
+        // The namespace may have moved away and back, which leaves an older entry with a store that is no longer used.
+        if let Some(open) = all.get(&hash).and_then(Weak::upgrade).filter(|open| open.home.core.ensure_exists().is_ok())
+        {
+            return Some(open);
+        }
+        let open = Arc::new(OpenToken {
+            home: home.clone(),
+            hash,
+            caller: caller.clone(),
+            idle_end_ms: AtomicU64::new(u64::MAX),
+            was_missing: AtomicBool::new(false),
+            revoked: CancellationToken::new(),
+        });
+        all.insert(hash, Arc::downgrade(&open));
+        Some(open)
+    }
+}
+
+/// Signals the requests of revoked tokens, and counts an open request as a use of its token. Runs until stopped.
+pub(super) async fn check_open_tokens(service: &Service) {
+    let tokens = service.tokens();
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let open: Vec<Arc<OpenToken>> = {
+            let mut all = tokens.state.open.0.lock();
+            all.retain(|_, open| open.strong_count() > 0);
+            all.values().filter_map(Weak::upgrade).collect()
+        };
+        for open in open {
+            let is_missing = open.is_missing();
+            if open.was_missing.swap(is_missing, Ordering::Relaxed) && is_missing {
+                open.revoked.cancel();
+            }
+            if let Some(token) = open.home.core.view().token(&open.hash) {
+                open.home.tokens().record_use(open.hash, &token);
+            }
+        }
+    }
+}
