@@ -169,8 +169,8 @@ impl Provider {
         let Some(name) = claims.get(claim).and_then(Value::as_str).filter(|name| !name.is_empty()) else {
             return reject_token(format!("it does not say who it is of (`{claim}`)"));
         };
-        if claim == "email" && claims.get("email_verified") == Some(&Value::Bool(false)) {
-            return reject_token("its address was never verified (`email_verified`)");
+        if super::rules::is_marked_unverified(claims, claim) {
+            return reject_token(format!("its address was never verified (`{claim}_verified`)"));
         }
         let name = format!("{prefix}{name}");
         if name.len() > limits::AUTH_NAME_BYTES_MAX { reject_token("its user's name is too long") } else { Ok(name) }

@@ -97,7 +97,7 @@ impl Rules {
     /// out, never through a `*`.
     pub(super) fn map_to_roles(&self, claims: &Map<String, Value>) -> Vec<String> {
         let mut roles = Vec::new();
-        for rule in &self.0 {
+        for rule in self.0.iter().filter(|rule| !is_marked_unverified(claims, &rule.claim)) {
             for matched in
                 read_claim_values(claims, &rule.claim).into_iter().filter_map(|text| rule.value.capture_wildcard(text))
             {
@@ -132,14 +132,29 @@ impl Rules {
     }
 }
 
-/// Returns the string values of a claim. If no claim has that name, it is read as a path, such as `realm_access.roles`.
-fn read_claim_values<'a>(claims: &'a Map<String, Value>, name: &str) -> Vec<&'a str> {
+/// Whether the token says that nobody has checked a claim, as `email_verified` and `phone_number_verified` do. Some
+/// providers send that as a string. Others never send it, so its absence does not count.
+pub(super) fn is_marked_unverified(claims: &Map<String, Value>, name: &str) -> bool {
+    match find_claim(claims, &format!("{name}_verified")) {
+        Some(Value::Bool(is_verified)) => !is_verified,
+        Some(Value::String(text)) => text.eq_ignore_ascii_case("false"),
+        _ => false,
+    }
+}
+
+/// Finds a claim. If no claim has that name, it is read as a path, such as `realm_access.roles`.
+fn find_claim<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
     let by_way = || {
         let mut parts = name.split('.');
         let first = claims.get(parts.next()?)?;
         parts.try_fold(first, |found, part| found.get(part))
     };
-    match claims.get(name).or_else(by_way) {
+    claims.get(name).or_else(by_way)
+}
+
+/// Returns the string values of a claim.
+fn read_claim_values<'a>(claims: &'a Map<String, Value>, name: &str) -> Vec<&'a str> {
+    match find_claim(claims, name) {
         // The standard defines scopes as a space-separated list.
         Some(Value::String(text)) if matches!(name, "scope" | "scp") => text.split(' ').collect(),
         Some(Value::String(text)) => vec![text],
@@ -181,6 +196,27 @@ mod tests {
             apply_rules("groups=plat:a; nothing=*:b; sub.x=*:c; groups.x=*:d; realm_access=*:e", &claims).is_empty()
         );
         assert!(apply_rules("", &claims).is_empty());
+    }
+
+    #[test]
+    fn rule_does_not_match_a_claim_that_is_marked_unverified() {
+        let rules = "email=*@example.com:a; phone_number=+1*:b; user.email=*:c; https://example.com/email=*:d; sub=*:e";
+        let claims_with = |verified: Value| {
+            json!({
+                "sub": "1", "email": "ann@example.com", "email_verified": verified,
+                "phone_number": "+1555", "phone_number_verified": verified,
+                "user": {"email": "ann@example.com", "email_verified": verified},
+                "https://example.com/email": "ann@example.com", "https://example.com/email_verified": verified,
+            })
+        };
+        for verified in [json!(false), json!("false"), json!("False")] {
+            assert_eq!(apply_rules(rules, &claims_with(verified)), ["e"]);
+        }
+        for verified in [json!(true), json!("true"), Value::Null] {
+            assert_eq!(apply_rules(rules, &claims_with(verified)), ["a", "b", "c", "d", "e"]);
+        }
+        let claims = json!({"email": "ann@example.com", "phone_number": "+1555", "phone_number_verified": false});
+        assert_eq!(apply_rules(rules, &claims), ["a"], "a missing mark is not a false one");
     }
 
     #[test]

@@ -107,6 +107,7 @@ async fn provider_token_needs_valid_issuer_audience_times_and_user() {
         (claims_with_override("email", json!(["ann"])), "who it is of"),
         (claims_with_override("email", json!("x".repeat(300))), "too long"),
         (claims_with_override("email_verified", json!(false)), "verified"),
+        (claims_with_override("email_verified", json!("false")), "verified"),
     ] {
         assert_rejected(&provider, &sign_token(Some("one"), &one, &claims), why).await;
     }
