@@ -197,6 +197,11 @@ impl DataDir {
     }
 }
 
+/// Whether a store was created in this directory, even if one copy of its identity is lost.
+pub(super) fn exists_in(root: &Path) -> bool {
+    root.join(FILE).exists() || root.join("wal").join(FILE).exists()
+}
+
 fn make_dir(dir: &Path) -> Result<(), IdentityError> {
     let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
     made.map_err(io_error(format!("create {}", dir.display())))

@@ -20,6 +20,7 @@ mod disk_watch;
 #[doc(hidden)]
 pub mod doctor;
 mod error;
+mod etcd_dir;
 mod facts;
 mod fatal;
 mod forming;
@@ -115,6 +116,7 @@ pub fn run(config: Checked, reread: Reread) -> Result<(), NodeError> {
 async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), NodeError> {
     // From here on SIGHUP does not end the process. It is handled once there is something to reload.
     let hangup = listen_for_signal(SignalKind::hangup())?;
+    etcd_dir::refuse_new_store_in_place_of_etcd(&config)?;
     let ports = start::bind_ports(config).await?;
     let mut registry = Registry::default();
     let node = start::open_data_dir(ports.config, Metrics::new(&mut registry))?;

@@ -3,9 +3,10 @@
 
 mod accounts;
 mod compaction;
+mod data_dir;
 mod revisions;
 
-use crate::support::grpc::{EtcdClient, delete_op, etcd, prefix_range_request, put_op};
+use crate::support::grpc::{EtcdClient, delete_op, etcd, mvccpb, prefix_range_request, prefix_watch_request, put_op};
 use crate::support::ports::free_port;
 use crate::support::skip::is_skipped_without;
 use crate::support::{Node, TempDataDir, eventually};
@@ -166,6 +167,31 @@ async fn lease_renewed_on_the_source_stays_alive_on_the_target() {
         assert_eq!(to.range(prefix_range_request("kept")).await.unwrap().count, 1, "it has ended here");
     }
     import.cut_over().await;
+}
+
+#[tokio::test]
+async fn key_whose_lease_ends_while_the_import_lags_is_never_written_without_it() {
+    let (source, from, target, to) = start_source_and_target().await;
+    from.put("owner", "permanent").await;
+    let mut import = ImportProcess::start(&source.url(), &target.url());
+    import.wait_for_stderr_line("synced at etcd revision").await;
+    let synced = to.range(prefix_range_request("owner")).await.unwrap().header.unwrap().revision;
+    target.pause();
+    // Two writes of one key never share a batch, so the import waits for the target before it looks up the lease.
+    from.put("busy", "1").await;
+    from.put("busy", "2").await;
+    let lease = from.grant_lease(600).await;
+    from.txn(etcd::TxnRequest { success: vec![put_op("owner", "leased", lease)], ..Default::default() }).await.unwrap();
+    from.lease().lease_revoke(etcd::LeaseRevokeRequest { id: lease }).await.unwrap();
+    target.resume();
+    import.cut_over().await;
+
+    let mut watch = to.open_watch().await;
+    watch.create(prefix_watch_request("owner", synced + 1)).await;
+    assert!(watch.next().await.unwrap().created);
+    let first = watch.next().await.unwrap().events.remove(0);
+    assert_eq!(first.r#type(), mvccpb::event::EventType::Delete, "{first:?}");
+    assert_eq!(read_all_keys(&to).await, read_all_keys(&from).await);
 }
 
 #[tokio::test]

@@ -350,7 +350,7 @@ impl Etcd {
         let request = etcd::LeaseTimeToLiveRequest { id, keys: false };
         let answer =
             self.call_with_timeout(client!(self, lease_client::LeaseClient).lease_time_to_live(request)).await?;
-        Ok(Some(answer.granted_ttl).filter(|_| answer.ttl > 0))
+        Ok(read_granted_ttl(&answer))
     }
 
     /// Grants a lease with this id, unless it already exists.
@@ -391,5 +391,24 @@ impl Etcd {
             Ok(Response::new(ended))
         };
         self.call_with_timeout(renewed).await
+    }
+}
+
+/// Returns `None` for a lease that is gone, which has a TTL of -1 and no granted TTL. The remaining TTL alone does not
+/// tell: it is 0 in a lease's last second, and negative while etcd is late in revoking the lease.
+fn read_granted_ttl(answer: &etcd::LeaseTimeToLiveResponse) -> Option<i64> {
+    (answer.ttl >= 0 || answer.granted_ttl > 0).then_some(answer.granted_ttl)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lease_exists_until_etcd_has_revoked_it() {
+        for (ttl, granted_ttl, expected) in [(2, 3, Some(3)), (0, 3, Some(3)), (-1, 3, Some(3)), (-1, 0, None)] {
+            let answer = etcd::LeaseTimeToLiveResponse { ttl, granted_ttl, ..Default::default() };
+            assert_eq!(read_granted_ttl(&answer), expected, "{ttl} of {granted_ttl}");
+        }
     }
 }

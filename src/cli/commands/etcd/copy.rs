@@ -160,12 +160,13 @@ impl EtcdImport {
         }
         for _ in 0..LEASE_TRIES_MAX {
             for write in &mut writes {
-                if let Write::Put { lease, .. } = write
+                if let Write::Put { key, lease, .. } = write
                     && *lease != 0
                     && !self.leases.ensure_copied(&mut self.clusters, *lease).await?
                 {
-                    // The lease is gone in the source, so the key's deletion is among the changes still to come.
-                    *lease = 0;
+                    // The lease has ended in the source, and this version of the key with it. The import may stop before
+                    // it reaches that deletion, so neither this version nor an older one may stay in the target.
+                    *write = Write::Delete { key: key.clone() };
                 }
             }
             let sent =
