@@ -85,13 +85,14 @@ impl Clock for ManualClock {
     }
 }
 
-/// Formats a wall-clock time, given in milliseconds since 1970, as an RFC 3339 timestamp.
+/// The end of the year 9999, in milliseconds since 1970. Neither RFC 3339 nor X.509 can express a later time.
+pub(crate) const TIMESTAMP_MAX_MS: u64 = 253_402_300_799_999;
+
+/// Formats a wall-clock time, given in milliseconds since 1970, as an RFC 3339 timestamp. A time after the year 9999 is
+/// shown as the end of that year.
 #[must_use]
 pub fn format_timestamp(ms: u64) -> String {
-    match UNIX_EPOCH.checked_add(Duration::from_millis(ms)) {
-        Some(at) => humantime::format_rfc3339_millis(at).to_string(),
-        None => "9999-12-31T23:59:59.999Z".to_owned(),
-    }
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms.min(TIMESTAMP_MAX_MS))).to_string()
 }
 
 /// Parses an RFC 3339 timestamp into milliseconds since 1970. It may omit the seconds or have an offset. A date without
@@ -108,6 +109,14 @@ pub fn parse_timestamp(text: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn time_after_the_year_9999_is_shown_as_its_end() {
+        assert_eq!(format_timestamp(TIMESTAMP_MAX_MS - 1), "9999-12-31T23:59:59.998Z");
+        for ms in [TIMESTAMP_MAX_MS, TIMESTAMP_MAX_MS + 1, u64::MAX] {
+            assert_eq!(format_timestamp(ms), "9999-12-31T23:59:59.999Z");
+        }
+    }
 
     #[test]
     fn timestamps_parse_in_common_formats() {

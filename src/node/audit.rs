@@ -145,7 +145,9 @@ fn rotate_files(path: &Path, files: u32) -> io::Result<()> {
         name.push(format!(".{at}"));
         PathBuf::from(name)
     };
-    for at in (1..files).rev() {
+    // Only the files before the first free number have to move. `files` may be in the billions.
+    let first_free = (1..files).find(|at| !numbered(*at).exists()).unwrap_or(files);
+    for at in (1..first_free).rev() {
         match std::fs::rename(numbered(at), numbered(at + 1)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -184,6 +186,18 @@ mod tests {
         std::fs::remove_file(&path).unwrap();
         write_lines(AuditWriter { file: None, ..output }, &["new\n"]);
         assert_eq!(read("audit.log"), "new\n");
+    }
+
+    #[test]
+    fn rotation_touches_only_the_files_that_exist() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("audit.log");
+        for text in ["old", "new"] {
+            std::fs::write(&path, text).unwrap();
+            rotate_files(&path, u32::MAX).unwrap();
+        }
+        let read = |name| std::fs::read_to_string(dir.path().join(name)).unwrap();
+        assert_eq!([read("audit.log.1"), read("audit.log.2")], ["new", "old"]);
     }
 
     #[test]

@@ -10,6 +10,7 @@
 //!   claims (`sessions`). Bad input to watches, leases and claims: `unkind`.
 //! - Claims that a client can find again: `claim_ids`. Holding by a connection, and renewing keys: `holds`.
 //! - Guarded prefixes: `guards`. Requests as generated clients send them: `generated_requests`.
+//! - The smallest and largest numbers in every flag, setting and request: `extremes`.
 //! - Connection and open file limits: `connections`. File permissions: `private_files`.
 //! - History and undoing changes: `past`, `backups`. Namespaces: `namespaces`. Several Raft groups: `groups`.
 //! - What one member reports about all members: `reports`.
@@ -43,6 +44,7 @@ mod etcd_hostile;
 mod etcd_import;
 mod etcd_kubernetes;
 mod etcd_watches;
+mod extremes;
 mod follow;
 mod generated_requests;
 mod groups;

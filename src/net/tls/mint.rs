@@ -1,13 +1,14 @@
 //! A built-in CA for users who have none. It creates the CA, and issues and revokes certificates.
 
 use super::{CertificateInfo, TlsError, parse_certificate};
+use crate::env::clock::TIMESTAMP_MAX_MS;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, RevokedCertParams, SanType, SerialNumber,
 };
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tenure_dial::{name_key_type, read_certificates, read_key};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
@@ -20,6 +21,14 @@ pub struct Validity {
     /// The wall clock time, in milliseconds since 1970.
     pub now_ms: u64,
     pub lasts: Duration,
+}
+
+impl Validity {
+    /// Returns the end of the period, at the latest the end of the year 9999. X.509 uses that for "never expires".
+    fn ends_at(self) -> SystemTime {
+        let since_epoch = Duration::from_millis(self.now_ms).saturating_add(self.lasts);
+        UNIX_EPOCH + since_epoch.min(Duration::from_millis(TIMESTAMP_MAX_MS))
+    }
 }
 
 /// The subject of a certificate.
@@ -109,7 +118,7 @@ impl Authority {
     /// # Errors
     /// A file cannot be read, or its certificate was issued by another CA.
     pub fn revoke(&self, paths: &[PathBuf], former: Option<&Path>, validity: Validity) -> Result<String, TlsError> {
-        let (begins, ends) = (UNIX_EPOCH + Duration::from_millis(validity.now_ms), validity.lasts);
+        let begins = UNIX_EPOCH + Duration::from_millis(validity.now_ms);
         let mut revoked = former.map(read_revocation_entries).transpose()?.unwrap_or_default();
         for path in paths {
             let serial = self.read_issued_serial(path)?;
@@ -119,7 +128,7 @@ impl Authority {
         }
         let params = CertificateRevocationListParams {
             this_update: begins.into(),
-            next_update: (begins + ends).into(),
+            next_update: validity.ends_at().into(),
             crl_number: SerialNumber::from(validity.now_ms),
             issuing_distribution_point: None,
             revoked_certs: revoked,
@@ -189,7 +198,7 @@ pub(super) fn build_certificate_params(
 ) -> Result<CertificateParams, TlsError> {
     let now = UNIX_EPOCH + Duration::from_millis(validity.now_ms);
     let mut params = CertificateParams::default();
-    (params.not_before, params.not_after) = ((now - CLOCK_SKEW_ALLOWANCE).into(), (now + validity.lasts).into());
+    (params.not_before, params.not_after) = ((now - CLOCK_SKEW_ALLOWANCE).into(), validity.ends_at().into());
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
     params.subject_alt_names = hosts.iter().map(|host| parse_subject_alt_name(host)).collect::<Result<_, _>>()?;

@@ -12,17 +12,30 @@ use std::time::Duration;
 use tenure_dial::Address;
 
 const NAME_BYTES_MAX: usize = 256;
+/// 10,000 years. That is as good as forever, and leaves room to multiply a duration or to add it to any clock.
+const DURATION_MAX: Duration = Duration::from_secs(10_000 * 31_557_600);
 
-/// `500ms`, `30s`, `5m`, `24h`, or a bare number of seconds.
+/// `500ms`, `30s`, `5m`, `24h`, or a bare number of seconds. A duration above 10,000 years is clamped to that.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     if let Ok(seconds) = text.parse::<u64>() {
-        return Ok(Duration::from_secs(seconds));
+        return Ok(Duration::from_secs(seconds).min(DURATION_MAX));
     }
     if text.ends_with('M') {
         return Err(format!("{text} could mean minutes or months; for minutes, write {}", text.to_lowercase()));
     }
-    humantime::parse_duration(text).map_err(|_| "expected a duration such as 500ms, 30s, 5m or 24h".to_owned())
+    // Add up the terms of `1h 30m` here, because humantime panics if their sum is just above the largest `Duration`.
+    let (mut sum, mut rest) = (Duration::ZERO, text);
+    loop {
+        let unit = rest.find(char::is_alphabetic).unwrap_or(rest.len());
+        let end = rest[unit..].find(|c: char| c.is_ascii_digit()).map_or(rest.len(), |next| unit + next);
+        let term = humantime::parse_duration(&rest[..end]);
+        sum = sum.saturating_add(term.map_err(|_| "expected a duration such as 500ms, 30s, 5m or 24h".to_owned())?);
+        rest = &rest[end..];
+        if rest.is_empty() {
+            return Ok(sum.min(DURATION_MAX));
+        }
+    }
 }
 
 /// A number of bytes with an optional unit: `1536KiB`, `64MiB`, `2GiB`, `10MB`, `4096`.
@@ -218,4 +231,23 @@ pub(super) fn edit_distance(left: &str, right: &str) -> usize {
         }
     }
     row[right.len()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn duration_is_the_sum_of_its_terms_up_to_the_maximum() {
+        for (text, ms) in [("90", 90_000), ("1h30m", 5_400_000), ("1.5 s 20ms", 1_520), ("2 days 1000µs", 172_800_001)]
+        {
+            assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
+        }
+        for text in ["10001y", "18446744073709551615", "18446744073709551615s", "18446744073709551615s 1000ms"] {
+            assert_eq!(duration(text), Ok(DURATION_MAX), "{text}");
+        }
+        for text in ["", "s", "1h30", "1 2s", "-1s", "1h-1s", "1x"] {
+            assert!(duration(text).is_err(), "{text}");
+        }
+    }
 }
