@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 
+from ._core.blocks import Turns
 from ._core.calls import Fences
-from ._core.claim import Claim
+from ._core.claim import Claim, ClaimPlan
 from ._core.engine import Engine, Job
 from ._core.register import Registrar
 from ._core.settings import File, load_settings
-from ._core.timing import Deadline
-from ._errors import Fenced
+from ._core.timing import Deadline, now
+from ._errors import Fenced, Held
 
 DEFAULT_TTL = 15
 # The pause before a candidate stands again.
 CAMPAIGN_PAUSE = 0.2
 # How long an interrupted call waits until its claim is withdrawn. After that, it goes on in the background.
 ABANDON_TIMEOUT = 3
+WATCH_CLOSED = "this watch is closed: open another one, with `after` to go on where it ended"
 
 
 class Handle:
@@ -46,6 +49,19 @@ class Root(Handle):
 
 
 class Scope(Handle):
+    def __init__(self, parent: Handle, name: str, wait: float | None) -> None:
+        self._parent, self._engine, self._name, self._wait = parent, parent._engine, name, wait
+        self._turns = Turns()
+        # Whether the program has given the scope up, so that the next `with` block has to acquire it again.
+        self._is_released = False
+
+    def _wait_left(self, began: float) -> float | None:
+        """The wait for other blocks and the wait in the cluster share one limit."""
+        return None if self._wait is None else max(0, round(began + self._wait - now(), 2))
+
+    def _describe_other_block(self) -> Held:
+        return Held(f"{self._name!r} is still held by another `with` block of this object after {self._wait} s")
+
     @property
     def _deadline(self) -> Deadline:
         raise NotImplementedError
@@ -58,8 +74,19 @@ class Scope(Handle):
 
 class ClaimScope(Scope):
     def __init__(self, parent: Handle, job: Job[Claim]) -> None:
-        self._job, self._claim = job, job.result()
-        self._engine, self._fences = parent._engine, (*parent._fences, self._claim.fence())
+        self._plan = job.result().plan
+        super().__init__(parent, self._plan.name, self._plan.wait)
+        self._adopt(job)
+
+    def _adopt(self, job: Job[Claim]) -> None:
+        self._job, self._claim, self._is_released = job, job.result(), False
+        self._fences = (*self._parent._fences, self._claim.fence())
+
+    def _plan_next_claim(self, began: float) -> ClaimPlan | None:
+        """Returns `None` if a block uses the present claim. A lost one is not replaced, so that the loss is noticed."""
+        if self._is_released or self._job.is_inherited:
+            return replace(self._plan, wait=self._wait_left(began))
+        return None
 
     @property
     def _deadline(self) -> Deadline:
@@ -72,14 +99,14 @@ class ClaimScope(Scope):
 
     @property
     def is_held(self) -> bool:
-        """Whether it still counts as held. Once this is false, it stays false."""
+        """Whether it counts as held. Once this is false, it stays false until a `with` block acquires it again."""
         return not self._deadline.has_passed()
 
     def _begin_release(self) -> bool:
         """Returns whether an earlier release has failed, so that it has to be sent again."""
         has_failed = self._job.error is not None and not self._job.is_inherited
         self._deadline.end(on_purpose=True)
-        self._claim.is_in_use = False
+        self._claim.is_in_use, self._is_released = False, True
         self._job.notify()
         self._job.stop()
         return has_failed
@@ -88,9 +115,33 @@ class ClaimScope(Scope):
         return f"<{self._claim.plan.kind} {self._claim.plan.name!r}, token {self.token}, is_held={self.is_held}>"
 
 
+@dataclass(frozen=True)
+class RegistrationPlan:
+    name: str
+    address: str
+    meta: Mapping[str, str] | None
+    ttl: float
+    wait: float | None
+
+    def create_registrar(self, parent: Handle) -> Registrar:
+        return Registrar(parent._fences, self.name, self.address, self.meta, self.ttl, self.wait)
+
+
 class RegistrationScope(Scope):
-    def __init__(self, parent: Handle, registrar: Registrar, job: Job[None]) -> None:
-        self._engine, self._registrar, self._job = parent._engine, registrar, job
+    def __init__(self, parent: Handle, plan: RegistrationPlan, registrar: Registrar, job: Job[None]) -> None:
+        super().__init__(parent, plan.name, plan.wait)
+        self._plan = plan
+        self._adopt(registrar, job)
+
+    def _adopt(self, registrar: Registrar, job: Job[None]) -> None:
+        self._registrar, self._job, self._is_released = registrar, job, False
+
+    def _create_next_registrar(self, began: float) -> Registrar:
+        return replace(self._plan, wait=self._wait_left(began)).create_registrar(self._parent)
+
+    def _begin_deregister(self) -> None:
+        self._is_released = True
+        self._deadline.end(on_purpose=True)
 
     @property
     def _deadline(self) -> Deadline:

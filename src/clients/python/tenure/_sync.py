@@ -10,21 +10,33 @@ import weakref
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Callable, Generic, TypeVar
 
-from ._base import ABANDON_TIMEOUT, CAMPAIGN_PAUSE, DEFAULT_TTL, ClaimScope, Handle, RegistrationScope, Root, Scope
+from ._base import (
+    ABANDON_TIMEOUT,
+    CAMPAIGN_PAUSE,
+    DEFAULT_TTL,
+    WATCH_CLOSED,
+    ClaimScope,
+    Handle,
+    RegistrationPlan,
+    RegistrationScope,
+    Root,
+    Scope,
+)
 from ._core import calls
+from ._core.blocks import OpenBlocks
 from ._core.calls import Body
 from ._core.claim import Claim, ClaimPlan
 from ._core.engine import Engine, Job, log
 from ._core.follow import Backlog
 from ._core.live import ConfigSource, Subscription, follow_services
-from ._core.register import Registrar
 from ._core.settings import File
-from ._core.timing import Signal
+from ._core.timing import Signal, now
 from ._errors import Fenced, Invalid, TenureError, Unavailable
 from ._values import Compare, Data, Entry, Instance, Op, Revision, TxnResult, to_bytes
 
 T = TypeVar("T")
 Self = TypeVar("Self")
+ScopeSelf = TypeVar("ScopeSelf", bound="BlockingScope")
 
 
 def start(engine: Engine, body: Body[T], is_abandoned: Callable[[], bool] = lambda: False) -> Job[T]:
@@ -152,8 +164,9 @@ class Client(Handle):
         If another instance has the name, it raises `Held` after `wait`. By default it waits only as long as a crashed
         instance can keep the name.
         """
-        registrar = Registrar(self._fences, name, address, meta, ttl, wait)
-        return Registration(self, registrar, start(self._engine, registrar.keep))
+        plan = RegistrationPlan(name, address, meta, ttl, wait)
+        registrar = plan.create_registrar(self)
+        return Registration(self, plan, registrar, start(self._engine, registrar.keep))
 
     def services(self, name: str) -> Live[builtins.list[Instance]]:
         """Returns the instances of a service, ordered by name, and keeps the list up to date."""
@@ -210,7 +223,7 @@ class BlockingScope(Scope):
         return deadline.wait(deadline.has_passed, timeout)
 
     def on_lost(self, callback: Callable[[], object]) -> None:
-        """Calls `callback` once, in a thread of its own, when the scope is lost. A release does not call it."""
+        """Calls `callback` once, in a thread of its own, when the scope is lost. A release cancels this."""
         deadline = self._deadline
 
         def watch() -> None:
@@ -219,6 +232,27 @@ class BlockingScope(Scope):
                 callback()
 
         self._engine.start_thread("tenure-on-lost", watch)
+
+    def _begin_block(self, began: float) -> None:
+        """Acquires the scope again if it was released."""
+        raise NotImplementedError
+
+    def _end_block(self, kind: type[BaseException] | None) -> None:
+        raise NotImplementedError
+
+    def __enter__(self: ScopeSelf) -> ScopeSelf:
+        began = now()
+        with self._turns.entering(threading.current_thread()) as turn:
+            if not self._turns.wait(lambda: self._turns.current is turn, self._wait):
+                raise self._describe_other_block()
+            self._begin_block(began)
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        try:
+            self._end_block(kind)
+        finally:
+            self._turns.leave()
 
 
 class Lock(ClaimScope, BlockingScope, Client):
@@ -229,16 +263,21 @@ class Lock(ClaimScope, BlockingScope, Client):
 
     Leaving a `with` block releases it, and raises `Fenced` if it was lost in the meantime. **Losing it does not stop
     your code.** Use `check`, `lost` or `on_lost` for work other than fenced writes.
+
+    A `with` block on a released lock acquires it again, with the same `wait` and a new `token`. On a lock that is lost
+    and not yet released, it raises `Fenced` before the block runs. Threads that share this object enter one at a time,
+    even for a semaphore. A thread may nest its blocks, and the outermost one releases the lock.
     """
 
     def release(self) -> None:
         """Releases the lock, and waits until the cluster has done so. A lost lock is not an error."""
+        job = self._job
         if self._begin_release():
-            self._call(self._claim.release_again)
-            self._job.error = None
-        finish(self._job)
-        if self._job.error and not self._job.is_inherited:
-            raise self._job.error
+            self._call(job.result().release_again)
+            job.error = None
+        finish(job)
+        if job.error and not job.is_inherited:
+            raise job.error
 
     def _release_or_expire(self) -> None:
         try:
@@ -246,12 +285,21 @@ class Lock(ClaimScope, BlockingScope, Client):
         except TenureError as error:
             log.warning("%r could not be released, and expires with its TTL: %s", self, error)
 
-    def __enter__(self: Self) -> Self:
-        return self
+    def _begin_block(self, began: float) -> None:
+        if self._turns.is_nested:
+            return self.check()
+        if plan := self._plan_next_claim(began):
+            # If the last release has failed, the new claim would wait behind the old one.
+            self._release_or_expire()
+            self._adopt(start(self._engine, plan.keep))
+        if not self.is_held:
+            self._release_or_expire()
+            raise Fenced
 
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+    def _end_block(self, kind: type[BaseException] | None) -> None:
         is_lost = self._deadline.is_lost()
-        self._release_or_expire()
+        if not self._turns.is_nested:
+            self._release_or_expire()
         if is_lost and kind is None:
             raise Fenced
 
@@ -276,7 +324,7 @@ class Candidate:
 
     def __init__(self, client: Client, plan: ClaimPlan) -> None:
         self._client, self._plan = client, plan
-        self._entered: dict[int, Leadership] = {}
+        self._blocks: OpenBlocks[Leadership] = OpenBlocks()
 
     def acquire(self) -> Leadership:
         """Waits until this candidate leads."""
@@ -308,13 +356,12 @@ class Candidate:
         return Campaign(self, lead)
 
     def __enter__(self) -> Leadership:
-        me = self._entered[threading.get_ident()] = self.acquire()
+        me = self.acquire().__enter__()
+        self._blocks.push(threading.current_thread(), me)
         return me
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        # A generator or an `ExitStack` may leave a block in another thread than the one that entered it.
-        me = self._entered.pop(threading.get_ident(), None) or self._entered.popitem()[1]
-        me.__exit__(kind)
+        self._blocks.pop(threading.current_thread()).__exit__(kind)
 
 
 class Campaign(Generic[T]):
@@ -378,6 +425,8 @@ class Registration(RegistrationScope, BlockingScope):
     process is paused or cut off, it disappears after its TTL. `lost` and `on_lost` report the next gap. If a member
     removes the instance because its connection broke, they do so a moment afterwards, so use a `Lock` for work that
     must never overlap.
+
+    A `with` block on a deregistered instance registers it again. Threads that share this object enter one at a time.
     """
 
     def put(self, key: Data, value: Data) -> int:
@@ -393,25 +442,30 @@ class Registration(RegistrationScope, BlockingScope):
 
     def deregister(self) -> None:
         """Removes the instance, and waits a few seconds at most until the cluster has done so."""
-        self._deadline.end(on_purpose=True)
+        self._begin_deregister()
         finish(self._job)
 
-    def __enter__(self: Self) -> Self:
-        return self
+    def _begin_block(self, began: float) -> None:
+        if self._is_released:
+            finish(self._job)
+            registrar = self._create_next_registrar(began)
+            self._adopt(registrar, start(self._engine, registrar.keep))
 
-    def __exit__(self, *_: object) -> None:
-        self.deregister()
+    def _end_block(self, kind: type[BaseException] | None) -> None:
+        if not self._turns.is_nested:
+            self.deregister()
 
 
 class Watch:
     """An iterator of `Revision`, each once and in order. It ends when it is closed, by `with` too, or collected.
 
-    It waits out every outage, and raises only errors that a retry cannot fix, such as `Compacted` or `Denied`.
+    It waits out every outage, and raises only errors that a retry cannot fix, such as `Compacted` or `Denied`. A `with`
+    block on a closed watch raises `Invalid`.
     """
 
     def __init__(self, engine: Engine, backlog: Backlog) -> None:
         self._engine, self._backlog, self._job = engine, backlog, start(engine, backlog.fill)
-        weakref.finalize(self, self._job.stop)
+        self._stop = weakref.finalize(self, self._job.stop)
 
     def next(self, timeout: float | None = None) -> Revision | None:
         """Returns the next revision, or `None` after `timeout` or if the watch is closed."""
@@ -420,6 +474,7 @@ class Watch:
 
     def close(self) -> None:
         """Closes the watch's connection."""
+        self._stop()
         finish(self._job)
 
     def __iter__(self) -> Watch:
@@ -430,7 +485,9 @@ class Watch:
             return revision
         raise StopIteration
 
-    def __enter__(self: Self) -> Self:
+    def __enter__(self) -> Watch:
+        if not self._stop.alive:
+            raise Invalid(WATCH_CLOSED)
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -440,7 +497,8 @@ class Watch:
 class Live(Generic[T]):
     """A value that is kept up to date until it is closed, by `with` too, or collected. In an outage it stays as it was.
 
-    Iterating gives the current value, and then the newest one after each change.
+    Iterating gives the current value, and then the newest one after each change. A `with` block on a closed value
+    starts the updates again.
     """
 
     def __init__(self, engine: Engine, body: Body[T]) -> None:
@@ -468,7 +526,9 @@ class Live(Generic[T]):
         while self.changed():
             yield self._subscription.take()
 
-    def __enter__(self: Self) -> Self:
+    def __enter__(self) -> Live[T]:
+        if (old := self._subscription).is_stopped:
+            self._subscription = Subscription(old.engine, old.body, start(old.engine, old.body))
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -15,16 +15,27 @@ import weakref
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Coroutine, Generator, Iterable, Mapping
 from typing import Any, Callable, Generic, TypeVar
 
-from ._base import ABANDON_TIMEOUT, CAMPAIGN_PAUSE, DEFAULT_TTL, ClaimScope, Handle, RegistrationScope, Root, Scope
+from ._base import (
+    ABANDON_TIMEOUT,
+    CAMPAIGN_PAUSE,
+    DEFAULT_TTL,
+    WATCH_CLOSED,
+    ClaimScope,
+    Handle,
+    RegistrationPlan,
+    RegistrationScope,
+    Root,
+    Scope,
+)
 from ._core import calls
+from ._core.blocks import OpenBlocks
 from ._core.calls import Body
 from ._core.claim import WORK_STOP_TIMEOUT, ClaimPlan
 from ._core.engine import Engine, Job, log
 from ._core.follow import Backlog
 from ._core.live import ConfigSource, Subscription, follow_services
-from ._core.register import Registrar
 from ._core.settings import File
-from ._core.timing import Deadline
+from ._core.timing import Deadline, now
 from ._errors import Compacted, Conflict, Denied, Fenced, Held, Invalid, Other, OutcomeUnknown, TenureError, Unavailable
 from ._values import Change, Compare, Data, Entry, Instance, Op, Revision, TxnResult, to_bytes
 
@@ -137,7 +148,7 @@ class Opening(Generic[Resource]):
 
     def __init__(self, open: Callable[[], Coroutine[Any, Any, Resource]]) -> None:
         self._open = open
-        self._entered: dict[object, Resource] = {}
+        self._blocks: OpenBlocks[Resource] = OpenBlocks()
 
     def __await__(self) -> Generator[Any, None, Resource]:
         return self._open().__await__()
@@ -145,13 +156,11 @@ class Opening(Generic[Resource]):
     async def __aenter__(self) -> Resource:
         resource = await self._open()
         await resource.__aenter__()
-        self._entered[asyncio.current_task()] = resource
+        self._blocks.push(asyncio.current_task(), resource)
         return resource
 
     async def __aexit__(self, *error: Any) -> None:
-        # The fixtures of test runners leave a block in another task than the one that entered it.
-        resource = self._entered.pop(asyncio.current_task(), None) or self._entered.popitem()[1]
-        await resource.__aexit__(*error)
+        await self._blocks.pop(asyncio.current_task()).__aexit__(*error)
 
 
 class OpeningStream(Opening[Resource], Generic[Resource, T]):
@@ -273,8 +282,9 @@ class Client(Handle):
         """Registers an instance of a service, such as `web/1` at `http://10.0.0.7:8080`."""
 
         async def open() -> Registration:
-            registrar = Registrar(self._fences, name, address, meta, ttl, wait)
-            return Registration(self, registrar, await _start(self._engine, registrar.keep))
+            plan = RegistrationPlan(name, address, meta, ttl, wait)
+            registrar = plan.create_registrar(self)
+            return Registration(self, plan, registrar, await _start(self._engine, registrar.keep))
 
         return Opening(open)
 
@@ -323,6 +333,8 @@ class Tenure(Root, Client):
 
 class _CancellingScope(Scope):
     _guards: tuple[_Guard, ...] = ()
+    # The guards of the open `async with` blocks, the innermost last.
+    _block_guards: tuple[_Guard, ...] = ()
 
     async def lost(self, timeout: float | None = None) -> bool:
         """Waits until the scope is lost or released. Returns false after `timeout`."""
@@ -330,7 +342,7 @@ class _CancellingScope(Scope):
         return await deadline.wait_async(deadline.has_passed, timeout)
 
     def on_lost(self, callback: Callable[[], object]) -> None:
-        """Calls `callback` once, on the running loop, when the scope is lost. A release does not call it."""
+        """Calls `callback` once, on the running loop, when the scope is lost. A release cancels this."""
         deadline, loop = self._deadline, asyncio.get_running_loop()
 
         def look() -> None:
@@ -377,16 +389,32 @@ class _CancellingScope(Scope):
     async def _leave(self) -> None:
         raise NotImplementedError
 
+    async def _acquire_if_released(self, began: float) -> None:
+        raise NotImplementedError
+
     async def __aenter__(self: _Scope) -> _Scope:
-        if self._deadline.has_passed():
-            await self._leave()
-            raise Fenced
-        self._block = self._add_guard()
+        began = now()
+        with self._turns.entering(asyncio.current_task()) as turn:
+            if not await self._turns.wait_async(lambda: self._turns.current is turn, self._wait):
+                raise self._describe_other_block()
+            if self._turns.is_nested:
+                self.check()
+            else:
+                await self._acquire_if_released(began)
+                if self._deadline.has_passed():
+                    await self._leave()
+                    raise Fenced
+            self._block_guards += (self._add_guard(),)
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        is_fenced = self._remove_guard(self._block, kind)
-        await self._leave()
+        guard, self._block_guards = self._block_guards[-1], self._block_guards[:-1]
+        try:
+            is_fenced = self._remove_guard(guard, kind)
+            if not self._turns.is_nested:
+                await self._leave()
+        finally:
+            self._turns.leave()
         if is_fenced:
             raise Fenced from None
 
@@ -400,17 +428,27 @@ class Lock(ClaimScope, _CancellingScope, Client):
     If it cannot be renewed, **the task inside `async with` or `run` is cancelled** a tenth of the TTL before anybody
     else can get it, and the block raises `Fenced`. A task can only be cancelled at an `await`, and tasks that it has
     started are not cancelled unless it awaits them. If an operator breaks the lock, the next renewal finds that out.
+
+    `async with` on a released lock acquires it again, and tasks that share this object enter one at a time. `run` does
+    neither: it only uses the lock that you hold.
     """
 
     async def release(self) -> None:
         """Releases the lock, and waits until the cluster has done so. Other tasks that run inside it are cancelled."""
         self._spare_current_task()
+        job = self._job
         if self._begin_release():
-            await self._call(self._claim.release_again)
-            self._job.error = None
-        await _finish(self._job)
-        if self._job.error and not self._job.is_inherited:
-            raise self._job.error
+            await self._call(job.result().release_again)
+            job.error = None
+        await _finish(job)
+        if job.error and not job.is_inherited:
+            raise job.error
+
+    async def _acquire_if_released(self, began: float) -> None:
+        if plan := self._plan_next_claim(began):
+            # If the last release has failed, the new claim would wait behind the old one.
+            await self._leave()
+            self._adopt(await _start(self._engine, plan.keep))
 
     async def _leave(self) -> None:
         try:
@@ -527,8 +565,14 @@ class Registration(RegistrationScope, _CancellingScope):
     async def deregister(self) -> None:
         """Removes the instance, and waits a few seconds at most until the cluster has done so."""
         self._spare_current_task()
-        self._deadline.end(on_purpose=True)
+        self._begin_deregister()
         await _finish(self._job)
+
+    async def _acquire_if_released(self, began: float) -> None:
+        if self._is_released:
+            await _finish(self._job)
+            registrar = self._create_next_registrar(began)
+            self._adopt(registrar, await _start(self._engine, registrar.keep))
 
     async def _leave(self) -> None:
         await self.deregister()
@@ -539,7 +583,7 @@ class Watch:
 
     def __init__(self, engine: Engine, backlog: Backlog, job: Job[None]) -> None:
         self._engine, self._backlog, self._job = engine, backlog, job
-        weakref.finalize(self, job.stop)
+        self._stop = weakref.finalize(self, job.stop)
 
     async def next(self, timeout: float | None = None) -> Revision | None:
         """Returns the next revision, or `None` after `timeout` or if the watch is closed."""
@@ -550,6 +594,7 @@ class Watch:
 
     async def close(self) -> None:
         """Closes the watch's connection."""
+        self._stop()
         await _finish(self._job)
 
     def __aiter__(self) -> Watch:
@@ -560,7 +605,9 @@ class Watch:
             return revision
         raise StopAsyncIteration
 
-    async def __aenter__(self: Self) -> Self:
+    async def __aenter__(self) -> Watch:
+        if not self._stop.alive:
+            raise Invalid(WATCH_CLOSED)
         return self
 
     async def __aexit__(self, *_: object) -> None:
@@ -592,7 +639,9 @@ class Live(Generic[T]):
         while await self.changed():
             yield self._subscription.take()
 
-    async def __aenter__(self: Self) -> Self:
+    async def __aenter__(self) -> Live[T]:
+        if (old := self._subscription).is_stopped:
+            self._subscription = Subscription(old.engine, old.body, await _start(old.engine, old.body))
         return self
 
     async def __aexit__(self, *_: object) -> None:

@@ -163,14 +163,18 @@ class Subscription(Generic[T]):
     """The program's side of a live value. It stops the job when it is collected, and starts another after a fork."""
 
     def __init__(self, engine: Engine, body: Body[T], job: Job[T]) -> None:
-        self._engine, self._body, self._job = engine, body, job
+        self.engine, self.body, self._job = engine, body, job
         self._seen = job.result()
         self._stop = weakref.finalize(self, job.stop)
 
     @property
+    def is_stopped(self) -> bool:
+        return not self._stop.alive
+
+    @property
     def job(self) -> Job[T]:
-        if self._job.is_inherited and self._stop.alive and not self._engine.is_closed:
-            self._job = self._engine.start(self._body, first=(self._job.result(),))
+        if self._job.is_inherited and self._stop.alive and not self.engine.is_closed:
+            self._job = self.engine.start(self.body, first=(self._job.result(),))
             self._stop = weakref.finalize(self, self._job.stop)
         return self._job
 
