@@ -56,6 +56,7 @@ export abstract class Client {
   /** Returns a key's entry, or `undefined` if the key does not exist. */
   get(key: Bytes, options: CallOptions = {}): Promise<Entry | undefined> {
     return this.#cluster.call(options.signal, async (signal) => {
+      this.#cluster.checkOptions('get', options);
       try {
         const answer = await this.#cluster.sendRepeatedly(
           keyRequest('GET', '/v1/kv/', key, { format: 'json' }),
@@ -72,6 +73,7 @@ export abstract class Client {
   /** Returns all entries below a prefix as they were at one revision, ordered by key. */
   list(prefix: Bytes, options: CallOptions = {}): Promise<Entry[]> {
     return this.#cluster.call(options.signal, async (signal) => {
+      this.#cluster.checkOptions('list', options);
       const query = { prefix: toBytes('prefix', prefix) };
       const entries: Entry[] = [];
       let cursor: string | undefined;
@@ -90,6 +92,7 @@ export abstract class Client {
 
   /** Writes a key, and returns the write's revision. */
   async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<number> {
+    this.#cluster.checkOptions('put', options);
     if (options.create && options.cas) throw new Invalid('set only one of `create` and `cas`');
     const ttl = options.ttl === undefined ? undefined : formatDuration(parseTtl(options.ttl));
     const request = keyRequest('PUT', '/v1/kv/', key, { cas: options.create ? 0 : options.cas, ttl });
@@ -99,12 +102,14 @@ export abstract class Client {
 
   /** Deletes a key, and returns whether it existed. */
   async delete(key: Bytes, options: DeleteOptions = {}): Promise<boolean> {
+    this.#cluster.checkOptions('delete', options);
     const written = await this.#writeJson(keyRequest('DELETE', '/v1/kv/', key, { cas: options.cas }), options);
     return (written as { deleted: number }).deleted > 0;
   }
 
   /** Deletes all keys below a prefix, and returns how many there were. The prefix must not be empty. */
   async deletePrefix(prefix: Bytes, options: CallOptions = {}): Promise<number> {
+    this.#cluster.checkOptions('deletePrefix', options);
     const request: Request = { method: 'DELETE', path: '/v1/kv', query: { prefix: toBytes('prefix', prefix) } };
     return ((await this.#writeJson(request, options)) as { deleted: number }).deleted;
   }
@@ -114,6 +119,7 @@ export abstract class Client {
   /** Adds to a counter with all its 64 bits. */
   add(key: Bytes, amount: bigint, options?: CallOptions): Promise<bigint>;
   async add(key: Bytes, amount: number | bigint, options: CallOptions = {}): Promise<number | bigint> {
+    this.#cluster.checkOptions('add', options);
     const range = typeof amount === 'bigint' ? {} : { min: Number.MIN_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER };
     const request = keyRequest('POST', '/v1/counters/', key, { add: formatInteger('amount', amount), ...range });
     return this.write(request, options, (answer) => {
@@ -124,7 +130,10 @@ export abstract class Client {
   }
 
   /** Compares and writes several keys at one revision. */
-  async txn({ when = [], then = [], otherwise = [] }: Txn, options: CallOptions = {}): Promise<TxnResult> {
+  async txn(txn: Txn, options: CallOptions = {}): Promise<TxnResult> {
+    this.#cluster.checkOptions('txn', txn);
+    this.#cluster.checkOptions('the second argument of txn', options);
+    const { when = [], then = [], otherwise = [] } = txn;
     const conditions = when.map((compare) => compare.condition);
     const format = (ops: readonly Op[]) => ops.map((op) => op.operation).join();
     if (!conditions.every(Boolean) || ![...then, ...otherwise].every((op) => op.operation)) {
@@ -140,11 +149,13 @@ export abstract class Client {
 
   /** Watches all keys below a prefix. */
   watch(prefix: Bytes, options: WatchOptions = {}): Watch {
+    this.#cluster.checkOptions('watch', options);
     return new Watch(this.#cluster, 'prefix', toBytes('prefix', prefix), options);
   }
 
   /** Watches one key. */
   watchKey(key: Bytes, options: WatchOptions = {}): Watch {
+    this.#cluster.checkOptions('watchKey', options);
     return new Watch(this.#cluster, 'key', toBytes('key', key), options);
   }
 
@@ -192,6 +203,7 @@ export abstract class Client {
   /** Returns the value of an election's leader, or `undefined` if nobody leads. */
   leader(election: string, options: CallOptions = {}): Promise<string | undefined> {
     return this.#cluster.call(options.signal, async (signal) => {
+      this.#cluster.checkOptions('leader', options);
       const answer = await this.#cluster.sendRepeatedly(namedRequest('GET', '/v1/elections/', election), signal);
       const { leader } = parseAnswer(answer) as { leader?: { value?: string } | null };
       return leader ? (leader.value ?? '') : undefined;
@@ -201,13 +213,15 @@ export abstract class Client {
   /** Registers an instance of a service, such as `web/1` at `http://10.0.0.7:8080`. */
   register(name: string, address: string, options: RegisterOptions = {}): Promise<Registration> {
     return this.#cluster.call(options.signal, async (signal) => {
+      this.#cluster.checkOptions('register', options);
       const registrar = new Registrar(this.#cluster, name, address, this.#fenceHeader(), options);
-      return new Registration(this, registrar, await registrar.start(signal));
+      return new Registration(this, this.#cluster, registrar, await registrar.start(signal));
     });
   }
 
   /** Returns the instances of a service, ordered by name, and keeps the list up to date until `signal` aborts. */
   async services(name: string, options: CallOptions = {}): Promise<Live<readonly Instance[]>> {
+    this.#cluster.checkOptions('services', options);
     return Live.start(this.#cluster, servicesSource(this.#cluster, name), options.signal);
   }
 
@@ -217,6 +231,7 @@ export abstract class Client {
    * read it as JSON. A change that does not fit is reported to `onWarning`, and the last good value stays.
    */
   async config<T>(prefix: string, parser: Parser<T>, options: ConfigOptions = {}): Promise<Live<T>> {
+    this.#cluster.checkOptions('config', options);
     return Live.start(this.#cluster, configSource(this.#cluster, prefix, parser, options), options.signal);
   }
 
@@ -253,6 +268,7 @@ export abstract class Client {
     options: ClaimOptions,
   ): Promise<Scope> {
     if (typeof options !== 'object') throw new Invalid('the options come before the work: pass {} if there are none');
+    this.#cluster.checkOptions(kind === 'election' ? 'elect' : kind, options);
     const claim = new Claim(this.#cluster, kind, name, options);
     const deadline = await this.#cluster.call(options.signal, (signal) => claim.acquire(signal));
     return new Scope(this.#cluster, this.#fences, { claim, deadline });
@@ -360,8 +376,17 @@ export class Lock extends Client implements AsyncDisposable {
 
 /** The leadership of an election. It works as a {@link Lock} does. */
 export class Leadership extends Lock {
+  readonly #cluster: Cluster;
+
+  /** @internal */
+  constructor(cluster: Cluster, outer: readonly Fence[], own: Fence) {
+    super(cluster, outer, own);
+    this.#cluster = cluster;
+  }
+
   /** Changes the value that others see. */
   async publish(value: string, options: CallOptions = {}): Promise<void> {
+    this.#cluster.checkOptions('publish', options);
     await this.write({ ...this.own.claim.request('PUT'), body: toBytes('value', value) }, options, parseAnswer);
   }
 

@@ -24,7 +24,7 @@ export interface Settings {
   key?: string | undefined;
   /** How long a call keeps trying, on all members together. The default is 10 seconds, the limit 5 minutes. */
   timeout?: Duration | undefined;
-  /** Gets problems of background work, such as a configuration that is not valid. The default is `console.warn`. */
+  /** Gets problems that end no call, such as a bad configuration or an unknown option. The default is `console.warn`. */
   onWarning?: ((message: string) => void) | undefined;
 }
 

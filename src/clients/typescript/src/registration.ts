@@ -2,6 +2,7 @@
 
 import type { Client } from './client.js';
 import { Fenced } from './errors.js';
+import type { Cluster } from './internal/cluster.js';
 import type { Registrar } from './internal/registrar.js';
 import { runTask, type Task } from './internal/time.js';
 import { Compare, Op } from './keys.js';
@@ -13,12 +14,13 @@ import type { Bytes, CallOptions } from './options.js';
  */
 export class Registration implements AsyncDisposable {
   readonly #client: Client;
+  readonly #cluster: Cluster;
   readonly #registrar: Registrar;
   readonly #keeper: { task: Task; done: Promise<void> };
 
   /** @internal */
-  constructor(client: Client, registrar: Registrar, keeper: { task: Task; done: Promise<void> }) {
-    [this.#client, this.#registrar, this.#keeper] = [client, registrar, keeper];
+  constructor(client: Client, cluster: Cluster, registrar: Registrar, keeper: { task: Task; done: Promise<void> }) {
+    [this.#client, this.#cluster, this.#registrar, this.#keeper] = [client, cluster, registrar, keeper];
   }
 
   /** Whether the instance counts as registered at this moment. */
@@ -36,6 +38,7 @@ export class Registration implements AsyncDisposable {
 
   /** Waits until the instance is registered again. Throws `Fenced` if it is deregistered. */
   async registered(options: CallOptions = {}): Promise<void> {
+    this.#cluster.checkOptions('Registration.registered', options);
     try {
       await runTask([options.signal, this.#keeper.task.signal], Infinity, async (signal) => {
         while (!this.isRegistered) await this.#registrar.changes.wait(signal);
@@ -52,15 +55,17 @@ export class Registration implements AsyncDisposable {
 
   /** Writes a key only if the instance is registered at that moment, and returns the revision. Otherwise throws `Fenced`. */
   async put(key: Bytes, value: Bytes, options: CallOptions = {}): Promise<number> {
-    return this.write(Op.put(key, value), options);
+    this.#cluster.checkOptions('Registration.put', options);
+    return this.write(Op.put(key, value), { signal: options.signal });
   }
 
   /** Like `put`, for a delete or any other write. */
   async write(op: Op, options: CallOptions = {}): Promise<number> {
+    this.#cluster.checkOptions('Registration.write', options);
     this.signal.throwIfAborted();
     const { key, value, presence } = this.#registrar;
     const when = [Compare.createRevision(key, presence.createRevision), Compare.value(key, value)];
-    const { succeeded, revision } = await this.#client.txn({ when, then: [op] }, options);
+    const { succeeded, revision } = await this.#client.txn({ when, then: [op] }, { signal: options.signal });
     if (!succeeded) throw new Fenced();
     return revision;
   }

@@ -107,6 +107,7 @@ export class Watch implements AsyncIterable<Revision>, AsyncDisposable {
 
   /** Returns the next revision, or `undefined` if `wait` has run out or the watch is closed. No revision gets lost. */
   async next(options: { wait?: Duration | undefined } = {}): Promise<Revision | undefined> {
+    this.#cluster.checkOptions('Watch.next', options);
     const until = now() + parseDuration('wait', options.wait ?? Infinity);
     while (!this.#read?.result) {
       this.#read ??= this.#startRead();

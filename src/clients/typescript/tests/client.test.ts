@@ -105,6 +105,68 @@ test('bad input is refused without showing secrets', async () => {
   for (const call of calls) await assert.rejects(call, Invalid);
 });
 
+test('an unknown condition or namespace is refused, and nothing is written', async () => {
+  await t.put('owner', 'ann');
+  const [when, then] = [[Compare.missing('owner')], [Op.put('owner', 'bob')]];
+  await using leader = await t.elect('options');
+  await using me = await t.register('options/1', 'h:1');
+  const refusals: [() => Promise<unknown>, RegExp][] = [
+    [() => t.txn({ if: when, then } as never), /`if`: use `when`/],
+    [() => t.txn({ wehn: when, then } as never), /`wehn`: use `when`/],
+    [() => t.txn({ when, else: then } as never), /`else`: use `otherwise`/],
+    [() => t.txn({ then }, { when } as never), /`when` in the first argument/],
+    [() => t.txn({ then, ns: 'team' } as never), /set `namespace`/],
+    [() => t.delete('owner', { revision: 1 } as never), /use `cas`/],
+    [() => t.deletePrefix('owner', { cas: 1 } as never), /`txn`/],
+    [() => t.put('owner', 'bob', { fence: 7 } as never), /through the lock/],
+    [() => me.put('owner', 'bob', { create: true } as never), /Registration.put has no option `create`/],
+  ];
+  for (const name of ['ifRevision', 'If-Match', 'prevValue', 'mod_revision', 'createOnly', 'NX', 'CAS'])
+    refusals.push([() => t.put('owner', 'bob', { [name]: 1 }), /use `cas` or `create`/]);
+  const elsewhere = { namespace: 'team' } as never;
+  for (const call of [
+    () => t.get('owner', elsewhere),
+    () => t.list('owner', elsewhere),
+    () => t.put('owner', 'bob', elsewhere),
+    () => t.add('options/count', 1, elsewhere),
+    () => t.watch('owner', elsewhere).open(),
+    () => t.watchKey('owner', elsewhere).open(),
+    () => t.watch('owner', { initial: true }).next(elsewhere),
+    () => t.lock('options', elsewhere),
+    () => t.semaphore('options', elsewhere),
+    () => t.elect('other-options', elsewhere, () => undefined),
+    () => t.leader('options', elsewhere),
+    () => t.register('options/2', 'h:1', elsewhere),
+    () => t.services('options', elsewhere),
+    () => t.config('options/', (tree) => tree, elsewhere),
+    () => leader.publish('v', elsewhere),
+    () => me.registered(elsewhere),
+    () => me.write(Op.delete('owner'), elsewhere),
+    () => new Tenure(member.endpoint, { ns: 'team' } as never).close(),
+  ])
+    refusals.push([async () => call(), /set `namespace`/]);
+  for (const [call, message] of refusals) await assert.rejects(call, { name: 'Invalid', message });
+  assert.equal((await t.get('owner'))?.text, 'ann');
+});
+
+test('any other unknown option gets one warning', async () => {
+  const seen: string[] = [];
+  const settings = { namespace: 'default', version: '1.2', onWarning: (message: string) => seen.push(message) };
+  await using client = new Tenure(member.endpoint, settings);
+  const options = { ttl: '60s', expires: 5, if: undefined, namespace: 'default' };
+  for (const value of ['1', '2']) await client.put('warned', value, options);
+  assert.equal((await client.get('warned', { create: true } as never))?.text, '2');
+  assert.deepEqual(
+    seen.map((message) => message.split(':')[0]),
+    [
+      'Tenure has no option `version`',
+      'put has no option `expires`',
+      'put has no option `namespace`',
+      'get has no option `create`',
+    ],
+  );
+});
+
 test('locks, semaphores and elections fence their writes', async () => {
   const lock = await t.lock('a/b', { owner: 'ann' });
   for (const wait of [0, 50]) await assert.rejects(t.lock('a/b', { wait }), Held);

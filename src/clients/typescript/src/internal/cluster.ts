@@ -6,6 +6,7 @@ import { Invalid, OutcomeUnknown } from '../errors.js';
 import type { Settings } from '../options.js';
 import { describeError, isObject, parseJson } from './encoding.js';
 import { decodeProblem, Failure, problemOf, toPublicError } from './failure.js';
+import { type CallName, OptionChecker } from './known-options.js';
 import { type Incoming, NotSent, type Transport } from './platform.js';
 import { formatTarget, type Request } from './request.js';
 import { createTransport, formatAuthorization, parseEndpoints, parseTimeout } from './settings.js';
@@ -122,6 +123,7 @@ export class Cluster {
   readonly #namespace: string | undefined;
   readonly #onWarning: (message: string) => void;
   readonly #transport: Transport;
+  readonly #options: OptionChecker;
   readonly #closing = new AbortController();
   readonly #background = new Set<Promise<unknown>>();
   #closed: Promise<void> | undefined;
@@ -134,6 +136,8 @@ export class Cluster {
     this.#authorization = formatAuthorization(settings);
     this.#namespace = settings.namespace;
     this.#onWarning = settings.onWarning ?? ((message) => console.warn(`tenure: ${message}`));
+    this.#options = new OptionChecker(settings.namespace, (message) => this.#report(message));
+    this.checkOptions('Tenure', settings);
     this.#transport = createTransport(settings);
   }
 
@@ -142,9 +146,17 @@ export class Cluster {
     return this.#closing.signal;
   }
 
+  checkOptions(call: CallName, options: unknown): void {
+    this.#options.check(call, options);
+  }
+
   warn(what: string, error: unknown): void {
+    this.#report(`${what}: ${describeError(error)}`);
+  }
+
+  #report(message: string): void {
     try {
-      this.#onWarning(`${what}: ${describeError(error)}`);
+      this.#onWarning(message);
     } catch {
       // A broken logger must not stop a renewal.
     }
