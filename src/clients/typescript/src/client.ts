@@ -187,15 +187,20 @@ export abstract class Client {
   elect<T>(name: string, options: ElectOptions, lead: Work<Leadership, T>): Promise<T>;
   async elect<T>(name: string, options: ElectOptions = {}, lead?: Work<Leadership, T>): Promise<Leadership | T> {
     if (!lead) return this.#acquire(Leadership, 'election', name, options);
+    let lastOutage: string | undefined;
     for (;;) {
       // A candidate that was made through a lost lock could never write.
       this.#fenceHeader();
       try {
-        return await this.#runAndRelease(await this.#acquire(Leadership, 'election', name, options), lead);
+        const me = await this.#acquire(Leadership, 'election', name, options);
+        lastOutage = undefined;
+        return await this.#runAndRelease(me, lead);
       } catch (error) {
         if (!(error instanceof Fenced || error instanceof Unavailable)) throw error;
         await this.#cluster.call(options.signal, (signal) => sleep(CAMPAIGN_PAUSE_MS, signal));
-        this.#cluster.warn(`standing again in election '${name}'`, error);
+        // Redirects fail at once, so the same error can come several times a second.
+        if (error.message !== lastOutage) this.#cluster.warn(`standing again in election '${name}'`, error);
+        lastOutage = error.message;
       }
     }
   }

@@ -251,6 +251,83 @@ test('a write is unknown only if it may have been sent', async () => {
   silent.close();
 });
 
+/** Starts a proxy that answers with these statuses in turn, and then repeats the last one. Returns its address. */
+async function startRedirecting(
+  context: TestContext,
+  location: string | undefined,
+  ...statuses: number[]
+): Promise<string> {
+  const server = createServer((_, response) => {
+    const status = (statuses.length > 1 ? statuses.shift() : statuses[0]) ?? 308;
+    // The body looks like a success to every call that would read it.
+    response.writeHead(status, location ? { location } : {}).end('{"revision":1,"deleted":0,"items":[]}');
+  }).unref();
+  context.after(() => server.close().closeAllConnections());
+  return `127.0.0.1:${await listen(server)}`;
+}
+
+// The test's limit is shorter than the client's, so a call that waits for its timeout fails the test.
+test('a redirect is not followed, and fails at once', { timeout: 120_000 }, async (context) => {
+  const settings = { timeout: '5m', onWarning: () => undefined };
+  const message = new RegExp(`put http://${member.endpoint} in the endpoints`);
+  for (const status of [301, 302, 303, 304, 307, 308]) {
+    const proxy = await startRedirecting(context, `http://${member.endpoint}/v1/kv/redirected`, status);
+    await using client = new Tenure(proxy, settings);
+    for (const call of [
+      () => client.get('redirected'),
+      () => client.put('redirected', 'v'),
+      () => client.watch('redirected').open(),
+      () => client.lock('redirected'),
+      () => client.register('redirected/1', 'h:1'),
+      () => client.services('redirected'),
+    ])
+      await assert.rejects(call, { name: 'Unavailable', message });
+  }
+  assert.equal(await t.get('redirected'), undefined);
+  for (const [location, message] of [
+    ['https://ann:s3cret@localhost/x?s3cret', /to https:\/\/localhost:443\/x \(.* put https:\/\/localhost:443 in/],
+    ['/login', /:\d+\/login .* put the address of a member/],
+    ['http://[', /put the address of a member/],
+    [undefined, /put the address of a member/],
+  ] as const) {
+    await using client = new Tenure(await startRedirecting(context, location, 302), settings);
+    await assert.rejects(client.get('k'), { message });
+  }
+});
+
+test('a redirect fails over, and hides no unknown outcome', async (context) => {
+  const seen: string[] = [];
+  const proxy = await startRedirecting(context, '/', 308);
+  await using client = new Tenure([proxy, proxy, member.endpoint], {
+    timeout: '60s',
+    onWarning: (message) => seen.push(message),
+  });
+  assert.equal(await client.add('redirect/count', 1), 1);
+  assert.equal(seen.length, 1);
+  const settings = { timeout: '2s', onWarning: () => undefined };
+  await using mixed = new Tenure([proxy, `127.0.0.1:${await findFreePort()}`], settings);
+  await assert.rejects(mixed.get('k'), /redirects/);
+  await using unsure = new Tenure(await startRedirecting(context, '/', 504, 308), settings);
+  await assert.rejects(unsure.put('k', 'v'), OutcomeUnknown);
+});
+
+test('Deno follows no redirect', async (context) => {
+  const proxy = await startRedirecting(context, `http://${member.endpoint}/v1/kv`, 307);
+  const deno = [
+    'run',
+    '--allow-net',
+    '--allow-env',
+    '--allow-read',
+    '--no-config',
+    '--node-modules-dir=manual',
+    locate('../tour.ts'),
+  ];
+  await assert.rejects(
+    member.run(require.resolve('deno/bin.cjs'), deno, { TENURE_ENDPOINTS: proxy, DENO_NO_UPDATE_CHECK: '1' }),
+    { stderr: new RegExp(`Unavailable.* put http://${member.endpoint} in the endpoints`) },
+  );
+});
+
 test('a registration is listed, fences writes, and keeps its name', async () => {
   await t.put('services/api/bad', 'h:1; evil');
   await using api = await t.services('api');
@@ -462,7 +539,8 @@ test(
   { skip: !existsSync(CHROMIUM) && 'no Chromium' },
   async (context) => {
     const site = createServer((request, response) => {
-      const name = /^\/((?:internal\/)?\w+\.js)$/.exec(request.url ?? '')?.[1];
+      if (request.url?.startsWith('/v1/')) return void response.writeHead(307, { location: '/' }).end();
+      const name = /^\/((?:internal\/)?[\w-]+\.js)$/.exec(request.url ?? '')?.[1];
       response.setHeader('content-type', name ? 'text/javascript' : 'text/html');
       response.end(name ? readFileSync(new URL(`dist/esm/${name}`, PACKAGE)) : '');
     }).unref();
@@ -505,5 +583,10 @@ test(
       { endpoint: own.endpoint, script: '/index.js' },
     );
     assert.deepEqual(seen, ['blue', 'blue', '{\n  "color": "blue"\n}', 'Unavailable', 1]);
+    const redirected = page.evaluate(async (script) => {
+      const { Tenure } = (await import(script)) as typeof tenure;
+      return new Tenure(location.origin, { timeout: '60s' }).put('k', 'v');
+    }, '/index.js');
+    await assert.rejects(redirected, /Unavailable.* redirects/);
   },
 );

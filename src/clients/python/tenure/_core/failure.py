@@ -107,3 +107,12 @@ class Failure(Exception):
             return Held(str(self), (self.problem.get("holder") or {}).get("owner"))
         by_kind = {Kind.UNAVAILABLE: Unavailable, Kind.COMPACTED: Compacted, Kind.DENIED: Denied}
         return by_kind.get(self.kind, Invalid if self.status in (400, 413, 414) else Other)(message, self.code)
+
+
+class Redirected(Failure):
+    """An endpoint has answered with a redirect. Members send none, so it did not serve the request."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(Kind.UNAVAILABLE, message)
+        # Whether every endpoint has redirected, so that a call should not wait for one to recover.
+        self.is_from_all = False

@@ -21,7 +21,7 @@ from .._values import Compare, Json, Op, TxnResult, decode_field
 from .calls import Body, Fences, fence_header, txn
 from .claim import before_expiry
 from .engine import Job, log
-from .failure import Failure, Kind
+from .failure import Failure, Kind, Redirected
 from .instance import PREFIX, split_address, split_name
 from .process import describe_process, is_alive
 from .request import Request, format_duration, key_request
@@ -108,6 +108,8 @@ class Registrar:
                     await self._wait_for_name(taken.entry, began)
                     failing_since = None
             except Failure as failure:
+                if isinstance(failure, Redirected) and failure.is_from_all:
+                    raise
                 failing_since = failing_since or attempted
                 if not failure.is_transient or now() - failing_since >= self._transport.timeout:
                     raise

@@ -3,7 +3,8 @@
 A slow attempt is not cancelled. Another one starts beside it, and the first answer wins. So a paused member costs only
 a short delay, and a cluster that is slow everywhere still gets its time.
 
-Invariant: a write is reported as not applied only if no attempt may have applied it.
+Invariants: a write is reported as not applied only if no attempt may have applied it. A redirect is never followed,
+because that would send credentials and values to an address that the program has not named.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import asyncio
 import contextlib
 import io
 import json
+import logging
 import math
 import socket
 from collections.abc import Iterator
@@ -22,7 +24,7 @@ import aiohttp
 from yarl import URL
 
 from .._values import Json
-from .failure import Failure, Kind
+from .failure import Failure, Kind, Redirected
 from .request import Request
 from .settings import Settings
 from .timing import cancel, now, time_limit
@@ -129,6 +131,7 @@ class Transport:
         self.timeout, self._settings, self._endpoints = settings.timeout, settings, settings.endpoints
         # The index of the endpoint to try first, normally the last one that answered.
         self.current = 0
+        self._warned_endpoints: set[str] = set()
         connector = aiohttp.TCPConnector(
             limit=0, ssl=settings.tls or True, socket_factory=create_socket, resolver=aiohttp.ThreadedResolver()
         )
@@ -168,8 +171,16 @@ class Transport:
             allow_redirects=False,
             middlewares=(send_once,),
         )
-        if response.status < 300 or response.status == 304:
+        if response.status < 300 or (response.status == 304 and "If-None-Match" in request.headers):
             return response
+        if response.status < 400:
+            response.close()
+            message = describe_redirect(endpoint, response.status, response.headers.get("Location"))
+            # Failover, watches and campaigns would otherwise hide it.
+            if endpoint not in self._warned_endpoints:
+                self._warned_endpoints.add(endpoint)
+                logging.getLogger("tenure").warning("%s", message)
+            raise Redirected(message)
         failure = await read_refusal(endpoint, request, response)
         if request.legacy_path and failure.refuses_parameter("name_encoding"):
             legacy = replace(request.with_query(name_encoding=None), path=request.legacy_path, legacy_path=None)
@@ -234,6 +245,7 @@ class Transport:
         started, next_start, pause = 0, now(), ROUND_PAUSE
         failure: Failure | None = None
         uncertain: Failure | None = None
+        redirecting: set[int] = set()
         try:
             while True:
                 if ended := next((task for task in running if task.done()), None):
@@ -242,6 +254,14 @@ class Transport:
                     if not isinstance(error, Failure):
                         self.current = index
                         return ended.result()
+                    if isinstance(error, Redirected):
+                        redirecting.add(index)
+                        # A write with an unknown outcome is repeated, because a member may still tell its result.
+                        if len(redirecting) == len(order) and not running and not uncertain:
+                            error.is_from_all = True
+                            raise error
+                    else:
+                        redirecting.discard(index)
                     if error.kind is Kind.OUTCOME_UNKNOWN:
                         uncertain = error
                     elif error.can_fail_over:
@@ -281,8 +301,25 @@ class Transport:
 
 
 def more_telling(earlier: Failure | None, later: Failure) -> Failure:
-    """A member's own error says more than another endpoint being unreachable."""
-    return earlier if earlier and earlier.problem else later
+    """A member's own error says more than a redirect, and that says more than an endpoint being unreachable."""
+    if earlier and (earlier.problem or (isinstance(earlier, Redirected) and not later.problem)):
+        return earlier
+    return later
+
+
+def describe_redirect(endpoint: str, status: int, location: str | None) -> str:
+    """Leaves out the target's user and query, which may be secret."""
+    where, advice = "", "put the address of a member in the endpoints"
+    with contextlib.suppress(ValueError):
+        own = URL(endpoint)
+        target = own.join(URL(location or ""))
+        if location and target.scheme in ("http", "https") and target.host:
+            # An endpoint without a port would mean 2379.
+            address = f"{target.scheme}://{target.host_subcomponent}:{target.port}"
+            where = f" to {address}{target.raw_path}"
+            if (target.scheme, target.host, target.port) != (own.scheme, own.host, own.port):
+                advice = f"if that is your cluster, put {address} in the endpoints"
+    return f"{endpoint} redirects{where} (HTTP status {status}), and redirects are not followed: {advice}"
 
 
 async def read_refusal(endpoint: str, request: Request, response: aiohttp.ClientResponse) -> Failure:

@@ -1,11 +1,12 @@
 // Sends requests, and decides when to fail over to another endpoint. It must not know what they are for.
 //
-// Invariant: a write is reported as not applied only if no attempt may have applied it.
+// Invariants: a write is reported as not applied only if no attempt may have applied it. A redirect is never followed,
+// because that would send credentials and values to an address that the program has not named.
 
 import { Invalid, OutcomeUnknown } from '../errors.js';
 import type { Settings } from '../options.js';
 import { describeError, isObject, parseJson } from './encoding.js';
-import { decodeProblem, Failure, problemOf, toPublicError } from './failure.js';
+import { decodeProblem, Failure, problemOf, Redirected, toPublicError } from './failure.js';
 import { type CallName, OptionChecker } from './known-options.js';
 import { type Incoming, NotSent, type Transport } from './platform.js';
 import { formatTarget, type Request } from './request.js';
@@ -105,8 +106,8 @@ class Failures {
     if (error.kind === 'unknown') {
       this.uncertain = error;
     } else if (error.canFailOver) {
-      // A member's own error is more informative than another endpoint being unreachable.
-      if (!this.definite?.problem) this.definite = error;
+      // A member's own error says more than a redirect, and that says more than an endpoint being unreachable.
+      if (!this.definite?.problem && (error.problem || !(this.definite instanceof Redirected))) this.definite = error;
     } else {
       if (isRead(request) || error.isResultOfWrite) throw error;
       this.definite = error;
@@ -126,6 +127,7 @@ export class Cluster {
   readonly #options: OptionChecker;
   readonly #closing = new AbortController();
   readonly #background = new Set<Promise<unknown>>();
+  readonly #warnedEndpoints = new Set<string>();
   #closed: Promise<void> | undefined;
   /** The endpoint to try first, normally the last one that responded. */
   #current = 0;
@@ -204,6 +206,7 @@ export class Cluster {
     const [first, count] = [this.#current, this.#endpoints.length];
     const [task, changes, failures] = [new Task([signal], until), new Notifier(), new Failures()];
     const ended: { index: number; answer?: Answer; error?: unknown }[] = [];
+    const redirecting = new Set<number>();
     let [started, running, nextStart, pause] = [0, 0, 0, ROUND_PAUSE_MS];
     try {
       for (;;) {
@@ -215,6 +218,13 @@ export class Cluster {
             this.#current = index;
           if (answer) return answer;
           if (!failures.record(error, request)) break;
+          if (error instanceof Redirected) {
+            // A write with an unknown outcome is repeated, because a member may still tell its result.
+            error.isFromAll = redirecting.add(index).size === count && running === 0 && !failures.uncertain;
+            if (error.isFromAll) throw error;
+          } else {
+            redirecting.delete(index);
+          }
           nextStart = now();
           if (started % count === 0) {
             nextStart += pause;
@@ -338,9 +348,16 @@ export class Cluster {
       throw fail(describeError(error));
     }
     const stream = new Stream(head, fail);
-    if (head.status < 400) return stream;
+    if ((head.status >= 200 && head.status < 300) || (head.status === 304 && 'if-none-match' in headers)) return stream;
     // The status already gives the outcome. A truncated body only loses the explanation.
     const text = await runTask([], now() + GRACE_MS, (limit) => abortable(stream.readAll(), limit)).catch(() => '');
+    if (head.status < 400) {
+      const failure = new Redirected(endpoint, head.status, head.header('location'));
+      // Failover and watches would otherwise hide it.
+      if (!this.#warnedEndpoints.has(endpoint)) this.#report(failure.message);
+      this.#warnedEndpoints.add(endpoint);
+      throw failure;
+    }
     const problem = decodeProblem(head.status, text);
     // A member sends `Tenure-Served-By`, except before it has joined a cluster. Then it sends a retryable problem.
     if (head.status >= 502 && head.status <= 504 && !head.header('tenure-served-by') && !problem.retryable) {

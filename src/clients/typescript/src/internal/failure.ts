@@ -82,6 +82,37 @@ export class Failure extends Error {
   }
 }
 
+/** An endpoint has answered with a redirect. Members send none, so it did not serve the request. */
+export class Redirected extends Failure {
+  /** Whether every endpoint has redirected, so that a call should not wait for one to recover. */
+  isFromAll = false;
+
+  /** A browser reports the status 0, and no location. */
+  constructor(endpoint: string, status: number, location: string | undefined) {
+    const target = parseLocation(endpoint, location);
+    // An endpoint without a port would mean 2379. The target's user and query may be secret.
+    const address = target && `${target.protocol}//${target.hostname}:${target.port || DEFAULT_PORTS[target.protocol]}`;
+    const where = target ? ` to ${address}${target.pathname}` : '';
+    const detail = status === 0 ? 'the browser hides where to' : `HTTP status ${status}`;
+    const advice =
+      target && address !== endpoint
+        ? `if that is your cluster, put ${address} in the endpoints`
+        : 'put the address of a member in the endpoints';
+    super('unavailable', `${endpoint} redirects${where} (${detail}), and redirects are not followed: ${advice}`);
+  }
+}
+
+const DEFAULT_PORTS: Record<string, string> = { 'http:': '80', 'https:': '443' };
+
+function parseLocation(endpoint: string, location: string | undefined): URL | undefined {
+  try {
+    const url = location ? new URL(location, endpoint) : undefined;
+    return url && url.protocol in DEFAULT_PORTS ? url : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 export function hasKind(error: unknown, kind: Kind): error is Failure {
   return error instanceof Failure && error.kind === kind;
 }

@@ -86,7 +86,9 @@ async function sendFromBrowser(request: Outgoing): Promise<Incoming> {
   try {
     return await sendByFetch(request);
   } catch (cause) {
-    throw new Error(`${describeError(cause)} (is this page's origin in the member's --cors-origin?)`, { cause });
+    // A redirect to a preflight request looks like any other failure.
+    const hint = "is this page's origin in the member's --cors-origin, or does the endpoint redirect?";
+    throw new Error(`${describeError(cause)} (${hint})`, { cause });
   }
 }
 

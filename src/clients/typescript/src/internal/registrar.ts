@@ -9,7 +9,7 @@ import { decodeInstance, instanceKey, parseAddress } from '../instance.js';
 import type { JsonEntry } from '../keys.js';
 import type { RegisterOptions } from '../options.js';
 import { type Cluster, ONE_ROUND, parseAnswer, patienceFor, type Stream } from './cluster.js';
-import { Failure, hasKind, isTransient, problemOf } from './failure.js';
+import { Failure, hasKind, isTransient, problemOf, Redirected } from './failure.js';
 import { platform } from './platform.js';
 import { asWrite, keyRequest, type Request, withJsonBody } from './request.js';
 import {
@@ -100,6 +100,7 @@ export class Registrar {
         await this.#waitForName(result, began, signal);
         lastWaitEnded = now();
       } catch (error) {
+        if (error instanceof Redirected && error.isFromAll) throw error;
         if (!isTransient(error) || now() - lastWaitEnded >= this.cluster.timeout) throw error;
         await sleep(RETRY_DELAY_MS, signal);
       }
