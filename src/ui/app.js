@@ -24,7 +24,8 @@ const LOGIN = { path: "login", folder: "login", title: "Log in", icon: "log-in",
 function App() {
   const me = useStore(identity);
   const [route, setRoute] = useState(currentRoute);
-  useLayoutEffect(() => addEventListener("hashchange", () => setRoute(currentRoute())), []);
+  // Not every browser sends `hashchange` if the namespace in the address changes too.
+  useLayoutEffect(() => ["hashchange", "popstate"].forEach((type) => addEventListener(type, () => setRoute(currentRoute()))), []);
   useLayoutEffect(landInOwnKeys, [me?.user]);
   const page = me === null ? LOGIN : (PAGES.find(({ path }) => path === route.page) ?? PAGES[0]);
   const Content = usePage(page);

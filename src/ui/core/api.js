@@ -1,5 +1,5 @@
 // Requests to the member that served this page. The console uses only the public API.
-import { identity, namespace } from "./session.js";
+import { identity, namespace, shownNamespace } from "./session.js";
 
 /**
  * @typedef {{ code: string, title: string, status: number, detail?: string, hint?: string, applied?: string,
@@ -35,10 +35,10 @@ const TIMEOUT_MS = 20_000;
 /** Operations on the whole cluster, which refuse the parameter `ns`. */
 const CLUSTER_PATHS = /^\/(v1\/(cluster|groups|namespaces|top|config|doctor|backups$)|readyz|livez|version)/;
 
-/** Returns the path with its query, in the tab's namespace. @param {string} path @param {Query} query */
-export function buildUrl(path, query = {}) {
+/** Returns the path with its query, by default in the tab's namespace. @param {string} path @param {Query} query */
+export function buildUrl(path, query = {}, ns = namespace.value) {
   /** @type {Query} */
-  const given = { ns: (!CLUSTER_PATHS.test(path) && namespace.value) || undefined, ...query };
+  const given = { ns: (!CLUSTER_PATHS.test(path) && ns) || undefined, ...query };
   const parts = Object.entries(given).flatMap(([name, values]) =>
     [values].flat().flatMap((value) => {
       if (value === undefined || value === false) return [];
@@ -47,6 +47,9 @@ export function buildUrl(path, query = {}) {
   );
   return parts.length > 0 ? `${path}?${parts.join("&")}` : path;
 }
+
+/** Like `buildUrl`, for use elsewhere. It names the namespace even if the session implies it. @param {string} path @param {Query} [query] */
+export const buildSharedUrl = (path, query) => buildUrl(path, query, shownNamespace());
 
 /**
  * Sends a request, and returns its response if it succeeded.
@@ -59,10 +62,12 @@ export async function call(method, path, { query, headers, body, signal, timeout
   const signals = [signal ?? [], timeoutMs > 0 ? AbortSignal.timeout(timeoutMs) : []].flat();
   const init = { method, headers, body: /** @type {BodyInit} */ (bytes), signal: AbortSignal.any(signals) };
   // Without `no-store`, a browser holds a request back while another one for the same address is open.
-  const response = await fetch(buildUrl(path, query), { ...init, cache: "no-store" }).catch((error) => {
+  const response = await fetch(buildUrl(path, query), { ...init, cache: "no-store", redirect: "manual" }).catch((error) => {
     throw signal?.aborted ? error : noAnswer(method);
   });
   if (response.ok) return response;
+  // The API has no redirects. Following one would take a proxy's page for the answer, or turn a write into a GET.
+  if (response.type === "opaqueredirect") throw redirected();
   /** @type {Problem} */
   const problem = await response.json().catch(() => ({}));
   // Anything but a problem document comes from a proxy.
@@ -76,6 +81,12 @@ export async function call(method, path, { query, headers, body, signal, timeout
 function noAnswer(method, status = 0) {
   const detail = status ? `A proxy answered with the status ${status}.` : undefined;
   return new ApiError({ code: "no-answer", title: "The member is not responding", status, detail, applied: method === "GET" ? undefined : "unknown" });
+}
+
+/** A browser does not tell a page where a redirect points. */
+function redirected() {
+  const detail = "A proxy answered with a redirect. Reload this page to follow it, or open the address of a member.";
+  return new ApiError({ code: "no-answer", title: "The request did not reach a member", status: 0, detail });
 }
 
 /** Sends a request, and returns its JSON body. @param {string} method @param {string} path @param {Options} [options] @returns {Promise<any>} */

@@ -20,18 +20,37 @@ export const identity = new Store(/** @type {Identity | null | undefined} */ (un
 /** `no-leader`: the member answers, but its data may be behind. `since` is when the state began. */
 export const connection = new Store(/** @type {{ state: "live" | "offline" | "no-leader", since: number }} */ ({ state: "live", since: 0 }));
 
-/** Takes the namespace from the address, or else from the last visit. */
+/** The namespace on the screen, also if the member has chosen it. It is empty until that is known. */
+export const shownNamespace = () => namespace.value || (identity.value?.namespace ?? "");
+
+const namespaceInAddress = () => new URLSearchParams(location.search).get("ns");
+
+/** Names even `default`, because an address without a namespace means another one to another user. */
+function updateAddress() {
+  const name = shownNamespace();
+  if (name === (namespaceInAddress() ?? "")) return;
+  history.replaceState(null, "", `${location.pathname}${name && `?ns=${encodeURIComponent(name)}`}${location.hash}`);
+}
+
+/** Takes the namespace from the address, and keeps the two in step. Only an address without a page continues the last visit. */
 export function restoreNamespace() {
-  const name = new URLSearchParams(location.search).get("ns") ?? localStorage.getItem(STORAGE_KEY);
+  const name = namespaceInAddress() ?? (location.hash ? "" : localStorage.getItem(STORAGE_KEY));
   if (name) chooseNamespace(name);
+  identity.subscribe(() => identity.value && updateAddress());
+  // Back and Forward can lead to an address in another namespace without loading the page again.
+  addEventListener("popstate", () => {
+    const named = namespaceInAddress() ?? "";
+    if (named !== shownNamespace()) chooseNamespace(named);
+  });
 }
 
 /** Switches the tab to a namespace, and puts it into the address so that links can be shared. @param {string} name */
 export function chooseNamespace(name) {
   localStorage.setItem(STORAGE_KEY, name);
-  history.replaceState(null, "", `${location.pathname}${name && `?ns=${encodeURIComponent(name)}`}${location.hash}`);
-  if (name === namespace.value) return;
-  // Nothing of the previous namespace may stay on the screen.
-  identity.set(undefined);
-  namespace.set(name);
+  if (name !== namespace.value) {
+    // Nothing of the previous namespace may stay on the screen.
+    identity.set(undefined);
+    namespace.set(name);
+  }
+  updateAddress();
 }

@@ -1,5 +1,6 @@
 // Keeps the session current: asks the member who the user is and whether it has a leader, and notices when it is gone.
 import { call, problemOf } from "../core/api.js";
+import { currentRoute, linkTo } from "../core/route.js";
 import { chooseNamespace, connection, identity, namespace } from "../core/session.js";
 import { toast } from "../core/announce.js";
 
@@ -30,6 +31,9 @@ async function askMember(signal) {
     if (problem.status >= 500) return "no-leader";
     if (problem.code === "namespace-not-found" && namespace.value) {
       toast(`The namespace ${namespace.value} does not exist.`);
+      // A link to a key must not open the key of that name in another namespace.
+      const { page, rest } = currentRoute();
+      if (rest) location.replace(linkTo(page));
       chooseNamespace("");
     } else if (problem.status !== 429) {
       identity.set(null);

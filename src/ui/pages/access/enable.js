@@ -2,6 +2,7 @@
 import { useState } from "../../vendor/hooks.js";
 import { toast } from "../../core/announce.js";
 import { ask, hasCode, jsonBody } from "../../core/api.js";
+import { tenureCommand } from "../../core/commands.js";
 import { html } from "../../core/html.js";
 import { Button, FormDialog } from "../../parts/controls.js";
 import { Command } from "../../parts/copy.js";
@@ -17,7 +18,7 @@ export function AuthenticationOff() {
   return html`
     <${Notice} tone="warn" title="Authentication is off">
       <p>Whoever reaches this port may do everything. Create roles, users and tokens, hand them to all your clients, and then turn it on.</p>
-      <div class="row enable"><${Button} icon="lock" onClick=${() => setOpen(true)}>Turn authentication on<//><${Command} text="tenure auth enable" /></div>
+      <div class="row enable"><${Button} icon="lock" onClick=${() => setOpen(true)}>Turn authentication on<//><${Command} text=${tenureCommand("auth enable", query.ns)} /></div>
     <//>
     ${isOpen && html`<${EnableDialog} onClose=${() => setOpen(false)} />`}
   `;
@@ -37,7 +38,7 @@ function EnableDialog({ onClose }) {
     <p>This creates the cluster's user <strong>root</strong>, or sets its password if it exists, and logs you in as root.</p>
     ${newPassword.fields}
     <${Notice} tone="warn" title="Clients without credentials are refused at once">
-      <p>That holds in every namespace. If you missed one, <code>tenure auth disable</code> undoes it.</p>
+      <p>That holds in every namespace. If you missed one, <code>${tenureCommand("auth disable", query.ns)}</code> undoes it.</p>
       ${!isSecureContext && html`<p>This connection is not encrypted, so your browser cannot stay logged in. You will need HTTPS or localhost.</p>`}
     <//>
   <//>`;

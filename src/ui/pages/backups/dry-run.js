@@ -2,6 +2,7 @@
 import { useState } from "../../vendor/hooks.js";
 import { announce } from "../../core/announce.js";
 import { ask } from "../../core/api.js";
+import { completeCommand } from "../../core/commands.js";
 import { nameOf, textOf } from "../../core/entries.js";
 import { count, plural, time } from "../../core/format.js";
 import { useUnmountSignal } from "../../core/hooks.js";
@@ -74,7 +75,7 @@ function Result({ outcome: { at, written, deleted, unchanged, left_alone, more, 
       ${more && html`<p class="dim">These are the first ${count(listed.length)} changes. Enter a prefix to see others.</p>`}
       ${changes.some(({ truncated }) => truncated) && html`<p class="dim">Only the beginning of long values is shown.</p>`}
       <p>To restore for real, run this on a host that can read the backup:</p>
-      <${Command} text=${command} />
+      <${Command} text=${completeCommand(command)} />
     `}
   </section>`;
 }

@@ -1,5 +1,5 @@
 // The continuous backup: how recent it is, which moments it can restore, and its images.
-import { buildUrl, get } from "../../core/api.js";
+import { buildSharedUrl, get } from "../../core/api.js";
 import { duration, size, time } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
@@ -21,7 +21,7 @@ export default function BackupsPage() {
   return html`
     <${PageHeader} title="Backups" about="What you can bring back, and what a restore would change.">
       <${CopyAsCurl} path="/v1/backups" />
-      ${state.data && html`<${Button} icon="download" href=${buildUrl("/v1/snapshot")} download>Download a backup<//>`}
+      ${state.data && html`<${Button} icon="download" href=${buildSharedUrl("/v1/snapshot")} download>Download a backup<//>`}
     <//>
     <${Loaded} state=${state}>${(/** @type {Backups} */ backups) => html`<${backups.enabled ? Continuous : NotSetUp} backups=${backups} />`}<//>
   `;

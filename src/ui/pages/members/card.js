@@ -1,5 +1,5 @@
 // One member: its addresses, its figures and its alarms.
-import { shellQuote } from "../../core/commands.js";
+import { clusterCommand, shellQuote } from "../../core/commands.js";
 import { duration, size } from "../../core/format.js";
 import { html } from "../../core/html.js";
 import { Button } from "../../parts/controls.js";
@@ -53,7 +53,7 @@ function Absence({ member, problem }) {
   if (member.role === "voter" || member.client_url) return html`<${Notice} tone="bad" title=${`${member.name} is not responding`}>${problem && html`<p>${problem}</p>`}<//>`;
   return html`<${Notice} tone="warn" title=${`${member.name} has not joined yet`}>
     <p>Run its join command on its host. If you no longer want it, remove it:</p>
-    <${Command} text=${`tenure member remove ${shellQuote(member.name)}`} />
+    <${Command} text=${clusterCommand(`member remove ${shellQuote(member.name)}`)} />
   <//>`;
 }
 

@@ -1,5 +1,6 @@
 // The advice of `tenure doctor`. An examination keeps all members busy for a second, so pages share one for 30 s.
 import { get, hasCode } from "../../core/api.js";
+import { completeCommand } from "../../core/commands.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { hasAction, isClusterUser } from "../../core/rights.js";
@@ -42,7 +43,7 @@ export const Findings = ({ findings }) => html`<ul class="plain findings">
   ${findings.map(({ level, members, problem, advice, command }) => html`<li>
     <${Badge} tone=${LEVELS[level][0]}>${LEVELS[level][1]}<//>
     <div>
-      <strong>${polish(problem, members)}</strong><p class="dim">${polish(advice, members)}</p>${command && html`<${Command} text=${command} />`}
+      <strong>${polish(problem, members)}</strong><p class="dim">${polish(advice, members)}</p>${command && html`<${Command} text=${completeCommand(command)} />`}
     </div>
   </li>`)}
 </ul>`;

@@ -2,6 +2,7 @@
 import { useState } from "../../vendor/hooks.js";
 import { toast } from "../../core/announce.js";
 import { get } from "../../core/api.js";
+import { clusterCommand } from "../../core/commands.js";
 import { count, plural, size } from "../../core/format.js";
 import { useLoaded } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
@@ -90,7 +91,7 @@ function List({ all, current, actions, groupCell }) {
     <${ShowMore} list=${first} />
     ${all.length === 1 && html`<${Empty} icon="layers" title="Give a team a store of its own">
       <p>It shares the members with the others, but sees none of their keys.</p>
-      <${Command} text="tenure namespace create team-a --max-bytes 64MiB" />
+      <${Command} text=${clusterCommand("namespace create team-a --max-bytes 64MiB")} />
     <//>`}
   `;
 }

@@ -111,7 +111,7 @@ test("a token is created, replaced and revoked, and the list catches up after a 
     await button(dialog, "Create").click();
     return `Bearer ${await dialog.locator(".command code").textContent()}`;
   };
-  await page.getByText("tenure --ns team token add").waitFor();
+  await page.getByText("--ns team token add").waitFor();
   await button(page, "New token").click();
   await field(dialog, "Name").fill("pipeline");
   await field(dialog, "dev").check();

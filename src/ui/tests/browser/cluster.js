@@ -15,7 +15,7 @@ describe("one member", () => {
   test("a new store teaches the first step, follows changes, and catches up after a break", async () => {
     const page = await suite.open("");
     await page.getByText("1 of 1 voter up").waitFor();
-    await page.getByText("tenure put app/greeting hello").waitFor();
+    await page.getByText(`tenure --endpoints ${page.proxy.origin} --ns default put app/greeting hello`).waitFor();
     const markup = "<img src=x onerror=alert(1)>";
     await suite.api("PUT", `/v1/kv/${encodeURIComponent(markup)}`, "1");
     await page.getByRole("link", { name: markup }).waitFor();

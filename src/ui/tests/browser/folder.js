@@ -45,7 +45,7 @@ test("an empty namespace teaches the first put, and its own user sees that key a
   await suite.api("POST", "/v1/users?ns=team", { name: "tom", password: "tompw", roles: ["root"] });
   await put("app/greeting", "outside");
   const { page, panel, dialog } = await open("", { user: "tom", userNs: "team" });
-  await see(panel, "tenure --ns team put app/greeting hello");
+  await see(panel, "--ns team put app/greeting hello");
   await put("app/greeting", "inside", "?ns=team");
   await see(panel, "inside");
   await page.evaluate(() => (location.hash = "#/keys/app%2F"));
@@ -226,7 +226,7 @@ test("tenure import reads a download back", async () => {
   await press(panel, "Download");
   await dialog.getByLabel("State").selectOption("revision");
   await dialog.getByLabel("Revision", { exact: true }).fill(String(revision));
-  await see(dialog, `tenure import saved-${revision}.ndjson`);
+  await see(dialog, `tenure --endpoints ${page.proxy.origin} --ns default import saved-${revision}.ndjson`);
   await checkAccessibility(page);
   const [download] = await Promise.all([page.waitForEvent("download"), press(dialog, "Download")]);
   const file = `${suite.cluster.directory}/${download.suggestedFilename()}`;

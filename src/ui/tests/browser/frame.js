@@ -39,7 +39,44 @@ test("the chosen namespace survives a reload, and is left when it is deleted", a
   await waitForValue(page, "green");
   await api("DELETE", "/v1/namespaces/brief?confirm=brief");
   await page.getByText("The namespace brief does not exist").waitFor();
+  await page.waitForURL(/\?ns=default#\/keys$/);
+});
+
+test("an address means the same namespace later, and after Back", async () => {
+  const page = await open("keys/color", { user: "root" });
   await waitForValue(page, "blue");
+  const address = page.url();
+  assert.equal(address, `${page.proxy.origin}/ui/?ns=default#/keys/color`);
+  await page.getByRole("link", { name: "Live", exact: true }).click();
+  await page.getByLabel("Current namespace").selectOption("team");
+  await page.waitForURL(/\?ns=team#\/live$/);
+  for (const link of [address, address.replace("?ns=default", "")]) {
+    const later = await page.context().newPage();
+    await later.addInitScript(() => localStorage.setItem("tenure.namespace", "team"));
+    await later.goto(link);
+    await waitForValue(later, "blue");
+    await later.close();
+  }
+  await page.goBack();
+  await waitForValue(page, "blue");
+  assert.equal(page.url(), address);
+});
+
+test("a namespace that only the session implies is in the address and in a curl line", async () => {
+  const page = await open("keys/color", { user: "tina", userNs: "team", ns: "", permissions: ["clipboard-read", "clipboard-write"] });
+  await waitForValue(page, "red");
+  assert.match(page.url(), /\?ns=team#/);
+  await page.getByRole("button", { name: "Copy as curl" }).click();
+  await page.getByText("Copied to the clipboard").waitFor();
+  assert.match(await page.evaluate(() => navigator.clipboard.readText()), /\/v1\/kv\/color\?ns=team/);
+});
+
+test("a write that a proxy redirects does not count as done", async () => {
+  const page = await open("keys/color", { user: "root" });
+  await waitForValue(page, "blue");
+  await page.route(/\/v1\/auth\/logout/, (route) => route.fulfill({ status: 303, headers: { location: "/version" } }));
+  await page.getByRole("button", { name: "Log out" }).click();
+  await page.getByText("You are still logged in. A proxy answered with a redirect").waitFor();
 });
 
 test("every page opens by its shortcut in a namespace, and sends no invalid request", async () => {

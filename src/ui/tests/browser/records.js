@@ -55,7 +55,7 @@ describe("with an audit log and a backup", () => {
     await page.getByLabel("Moment").fill(new Date(moment + 2 * 3_600_000).toISOString().slice(0, 19).replace(/:00$/, ""));
     await page.getByLabel("Only keys that begin with").fill("app/");
     await page.getByRole("button", { name: "Show what would change" }).click();
-    await page.getByText("tenure restore").waitFor();
+    await page.getByText(`tenure --endpoints ${page.proxy.origin} restore`).waitFor();
     const result = await page.locator(".result").innerText();
     assert.match(result, /Written\s+1\s+Deleted\s+1\b/);
     assert.match(result, /app\/added[^]*app\/color/);

@@ -61,7 +61,7 @@ test("the tree works by keyboard", async () => {
 
 test("the tree follows changes, and catches up after a break", async () => {
   const page = await open("keys", { ns: "blank" });
-  await page.getByRole("region", { name: "Find keys" }).getByText("tenure --ns blank put app/color blue").waitFor();
+  await page.getByRole("region", { name: "Find keys" }).getByText("--ns blank put app/color blue").waitFor();
   await putAll(suite.api, [{ key: "a/1" }, { key: "b/c/1" }], "?ns=blank");
   await item(page, "a/").click();
   await rowsAre(page, ["a/", "1", "b/"]);
