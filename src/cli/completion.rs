@@ -12,8 +12,19 @@ use std::process::{Command, Stdio};
 const COMPLETE_VARIABLE: &str = "TENURE_COMPLETE";
 const KEYS_MAX: usize = 500;
 /// Options that select the members and credentials. They are passed on to the key lookup.
-const FORWARDED_OPTIONS: [&str; 8] =
-    ["--endpoints", "--context", "--ns", "--user", "--token", "--ca", "--cert", "--key"];
+const FORWARDED_OPTIONS: [&str; 11] = [
+    "--endpoints",
+    "--context",
+    "--ns",
+    "--namespace",
+    "--user",
+    "--password-file",
+    "--token",
+    "--ca",
+    "--cacert",
+    "--cert",
+    "--key",
+];
 
 /// If a shell is requesting completions, prints them and exits.
 pub(super) fn complete_if_requested(definition: fn() -> clap::Command) {

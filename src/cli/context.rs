@@ -1,13 +1,18 @@
 //! The client's configuration file, `~/.config/tenure/config.toml`, which holds contexts: named sets of defaults.
 
+use super::args::{Global, Secret};
 use super::exit::CliError;
 use super::output::Mode;
+use super::session::print_note;
+use crate::model::namespace::DEFAULT_NAME;
+use clap::ArgMatches;
+use clap::parser::ValueSource;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// The environment variable that overrides the file's path.
-const FILE_VARIABLE: &str = "TENURE_CLIENT_CONFIG";
+pub(super) const FILE_VARIABLE: &str = "TENURE_CLIENT_CONFIG";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -21,6 +26,9 @@ struct File {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Context {
+    /// `None` if no context is in use.
+    #[serde(skip)]
+    pub(super) name: Option<String>,
     pub(super) endpoints: Option<Vec<String>>,
     pub(super) timeout: Option<String>,
     pub(super) output: Option<Mode>,
@@ -47,7 +55,53 @@ pub(super) fn load(name: Option<&str>) -> Result<Context, CliError> {
     }
 }
 
-fn config_file_path() -> Option<PathBuf> {
+/// Lets a context that is named on the command line win over the environment, and notes the variables that differ.
+///
+/// A context with endpoints names a cluster. The environment's namespace and credentials were meant for another one, so
+/// they are dropped even if the context has none. A context without endpoints overrides only what it sets.
+pub(super) fn override_environment(global: &mut Global, matches: &ArgMatches) {
+    global.is_context_typed = matches.value_source("context") == Some(ValueSource::CommandLine);
+    let Some(name) = global.context.clone().filter(|_| global.is_context_typed) else { return };
+    // A command that needs the context reports this error when it opens its session.
+    let Ok(context) = load(Some(&name)) else { return };
+    let mut differing = Vec::new();
+    let mut overrides = |id: &str, variable: &'static str, is_in_context: bool, is_same: bool| {
+        let is_inherited = matches.value_source(id) == Some(ValueSource::EnvVariable);
+        let is_overridden = is_inherited && (is_in_context || context.endpoints.is_some());
+        if is_overridden && !is_same {
+            differing.push(variable);
+        }
+        is_overridden
+    };
+    let is_same = strip_endpoints(global.endpoints.as_deref()) == strip_endpoints(context.endpoints.as_deref());
+    global.endpoints.take_if(|_| overrides("endpoints", "TENURE_ENDPOINTS", false, is_same));
+    let is_same = global.namespace.as_deref() == Some(context.namespace.as_deref().unwrap_or(DEFAULT_NAME));
+    if overrides("namespace", "TENURE_NAMESPACE", context.namespace.is_some(), is_same) {
+        global.namespace.clone_from(&context.namespace);
+    }
+    let (has_user, has_cert) = (context.user.is_some(), context.cert.is_some());
+    global.user.take_if(|Secret(user)| overrides("user", "TENURE_USER", has_user, context.user.as_ref() == Some(user)));
+    global.token.take_if(|_| overrides("token", "TENURE_TOKEN", has_user, false));
+    for (file, id, variable, is_in_context, own) in [
+        (&mut global.password_file, "password_file", "TENURE_PASSWORD_FILE", has_user, &context.password_file),
+        (&mut global.ca, "ca", "TENURE_CA", context.ca.is_some(), &context.ca),
+        (&mut global.client_cert, "client_cert", "TENURE_CERT", has_cert, &context.cert),
+        (&mut global.client_key, "client_key", "TENURE_KEY_FILE", has_cert, &context.key),
+    ] {
+        file.take_if(|file| overrides(id, variable, is_in_context, own.as_ref() == Some(file)));
+    }
+    if !differing.is_empty() {
+        print_note(&format!("note: --context {name} overrides {}", differing.join(", ")));
+    }
+}
+
+/// Strips the optional parts of each endpoint, so that two spellings of one address compare equal.
+fn strip_endpoints(endpoints: Option<&[String]>) -> Vec<&str> {
+    let endpoints = endpoints.unwrap_or_default().iter();
+    endpoints.map(|endpoint| endpoint.trim().trim_start_matches("http://").trim_end_matches('/')).collect()
+}
+
+pub(super) fn config_file_path() -> Option<PathBuf> {
     if let Some(named) = std::env::var_os(FILE_VARIABLE) {
         return Some(named.into());
     }
@@ -70,7 +124,8 @@ fn parse(text: &str, shown: &str) -> Result<File, CliError> {
 fn select_context(file: File, name: Option<&str>, shown: &str) -> Result<Context, CliError> {
     let Some(wanted) = name.map(str::to_owned).or(file.current) else { return Ok(Context::default()) };
     let known: Vec<String> = file.contexts.keys().cloned().collect();
-    file.contexts.into_iter().find(|(name, _)| *name == wanted).map(|(_, context)| context).ok_or_else(|| {
+    let found = file.contexts.into_iter().find(|(name, _)| *name == wanted);
+    found.map(|(name, context)| Context { name: Some(name), ..context }).ok_or_else(|| {
         let known = if known.is_empty() {
             format!("add a section [contexts.{wanted}] to that file")
         } else {

@@ -1,6 +1,7 @@
 //! Failures of commands: their exit codes, messages and hints.
 
 use super::advice;
+use super::destination::qualify_commands;
 use crate::client::{self, Applied, Kind};
 use crate::node::config::ConfigError;
 use serde_json::json;
@@ -141,6 +142,9 @@ impl CliError {
                      (TENURE_CERT) and --key (TENURE_KEY_FILE)"
                         .to_owned(),
                 ),
+                _ if error.is_redirect() => {
+                    Some("the endpoints come from --endpoints, TENURE_ENDPOINTS or your context".to_owned())
+                }
                 (client::Error::Unreachable { message, .. }, _) if message.contains("not TLS") => {
                     Some("if the member runs without TLS, write its endpoint with http://".to_owned())
                 }
@@ -198,7 +202,7 @@ impl CliError {
             "applied": applied,
         });
         if let Some(hint) = self.hint() {
-            document["hint"] = hint.into();
+            document["hint"] = qualify_commands(&hint).into();
         }
         document.to_string()
     }

@@ -11,6 +11,7 @@ mod commands;
 mod completion;
 mod context;
 mod credentials;
+mod destination;
 mod exit;
 mod fence;
 mod forms;
@@ -26,6 +27,7 @@ mod session;
 mod signals;
 mod when;
 
+use crate::model::namespace::DEFAULT_NAME;
 use args::{
     AuthCommand, BackupCommand, Cli, Command, ConfigCommand, Global, RestoreTarget, SnapshotCommand, SnapshotRestore,
 };
@@ -34,7 +36,7 @@ use commands::copy::Action;
 use exit::CliError;
 use output::Printer;
 use runtime::block_on;
-use session::Session;
+use session::{Session, print_note};
 use std::process::ExitCode;
 
 /// Parses the process's arguments, runs the command and returns its exit code.
@@ -45,9 +47,16 @@ pub fn run() -> ExitCode {
     }
     completion::complete_if_requested(Cli::build_command);
     let arguments = server_flags::normalize_single_dash_flags(std::env::args_os());
-    let parsed = Cli::build_command().try_get_matches_from(&arguments).and_then(|matches| {
+    let mut definition = Cli::build_command();
+    let parsed = definition.try_get_matches_from_mut(&arguments).and_then(|matches| {
         let mut cli = Cli::from_arg_matches(&matches)?;
+        for warning in args::describe_ineffective_options(&definition, &matches) {
+            print_note(&format!("warning: {warning}"));
+        }
         cli.apply_precedence_rules(&matches);
+        if cli.command.uses_context() {
+            context::override_environment(&mut cli.global, &matches);
+        }
         Ok(cli)
     });
     let cli = match parsed {
@@ -164,7 +173,12 @@ async fn run_client_command(command: Command, mut session: Session, global: &Glo
             .await
         }
         Command::Restore(restore) => {
-            Box::pin(commands::restore::restore_to_cluster(&mut session, &restore, global)).await
+            // The backup must be read from the namespace that it is written to, which a context may have selected.
+            let selected = session.client.namespace().filter(|name| {
+                global.namespace.is_some() || (*name != DEFAULT_NAME && restore.target.lost_group.is_none())
+            });
+            let global = Global { namespace: selected.map(str::to_owned), ..global.clone() };
+            Box::pin(commands::restore::restore_to_cluster(&mut session, &restore, &global)).await
         }
         Command::Config(ConfigCommand::Show(_)) => commands::config::show_running(&mut session).await,
         Command::Serve(_)

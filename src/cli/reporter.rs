@@ -1,5 +1,6 @@
 //! Prints a command's failure on standard error, as text or as a JSON problem document.
 
+use super::destination::qualify_commands;
 use super::exit::CliError;
 use super::output::{Colour, Mode, escape_json_controls, escape_multiline, should_colour_stderr};
 use owo_colors::OwoColorize as _;
@@ -36,9 +37,9 @@ impl Reporter {
         } else {
             ("error:".to_owned(), "hint:".to_owned())
         };
-        let mut text = format!("{label} {}\n", escape_multiline(&error.message()));
+        let mut text = format!("{label} {}\n", escape_multiline(&qualify_commands(&error.message())));
         if let Some(advice) = error.hint() {
-            text.push_str(&format!("{hint} {}\n", escape_multiline(&advice)));
+            text.push_str(&format!("{hint} {}\n", escape_multiline(&qualify_commands(&advice))));
         }
         text
     }

@@ -3,6 +3,7 @@
 use super::args::{Global, ReadFrom, Retry};
 use super::context;
 use super::credentials;
+use super::destination::{Destination, make_absolute, qualify_commands};
 use super::exit::{CliError, DENIED};
 use super::logins;
 use super::output::{Mode, Printer, escape_multiline};
@@ -29,6 +30,7 @@ pub(super) struct Session {
 
 impl Session {
     /// Opens a session. Flags take precedence, then the environment, then the context, then the defaults.
+    /// `context::override_environment` has already removed the variables that `--context` overrides.
     pub(super) fn open(global: &Global) -> Result<Self, CliError> {
         Self::build(global, None)
     }
@@ -40,22 +42,23 @@ impl Session {
 
     fn build(global: &Global, credentials: Option<Credentials>) -> Result<Self, CliError> {
         let context = context::load(global.context.as_deref())?;
-        let timeout = match (global.timeout, context.timeout) {
+        let timeout = match (global.timeout, &context.timeout) {
             (Some(timeout), _) => Some(timeout),
-            (None, Some(text)) => Some(
-                parse::duration(&text).map_err(|problem| CliError::Usage(format!("timeout {text:?}: {problem}")))?,
-            ),
+            (None, Some(text)) => {
+                Some(parse::duration(text).map_err(|problem| CliError::Usage(format!("timeout {text:?}: {problem}")))?)
+            }
             (None, None) => None,
         };
-        let named = global.endpoints.clone().or(context.endpoints).filter(|named| !named.is_empty());
+        let named = global.endpoints.clone().or(context.endpoints.clone()).filter(|named| !named.is_empty());
         let named = named.unwrap_or_else(|| vec![DEFAULT_ENDPOINT.to_owned()]);
         let files = ClientFiles {
-            authorities: global.ca.clone().or(context.ca),
-            certificate: global.client_cert.clone().or(context.cert),
-            key: global.client_key.clone().or(context.key),
+            authorities: global.ca.as_deref().or(context.ca.as_deref()).map(make_absolute),
+            certificate: global.client_cert.as_deref().or(context.cert.as_deref()).map(make_absolute),
+            key: global.client_key.as_deref().or(context.key.as_deref()).map(make_absolute),
         };
         let endpoints = Endpoint::parse_all(named.iter().map(|endpoint| endpoint.trim()), &files)?;
-        let namespace = global.namespace.clone().or(context.namespace).filter(|name| !name.is_empty());
+        let namespace = global.namespace.clone().or(context.namespace.clone()).filter(|name| !name.is_empty());
+        Destination::new(global, &context, &endpoints, &files, namespace.as_deref()).install();
         let credentials = match credentials {
             Some(credentials) => credentials,
             None => match credentials::resolve_credentials(global, context.user.as_deref(), context.password_file)? {
@@ -102,11 +105,6 @@ impl Session {
 
     pub(super) fn is_curl_mode(&self) -> bool {
         self.curl
-    }
-
-    /// Returns the start of a command line that targets the same namespace.
-    pub(super) fn command_prefix(&self) -> String {
-        self.client.namespace().map_or_else(|| "tenure".to_owned(), |name| format!("tenure --ns {name}"))
     }
 
     /// Rejects `--curl` for a command that needs more than one request.
@@ -177,9 +175,9 @@ impl Session {
     }
 }
 
-/// Prints a line on stderr, ignoring write errors.
+/// Prints a line on stderr, ignoring write errors. Commands that it suggests get this cluster and namespace.
 pub(super) fn print_note(text: &str) {
-    writeln!(std::io::stderr(), "{}", escape_multiline(text)).ok();
+    writeln!(std::io::stderr(), "{}", escape_multiline(&qualify_commands(text))).ok();
 }
 
 /// Adds the options that all reads share to the request.

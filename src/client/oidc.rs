@@ -126,6 +126,10 @@ impl Provider {
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
         let answer = http.get(&url).send().await.and_then(reqwest::Response::error_for_status);
         let described = match answer {
+            Ok(answer) if answer.status().is_redirection() => {
+                let to = answer.headers().get("location").and_then(|to| to.to_str().ok()).unwrap_or("another address");
+                return Err(provider_error(issuer, &format!("it redirects to {to}; check the members' --oidc-issuer")));
+            }
             Ok(answer) => answer.json().await,
             Err(error) => Err(error),
         };

@@ -1,6 +1,7 @@
 //! Runs the real binary against a real member, and covers every command, exit code and output mode. No test in this
 //! file uses a terminal; unit tests cover terminal behaviour.
 
+mod destination;
 mod everyday;
 mod limits;
 mod round_trips;
@@ -642,7 +643,7 @@ fn error_messages_name_the_typed_keys_and_flags() {
     for (typed, code, said) in [
         (&["put", "app/a", "2", "--create"][..], 4, "error: app/a already exists, at revision 2\n"),
         (&["rm", "app/a", "--cas", "9"], 4, "error: app/a is at revision 2, not at 9\n"),
-        (&["get", "app/"], 3, "`tenure get --prefix app/`"),
+        (&["get", "app/"], 3, " get --prefix app/`"),
         (&["put", "k", "v", "--ttl", "1ms"], 1, "error: --ttl is 1 ms\n"),
         (&["get", "k", "--endpoints", "::1:2379"], 2, "[::1]:2379"),
     ] {

@@ -82,7 +82,7 @@ async fn members_are_added_promoted_replaced_and_removed() {
     assert!(added.stdout.contains("added n2 as a learner"), "{}", added.stdout);
     let command = format!("--join {}", cluster.peer_url(0));
     assert!(added.stdout.contains("tenure serve --name n2") && added.stdout.contains(&command), "{}", added.stdout);
-    assert!(added.stderr.contains("tenure member promote n2"), "{}", added.stderr);
+    assert!(added.stderr.contains(" member promote n2"), "{}", added.stderr);
     let again = run_cli(&cluster, &[0], &["member", "add", "n2", "http://127.0.0.1:9"]);
     assert!(again.code != 0 && again.stderr.contains("n2 already exists"), "{} {}", again.code, again.stderr);
     let absent = run_cli(&cluster, &[0], &["member", "promote", "n2", "--wait", "60s"]);

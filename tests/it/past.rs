@@ -211,7 +211,7 @@ async fn keys_are_searched_and_compared_between_namespaces() {
 
     // A final slash does not make a key a prefix, and the hint stays in the namespace.
     let deleted = run(&["--ns", "prod", "del", "app/"]).assert_exit_code(0);
-    assert!(deleted.stdout.starts_with("deleted 0") && deleted.stderr.contains("`tenure --ns prod del --prefix app/`"));
+    assert!(deleted.stdout.starts_with("deleted 0") && deleted.stderr.contains(" --ns prod del --prefix app/`"));
     assert!(run(&["undelete", "app/"]).assert_exit_code(3).stderr.contains("revert"));
     node.stop().await;
 }

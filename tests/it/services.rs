@@ -232,7 +232,7 @@ async fn instance_name_is_reusable_only_after_its_holder_is_gone() {
     // `register` does not wait for a key that was written without a lease.
     bench.put("services/web/1", "10.0.0.9:80").await;
     let ran = run_tenure(bench.node.address(), &["register", "web/1", "--wait", "1m"]).assert_exit_code(5);
-    assert!(ran.stderr.contains("tenure del services/web/1"), "{}", ran.stderr);
+    assert!(ran.stderr.contains(" del services/web/1`"), "{}", ran.stderr);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,6 +3,7 @@
 use super::conditions::{Conditions, ETagList, parse_etag_header, strong_etag, weak_etag};
 use super::fields::strip_byte_order_mark;
 use super::keys::KEY_ENCODING;
+use super::list::link_in_namespace;
 use super::media::{EXPECTED_MEDIA_TYPE, is_media_type};
 use super::query::{AllowedParams, Query};
 use super::ttl::{LEASE_PARAMS, format_lease_expiry, lease_choice_from_query};
@@ -340,7 +341,7 @@ impl ConditionalWrite {
         let mut answered = call.json_response(status, Some(header), json)?;
         let headers = answered.response.headers_mut();
         headers.insert(ETAG, strong_etag(revision));
-        if let Some(location) = HeaderValue::try_from(call.parts.uri.path()).ok().filter(|_| created) {
+        if created && let Ok(location) = HeaderValue::try_from(format_key_location(call)) {
             headers.insert(LOCATION, location);
         }
         Ok(answered)
@@ -365,4 +366,12 @@ impl ConditionalWrite {
 pub(super) fn unexpected_reply_error(what: &str) -> Problem {
     tracing::error!(what, "the state machine returned an unexpected reply");
     Failure::from(Fault::Invariant(format!("{what} was answered"))).into()
+}
+
+/// Returns the link to the key that the request names.
+fn format_key_location(call: &Call) -> String {
+    let uri = &call.parts.uri;
+    let encoding = uri.query().unwrap_or_default().split('&').find(|part| part.starts_with("key_encoding="));
+    let target = encoding.map_or_else(|| uri.path().to_owned(), |encoding| format!("{}?{encoding}", uri.path()));
+    link_in_namespace(call, &target)
 }

@@ -4,7 +4,7 @@ use super::cursor::{Cursor, FilterHash, hash_filter_parts};
 use super::dto::{self, ValueDisplay};
 use super::idempotency;
 use super::kv::unexpected_reply_error;
-use super::query::{AllowedParams, Query};
+use super::query::{AllowedParams, Query, parse_namespace_param};
 use super::streaming::{NDJSON, reply_with_stream};
 use super::trial::write_keys_and_watchers;
 use crate::api::body::Body;
@@ -263,16 +263,29 @@ pub(super) fn add_next_page_link(call: &Call, next: Option<&str>, answered: &mut
     }
 }
 
+/// Adds `ns` to a path and query, so that the link also works without the header or token that selected the namespace.
+pub(super) fn link_in_namespace(call: &Call, target: &str) -> String {
+    match call.service.namespace() {
+        Some(name) => format!("{target}{}ns={name}", if target.contains('?') { '&' } else { '?' }),
+        None => target.to_owned(),
+    }
+}
+
+pub(super) fn has_namespace_param(call: &Call) -> bool {
+    matches!(parse_namespace_param(call.parts.uri.query()), Ok(Some(_)))
+}
+
 /// Returns the `Link` value: the same query with the next page's cursor.
 fn format_next_page_link(call: &Call, cursor: &str) -> String {
-    let mut link = format!("<{}?", call.parts.uri.path());
+    let mut link = format!("{}?", call.parts.uri.path());
     for part in call.parts.uri.query().unwrap_or_default().split('&') {
         if !part.is_empty() && part != "cursor" && !part.starts_with("cursor=") {
             link.push_str(part);
             link.push('&');
         }
     }
-    link + "cursor=" + cursor + ">; rel=\"next\""
+    let link = link + "cursor=" + cursor;
+    format!("<{}>; rel=\"next\"", if has_namespace_param(call) { link } else { link_in_namespace(call, &link) })
 }
 
 /// Streams the whole range at one revision, a page at a time, as fast as the client reads.

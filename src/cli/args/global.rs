@@ -26,7 +26,8 @@ pub(in crate::cli) struct Global {
     /// How long to wait for a member's response [default: 5s]
     #[arg(long, global = true, value_name = "DURATION", env = "TENURE_TIMEOUT", hide_env_values = true, value_parser = parse::duration)]
     pub(in crate::cli) timeout: Option<Duration>,
-    /// Use the settings in the `[contexts.NAME]` section of ~/.config/tenure/config.toml
+    /// Use the settings in the `[contexts.NAME]` section of ~/.config/tenure/config.toml. As a flag, it overrides the
+    /// endpoints, namespace and credentials in the environment
     #[arg(long, global = true, value_name = "NAME", env = "TENURE_CONTEXT", hide_env_values = true)]
     pub(in crate::cli) context: Option<String>,
     /// The namespace to work in [default: the namespace that your token belongs to, if any; otherwise `default`]
@@ -84,6 +85,9 @@ pub(in crate::cli) struct Global {
     /// Also print the request id and the endpoints that were tried
     #[arg(short, long, global = true)]
     pub(in crate::cli) verbose: bool,
+    /// Whether the context was named on the command line, and not by TENURE_CONTEXT.
+    #[arg(skip)]
+    pub(in crate::cli) is_context_typed: bool,
 }
 
 impl Global {

@@ -11,6 +11,7 @@ mod cluster;
 mod copy;
 mod global;
 mod groups;
+mod ineffective;
 mod keys;
 mod leases;
 mod namespaces;
@@ -31,6 +32,7 @@ pub(super) use cluster::*;
 pub(super) use copy::*;
 pub(super) use global::*;
 pub(super) use groups::*;
+pub(super) use ineffective::*;
 pub(super) use keys::*;
 pub(super) use leases::*;
 pub(super) use namespaces::*;
@@ -234,6 +236,29 @@ pub(super) enum Command {
     Version,
     /// Print the REST API's OpenAPI document
     Openapi,
+}
+
+impl Command {
+    /// Returns false for commands that never contact a member, and so ignore `--context`.
+    pub(super) fn uses_context(&self) -> bool {
+        match self {
+            Self::Serve(_)
+            | Self::Dev(_)
+            | Self::Cert(_)
+            | Self::Completion(_)
+            | Self::Man(_)
+            | Self::Version
+            | Self::Openapi
+            | Self::Backup(_)
+            | Self::Recover(_)
+            | Self::Auth(AuthCommand::ResetRoot(_))
+            | Self::Config(ConfigCommand::Check(_))
+            | Self::Snapshot(SnapshotCommand::Inspect(_)) => false,
+            Self::Config(ConfigCommand::Show(show)) => show.running,
+            Self::Snapshot(SnapshotCommand::Restore(restore)) => restore.target.data_dir.is_none(),
+            _ => true,
+        }
+    }
 }
 
 #[derive(Debug, Args)]

@@ -23,8 +23,10 @@ use super::args::{BenchCommand, BenchLoop};
 use super::exit::CliError;
 use super::output::Mode;
 use super::session::Session;
+use crate::client::{Client, Method, Request};
 use crate::env::{Entropy as _, SystemEntropy};
 use door::ConnectionPlan;
+use futures_util::future::join_all;
 use keys::FILL_TXN_KEYS;
 use load::{Phase, Plan, StopCondition, Workload};
 use report::Report;
@@ -46,6 +48,7 @@ pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
         _ => tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build(),
     };
     let runtime = runtime.map_err(|error| CliError::io("async runtime", &error))?;
+    runtime.block_on(Box::pin(reject_redirects(&session.client)))?;
     runtime.block_on(session.client.probe_fallback_password(&session.client.endpoints()[0]));
     let outcome = match command {
         BenchCommand::Loop(command) => runtime.block_on(Box::pin(measure_closed_loop(command, &mut session))),
@@ -56,6 +59,14 @@ pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
         BenchCommand::Replay(args) => runtime.block_on(Box::pin(coordinate::measure_replay(args, &mut session))),
     };
     session.close(outcome)
+}
+
+/// Fails if an endpoint redirects. The load generator would only count the statuses, and not say where they point.
+async fn reject_redirects(client: &Client) -> Result<(), CliError> {
+    let request = Request::new(Method::Get, "/version");
+    let answers = join_all(client.endpoints().iter().map(|endpoint| client.send_to(endpoint, &request))).await;
+    let redirect = answers.into_iter().filter_map(Result::err).find(|error| error.is_redirect());
+    redirect.map_or(Ok(()), |error| Err(error.into()))
 }
 
 async fn measure_closed_loop(command: &BenchLoop, session: &mut Session) -> Result<(), CliError> {

@@ -39,7 +39,7 @@ pub(in crate::cli) async fn copy_or_move(
 ) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     session.reject_curl(if action == Action::Copy { "cp" } else { "mv" })?;
-    let plan = Plan::new(args, action, session.command_prefix())?;
+    let plan = Plan::new(args, action)?;
     let entries = if plan.is_tree() { read_tree(session, &plan).await? } else { read_key(session, &plan).await? };
     plan.check_leases(&entries)?;
     let request = Request::new(Method::Post, "/v1/txn").flag("strict", true).flag("dry_run", args.trial.dry_run);
@@ -107,12 +107,10 @@ struct Plan<'a> {
     destination: Vec<u8>,
     /// The first key after the source tree. `None` if the source is a single key.
     tree_end: Option<Vec<u8>>,
-    /// How the command lines in hints begin.
-    program: String,
 }
 
 impl<'a> Plan<'a> {
-    fn new(args: &'a CopyArgs, action: Action, program: String) -> Result<Self, CliError> {
+    fn new(args: &'a CopyArgs, action: Action) -> Result<Self, CliError> {
         let (source, mut destination) = (args.source.0.as_slice(), args.destination.0.clone());
         let refuse = |problem: String| Err(CliError::Usage(problem));
         if source.is_empty() || destination.is_empty() {
@@ -137,7 +135,7 @@ impl<'a> Plan<'a> {
             Some(end) => Some(end.to_vec()),
             None => return refuse(format!("{from} consists only of 0xff bytes: use a longer prefix")),
         };
-        Ok(Self { args, action, source, destination, tree_end, program })
+        Ok(Self { args, action, source, destination, tree_end })
     }
 
     fn is_tree(&self) -> bool {
@@ -210,7 +208,7 @@ impl<'a> Plan<'a> {
             Some(problem) if problem.status == 413 && self.is_tree() => self.too_large_error(&problem.summary()),
             _ => match CliError::from(error) {
                 error if error.exit_code() == OUTCOME_UNKNOWN => {
-                    let look = format!("{} ls {}", self.program, quote(&self.destination));
+                    let look = format!("tenure ls {}", quote(&self.destination));
                     error.with_hint(format!("either all keys were written or none: `{look}` shows which"))
                 }
                 error => error,
@@ -219,16 +217,16 @@ impl<'a> Plan<'a> {
     }
 
     fn too_large_error(&self, reason: &str) -> CliError {
-        let (program, source) = (&self.program, quote(self.source));
+        let source = quote(self.source);
         let [from, to] = [self.source, &self.destination].map(|name| Value::from(String::from_utf8_lossy(name)));
         let rename = quote(format!(".key |= {to} + ltrimstr({from})").as_bytes());
         let conflict = if self.args.overwrite { "" } else { " --on-conflict fail" };
         let mut hint = format!(
-            "take one subtree at a time. If it need not be atomic, run `{program} export {source} | jq -c {rename} | \
-             {program} import{conflict}`"
+            "take one subtree at a time. If it need not be atomic, run `tenure export {source} | jq -c {rename} | \
+             tenure import{conflict}`"
         );
         if self.action == Action::Move {
-            hint.push_str(&format!(", then `{program} del --prefix {source}`"));
+            hint.push_str(&format!(", then `tenure del --prefix {source}`"));
         }
         let message = format!("{} does not fit into one transaction: {reason}", escape_bytes(self.source));
         CliError::Failed { message, hint: Some(hint), code: OTHER }
@@ -268,7 +266,7 @@ mod tests {
     }
 
     fn plan_move(args: &CopyArgs) -> Result<Plan<'_>, CliError> {
-        Plan::new(args, Action::Move, "tenure".to_owned())
+        Plan::new(args, Action::Move)
     }
 
     fn entry(key: &str, value: &str, mod_revision: i64) -> Entry {

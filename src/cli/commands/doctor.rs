@@ -7,6 +7,7 @@ mod look;
 pub(super) mod members;
 
 use crate::cli::args::Doctor;
+use crate::cli::destination::qualify_cluster_commands;
 use crate::cli::exit::{self, CliError};
 use crate::cli::output::{Mode, escape_multiline};
 use crate::cli::session::Session;
@@ -49,9 +50,9 @@ fn print_findings(session: &mut Session, examined: &ClusterFacts, findings: &[Fi
         };
         let label = session.out.colourize(label, style);
         session.out.print_raw_line(format!("{label}  {}", escape_multiline(&finding.problem)))?;
-        session.out.print_lines(format!("      {}", finding.advice))?;
+        session.out.print_lines(qualify_cluster_commands(&format!("      {}", finding.advice)))?;
         if !finding.command.is_empty() {
-            session.out.print_lines(format!("      $ {}", finding.command))?;
+            session.out.print_lines(qualify_cluster_commands(&format!("      $ {}", finding.command)))?;
         }
     }
     let looked = examined.member_reports().count();

@@ -2,6 +2,7 @@
 
 use super::history::print_diff;
 use crate::cli::args::Edit;
+use crate::cli::destination;
 use crate::cli::exit::CliError;
 use crate::cli::output::{Mode, escape_bytes};
 use crate::cli::session::{Session, print_note};
@@ -178,7 +179,9 @@ fn run_editor(file: &Path) -> Result<(), String> {
     let editor = chosen.unwrap_or_else(|| OsString::from("vi"));
     let mut script = editor.clone();
     script.push(" \"$@\"");
-    match Command::new("sh").arg("-c").arg(script).arg("sh").arg(file).status() {
+    let mut shell = Command::new("sh");
+    destination::pass_to_child(&mut shell);
+    match shell.arg("-c").arg(script).arg("sh").arg(file).status() {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(format!("the editor {} failed ({status}); nothing was saved", editor.to_string_lossy())),
         Err(error) => Err(format!("sh: {error}")),

@@ -77,7 +77,7 @@ pub(in crate::cli) async fn show_history(session: &mut Session, args: &History) 
         return Ok(());
     }
     let answer = session.send(&request).await;
-    let answer = answer.map_err(|error| match folder_hint(session, &args.key.0, "log", "lists the changes of") {
+    let answer = answer.map_err(|error| match folder_hint(&args.key.0, "log", "lists the changes of") {
         Some(hint) if error.exit_code() == NOT_FOUND => error.with_hint(hint),
         _ => error,
     })?;

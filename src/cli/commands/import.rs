@@ -79,6 +79,9 @@ pub(in crate::cli) async fn import(session: &mut Session, args: &Import) -> Resu
         return session.print_if_curl(&request.body(body)).map(drop);
     }
     let PreparedUpload { form, upload, pairs, ndjson } = read_input().await?;
+    if args.separator != "/" && !matches!(form, Form::Json | Form::Yaml | Form::Toml | Form::Properties) {
+        print_note(&format!("warning: --separator has no effect on the format {}", form_name(form)));
+    }
     // The upload stream can be sent only once, so first find a member that responds.
     session.send(&Request::new(Method::Get, "/v1/status")).await?;
     let answer = session

@@ -318,10 +318,10 @@ struct Newest {
 pub(in crate::cli) async fn undelete(session: &mut Session, args: &Undelete) -> Result<(), CliError> {
     let (command, effect) = ("revert --to TIME", "restores");
     let Err(error) = undelete_key(session, args).await else {
-        note_folder_hint(session, &args.key.0, command, effect);
+        note_folder_hint(&args.key.0, command, effect);
         return Ok(());
     };
-    Err(match folder_hint(session, &args.key.0, command, effect) {
+    Err(match folder_hint(&args.key.0, command, effect) {
         Some(hint) if matches!(error.exit_code(), exit::NOT_FOUND | exit::OTHER) => error.with_hint(hint),
         None if matches!(&error, CliError::Client(error) if error.has_code("key-not-found")) => {
             error.with_hint("the history has no record of it; if it was compacted, look for it in a backup".to_owned())

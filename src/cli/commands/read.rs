@@ -60,7 +60,7 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
         Some(wait) => wait_for_key(&session.client, &request, wait).await.map_err(CliError::from),
         None => session.send(&request).await,
     };
-    let answer = answer.map_err(|error| match folder_hint(session, key, "get --prefix", "prints") {
+    let answer = answer.map_err(|error| match folder_hint(key, "get --prefix", "prints") {
         Some(hint) if error.exit_code() == NOT_FOUND => error.with_hint(hint),
         _ => error,
     })?;
@@ -85,14 +85,14 @@ async fn get_key(session: &mut Session, args: &Get, key: &[u8]) -> Result<(), Cl
 }
 
 /// If a key ends in a slash, the user may have meant the keys below it. Returns a hint that names the command for that.
-pub(super) fn folder_hint(session: &Session, key: &[u8], command: &str, effect: &str) -> Option<String> {
-    let hint = || format!("`{} {command} {}` {effect} everything below it", session.command_prefix(), quote(key));
+pub(super) fn folder_hint(key: &[u8], command: &str, effect: &str) -> Option<String> {
+    let hint = || format!("`tenure {command} {}` {effect} everything below it", quote(key));
     key.ends_with(b"/").then(hint)
 }
 
 /// Prints `folder_hint` for a command that has not failed.
-pub(super) fn note_folder_hint(session: &Session, key: &[u8], command: &str, effect: &str) {
-    if let Some(hint) = folder_hint(session, key, command, effect) {
+pub(super) fn note_folder_hint(key: &[u8], command: &str, effect: &str) {
+    if let Some(hint) = folder_hint(key, command, effect) {
         print_note(&format!("hint: {} matches only the key with that exact name; {hint}", escape_bytes(key)));
     }
 }

@@ -10,6 +10,7 @@ use crate::cli::exit::{CliError, HELD};
 use crate::cli::guard::{CommandEnd, GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
 use crate::cli::session::{Session, print_note};
 use crate::cli::signals::{Signals, is_from_terminal, signal_exit_code};
+use crate::model::quote;
 use check::HealthCheck;
 use rustix::process::Signal;
 use std::pin::pin;
@@ -52,7 +53,7 @@ async fn register_initially(registrar: &mut Registrar, only_look: bool) -> Resul
             "use a different name for each instance, or add --wait to wait until this name is free".to_owned(),
         ),
         Err(RegisterError::KeyWithoutLease { message, key }) => {
-            refused(message, format!("`tenure del {key}` removes it"))
+            refused(message, format!("`tenure del {}` removes it", quote(key.as_bytes())))
         }
     }
 }

@@ -80,12 +80,7 @@ async fn change_rules(session: &mut Session, set: &RoleSet, method: Method, fiel
     removed.iter().for_each(|rule| print_note(&format!("removed: {}", describe_rule(rule))));
     if !removed.is_empty() {
         let options: Vec<String> = removed.into_iter().map(rule_to_option).collect();
-        print_note(&format!(
-            "to undo this: {} role grant {} {}",
-            session.command_prefix(),
-            quote(name.as_bytes()),
-            options.join(" ")
-        ));
+        print_note(&format!("to undo this: tenure role grant {} {}", quote(name.as_bytes()), options.join(" ")));
     }
     if after.is_empty() && method == Method::Put {
         print_note("to look at a role without changing it, use `tenure role show`");

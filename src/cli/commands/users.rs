@@ -115,7 +115,7 @@ async fn replace_roles(session: &mut Session, UserRoles { name, roles }: &UserRo
         print_note(&format!("removed the roles {}", join_cells(&json!(removed))));
         let words: Vec<String> =
             [name].into_iter().chain(roles).chain(removed).map(|word| quote(word.as_bytes())).collect();
-        print_note(&format!("to undo this: {} user roles {}", session.command_prefix(), words.join(" ")));
+        print_note(&format!("to undo this: tenure user roles {}", words.join(" ")));
     }
     if roles.is_empty() {
         print_note("to look at a user without changing anything, use `tenure user show`");
@@ -132,8 +132,7 @@ async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemov
     leases.iter().for_each(|lease| print_note(&format!("{}: {lease}", if *all { "ended" } else { "left behind" })));
     if !all && !leases.is_empty() {
         print_note(&format!(
-            "they remain until they expire; to revoke them now: {} user rm --all {}",
-            session.command_prefix(),
+            "they remain until they expire; to revoke them now: tenure user rm --all {}",
             quote(name.as_bytes())
         ));
     }
@@ -168,7 +167,7 @@ pub(in crate::cli) async fn change_own_password(session: &mut Session, args: &Pa
     body["password"] = json!(password);
     send_and_report(session, &on_account(Method::Patch).with_json_body(&body), &describe_new_password(name)).await?;
     if me["via"] == "token" {
-        print_note(&format!("log in again: {} login {}", session.command_prefix(), quote(name.as_bytes())));
+        print_note(&format!("log in again: tenure login {}", quote(name.as_bytes())));
     }
     Ok(())
 }

@@ -29,7 +29,7 @@ pub(in crate::cli) async fn watch(session: &mut Session, args: &Watch) -> Result
     }
     if !has_bare_prefix(args) {
         for key in &args.keys {
-            note_folder_hint(session, &key.0, "watch --prefix", "follows");
+            note_folder_hint(&key.0, "watch --prefix", "follows");
         }
     }
     let mut follow = ReconnectingWatch::new(&session.client, request, after);

@@ -127,7 +127,7 @@ pub(in crate::cli) async fn del(session: &mut Session, args: &Del) -> Result<(),
         session.send(&final_request).await.map_err(|error| explain_failed_precondition(error, key, args.cas))?;
     if args.target.prefix.is_none() {
         let command = if args.dry_run { "del --dry-run --prefix" } else { "del --prefix" };
-        note_folder_hint(session, key, command, if args.dry_run { "previews deleting" } else { "deletes" });
+        note_folder_hint(key, command, if args.dry_run { "previews deleting" } else { "deletes" });
     }
     if args.dry_run {
         return print_dry_run(session, mode, &answer);

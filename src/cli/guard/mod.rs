@@ -12,6 +12,7 @@ mod process;
 mod protocol;
 mod tree;
 
+use super::destination;
 use super::exit::{CliError, WRAPPER_FAILED, status_to_exit_code};
 use super::signals::{Signals, is_from_terminal};
 use protocol::{Channel, GUARD_ARGUMENT, GUARD_PROCESS_NAME, NEW_GROUP, Order, Report};
@@ -203,6 +204,7 @@ fn build_guard_command(words: &[OsString], group: i32, grace: Duration) -> std::
         .arg(group.to_string())
         .arg(grace.as_millis().to_string())
         .args(words);
+    destination::pass_to_child(command.as_std_mut());
     Ok(command)
 }
 

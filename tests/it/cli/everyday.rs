@@ -55,6 +55,9 @@ fn claim_named_list_hints_at_ls() {
     let shell = Shell::new("127.0.0.1:1");
     for command in ["lock", "sem", "elect"] {
         let ran = shell.run(&[command, "list", "--curl"]).assert_success();
-        assert!(ran.stdout_text().contains("/list") && ran.stderr.contains(&format!("`tenure {command} ls`")));
+        assert!(
+            ran.stdout_text().contains("/list")
+                && ran.stderr.contains(&format!("`tenure --endpoints http://127.0.0.1:1 {command} ls`"))
+        );
     }
 }

@@ -91,7 +91,7 @@ pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args
     session.mode.require_one_of(Mode::WITH_VALUE)?;
     // With a command to run, the name is meant as a name.
     if plan.claim.name == "list" && plan.command_line.is_empty() {
-        print_listing_hint(session, plan.claim.kind);
+        print_listing_hint(plan.claim.kind);
     }
     if session.print_if_curl(&plan.claim.to_post_request())? {
         return Ok(());
@@ -100,14 +100,13 @@ pub(super) async fn hold_claim(session: &mut Session, asking: ClaimOptions, args
     if plan.command_line.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
 }
 
-fn print_listing_hint(session: &Session, kind: ClaimKind) {
+fn print_listing_hint(kind: ClaimKind) {
     let (command, noun) = match kind {
         ClaimKind::Lock => ("lock", "lock"),
         ClaimKind::Semaphore => ("sem", "semaphore"),
         ClaimKind::Election => ("elect", "election"),
     };
-    let program = session.command_prefix();
-    print_note(&format!("hint: this claims the {noun} named \"list\"; `{program} {command} ls` lists {noun}s"));
+    print_note(&format!("hint: this claims the {noun} named \"list\"; `tenure {command} ls` lists {noun}s"));
 }
 
 async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), CliError> {
@@ -118,7 +117,7 @@ async fn acquire_and_hold(session: &mut Session, plan: &HoldPlan) -> Result<(), 
             print_acquired(&mut session.out, session.mode, plan, &held)?;
             hold_without_command(&mut held, &mut signals).await
         } else {
-            run_command_while_held(&session.client, plan, &mut held, &mut signals).await
+            run_command_while_held(plan, &mut held, &mut signals).await
         };
         match ended {
             Ok(HoldOutcome::Lost) if plan.should_reacquire => {
@@ -207,7 +206,6 @@ fn command_deadline(held: &Claim) -> Duration {
 
 /// Runs the command, and stops it before another client can hold the claim.
 async fn run_command_while_held(
-    client: &Client,
     plan: &HoldPlan,
     held: &mut Claim,
     signals: &mut Signals,
@@ -217,14 +215,12 @@ async fn run_command_while_held(
         ClaimKind::Semaphore => "TENURE_SEMAPHORE_NAME",
         ClaimKind::Election => "TENURE_ELECTION_NAME",
     };
-    let mut environment = vec![
+    let environment = [
         (variable, plan.claim.name.clone()),
         ("TENURE_FENCING_TOKEN", held.token().to_string()),
         ("TENURE_LEASE", held.lease().to_owned()),
         ("TENURE_FENCE", held.fence()),
     ];
-    // A fencing token is valid only in its own namespace.
-    environment.extend(client.namespace().map(|namespace| ("TENURE_NAMESPACE", namespace.to_owned())));
     let command = GuardedCommand::start(&plan.command_line, &environment, plan.grace, command_deadline(held));
     let mut command = command.map_err(|error| CliError::io("start the command", &error))?;
     loop {

@@ -2,6 +2,7 @@
 
 use super::links::PeerProxy;
 use crate::cli::args::Dev;
+use crate::cli::destination;
 use crate::cli::exit::CliError;
 use crate::cli::server_flags::END_WITH_FLAG;
 use crate::env::TaskSet;
@@ -153,7 +154,9 @@ impl Members {
         arguments: &[&str],
     ) -> Result<String, String> {
         let endpoints: Vec<String> = members.map(|member| member.client_address.to_string()).collect();
-        let output = Command::new(&self.binary).args(["--endpoints", &endpoints.join(",")]).args(arguments).output();
+        let mut command = Command::new(&self.binary);
+        destination::isolate_child(&mut command);
+        let output = command.args(["--endpoints", &endpoints.join(",")]).args(arguments).output();
         let output = output.map_err(|error| error.to_string())?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
         // `status` fails if a member is down, but its table is still useful.

@@ -6,6 +6,7 @@
 use super::super::transfer::AtomicFile;
 use super::template;
 use crate::cli::args::Discover;
+use crate::cli::destination;
 use crate::cli::exit::CliError;
 use crate::cli::session::print_note;
 use crate::env::host_time;
@@ -130,6 +131,7 @@ impl RenderedFile<'_> {
         let Some((program, arguments)) = self.args.command.split_first() else { return Ok(()) };
         let mut command = Command::new(program);
         command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
+        destination::pass_to_child(command.as_std_mut());
         match command.status().await {
             Ok(status) if status.success() => Ok(()),
             Ok(status) => Err(CliError::other(format!("{} failed: {status}", program.display()))),

@@ -32,8 +32,7 @@ async fn run_command_with_lease(client: &Client, args: &LeaseHold) -> Result<(),
     let kept = LeaseKeeper { client, args, lease: &known };
     let outcome = async {
         kept.put_keys().await?;
-        let mut environment = vec![("TENURE_LEASE", known.id.clone())];
-        environment.extend(client.namespace().map(|namespace| ("TENURE_NAMESPACE", namespace.to_owned())));
+        let environment = [("TENURE_LEASE", known.id.clone())];
         let command = GuardedCommand::start(&args.command, &environment, args.grace, NO_DEADLINE);
         let mut command = command.map_err(|error| CliError::io("start the command", &error))?;
         tokio::select! {

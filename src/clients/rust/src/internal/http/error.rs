@@ -5,6 +5,9 @@ use serde_json::{Map, Value};
 use tenure_dial::root_cause;
 use thiserror::Error;
 
+/// How the message of an `Error::Unreachable` begins if the endpoint responded with a redirect.
+const REDIRECT_MESSAGE: &str = "it redirects";
+
 /// Whether a refused or lost write may have been applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -63,7 +66,7 @@ pub enum Kind {
 pub enum Error {
     #[error("{}", .0.summary())]
     Refused(Box<Problem>),
-    /// The connection failed before anything was sent.
+    /// The request reached no member: the connection failed before anything was sent, or a proxy redirected it.
     #[error("cannot reach {endpoint}: {message}")]
     Unreachable { endpoint: String, message: String },
     /// The TLS handshake failed before anything was sent.
@@ -107,6 +110,34 @@ impl Error {
     #[must_use]
     pub fn has_code(&self, code: &str) -> bool {
         self.problem().is_some_and(|problem| problem.code == code)
+    }
+
+    /// Returns the error for a redirect to `address`. Members never redirect API requests, so nothing was applied.
+    pub(super) fn from_redirect(endpoint: String, status: u16, address: Option<String>) -> Self {
+        let message = match address {
+            Some(address) => format!(
+                "{REDIRECT_MESSAGE} to {address} (status {status}); if that is the cluster, put that address in the endpoints"
+            ),
+            None => format!("{REDIRECT_MESSAGE} (status {status}) to no other address; check the proxy in front of it"),
+        };
+        Self::Unreachable { endpoint, message }
+    }
+
+    /// Whether the endpoint responded with a redirect.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_redirect(&self) -> bool {
+        matches!(self, Self::Unreachable { message, .. } if message.starts_with(REDIRECT_MESSAGE))
+    }
+
+    /// Of this error and an earlier endpoint's, returns the one to report. A member's own error says the most, and a
+    /// redirect says more than an endpoint that is down.
+    pub(super) fn or_more_informative(self, earlier: Option<Self>) -> Self {
+        match earlier {
+            Some(earlier @ Self::Refused(_)) => earlier,
+            Some(earlier) if earlier.is_redirect() && self.problem().is_none() => earlier,
+            _ => self,
+        }
     }
 
     /// Whether a member refused this query parameter, which one of an earlier release does if it does not know it.

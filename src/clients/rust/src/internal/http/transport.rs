@@ -130,7 +130,7 @@ impl Client {
         if tell { request.with("timeout", format_api_duration(self.options.timeout)) } else { request }
     }
 
-    /// Sends a request and reads the whole response. A status of 400 or more is an error.
+    /// Sends a request and reads the whole response. A redirect or a status of 400 or more is an error.
     pub async fn send(&self, request: &Request) -> Result<Answer, Error> {
         let stream = self.open_stream(request).await?;
         stream.read_whole_body(self.request_timeout(request)).await
@@ -166,10 +166,7 @@ impl Client {
                     }
                 }
                 Err(error) if error.can_fail_over(request.read_only) => {
-                    // A member's own error is more informative than another endpoint being unreachable.
-                    if !matches!(failure, Some(Error::Refused(_))) {
-                        failure = Some(error);
-                    }
+                    failure = Some(error.or_more_informative(failure));
                 }
                 Err(error) if error.is_result_of_write() => return Err(error),
                 Err(error) => return Err(uncertain.unwrap_or(error)),
@@ -283,8 +280,15 @@ impl Client {
         body: Option<reqwest::Body>,
     ) -> Result<Stream, Error> {
         let stream = self.send_raw(endpoint, request, body).await?;
-        if stream.head.status < 400 {
-            return Ok(stream);
+        match stream.head.status {
+            ..300 => return Ok(stream),
+            304 if request.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("if-none-match")) => {
+                return Ok(stream);
+            }
+            status @ 300..400 => {
+                return Err(Error::from_redirect(endpoint.to_string(), status, stream.find_redirect_address()));
+            }
+            _ => {}
         }
         // The status already gives the outcome. A truncated body only loses the explanation.
         let (head, status) = (stream.head.clone(), stream.head.status);
@@ -418,6 +422,14 @@ impl Stream {
             Ok(Err(error)) => Err(self.broken_stream_error(root_cause(&error))),
             Err(_) => Err(self.broken_stream_error(format!("silent for {} s", STREAM_SILENCE_MAX.as_secs()))),
         }
+    }
+
+    /// Returns the other server that `Location` names, as an endpoint. The port is explicit, because endpoints default
+    /// to 2379. The rest of the URL is left out, because it may hold secrets.
+    fn find_redirect_address(&self) -> Option<String> {
+        let from = self.response.url();
+        let to = from.join(self.header("location")?).ok().filter(|to| to.origin() != from.origin())?;
+        Some(format!("{}://{}:{}", to.scheme(), to.host_str()?, to.port_or_known_default()?))
     }
 
     pub(super) fn broken_stream_error(&self, message: String) -> Error {

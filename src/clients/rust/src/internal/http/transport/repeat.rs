@@ -88,10 +88,7 @@ impl Client {
                 }
                 Err(error) if error.kind() == Kind::OutcomeUnknown => uncertain = Some(error),
                 Err(error) if error.can_fail_over(request.read_only) => {
-                    // A member's own error is more informative than another endpoint being unreachable.
-                    if !matches!(failure, Some(Error::Refused(_))) {
-                        failure = Some(error);
-                    }
+                    failure = Some(error.or_more_informative(failure));
                 }
                 Err(error) => {
                     self.current.store(index, Ordering::Relaxed);

@@ -311,3 +311,32 @@ async fn repeated_write_is_unknown_only_if_an_attempt_may_have_applied_it() {
         assert_eq!(client.send_repeatedly(&request, patience_for(1)).await.unwrap_err().kind(), wanted);
     }
 }
+
+const REDIRECT: MockAction = MockAction::Respond(
+    "HTTP/1.1 308 x\r\nlocation: https://db.example/v1/kv/k?canary\r\nconnection: close\r\ncontent-length: 4\r\n\r\npage",
+);
+
+#[tokio::test]
+async fn redirect_fails_over_and_is_reported_with_its_address() {
+    for request in [get_request(), put_request()] {
+        let (proxy, member) = (MockMember::start(&[REDIRECT; 3]), MockMember::start(&[OK]));
+        let answer = build_client(&[&proxy.endpoint, &member.endpoint], FIVE_S).send(&request).await.unwrap();
+        assert_eq!(&answer.body[..], b"yes");
+        let client = build_client(&[&proxy.endpoint, &closed_endpoint()], FIVE_S);
+        let repeated = client.send_repeatedly(&request, Patience::ONE_ROUND).await.unwrap_err();
+        for error in [repeated, client.send(&request).await.unwrap_err()] {
+            let text = error.to_string();
+            assert_eq!(error.kind(), Kind::Unavailable);
+            assert!(text.contains("redirects to https://db.example:443 ") && !text.contains("canary"), "{text}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn not_modified_is_an_answer_only_to_a_conditional_request() {
+    const NOT_MODIFIED: MockAction = MockAction::Respond("HTTP/1.1 304 x\r\nconnection: close\r\n\r\n");
+    let member = MockMember::start(&[NOT_MODIFIED; 2]);
+    let client = build_client(&[&member.endpoint], FIVE_S);
+    assert_eq!(client.send(&get_request().header("If-None-Match", "\"2\"")).await.unwrap().status(), 304);
+    assert!(client.send(&get_request()).await.unwrap_err().is_redirect());
+}

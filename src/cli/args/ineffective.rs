@@ -1,0 +1,266 @@
+//! Finds the options that the user typed although the chosen mode ignores them.
+//!
+//! They get a warning and not an error, because released versions accept them. Clap's `requires` does not cover them: it
+//! is not enforced when the required option conflicts with another one that is present. Options from the environment get
+//! no warning, since they are set for many commands at once.
+
+use super::CLIENT_OPTIONS;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Command};
+
+/// Stands for the options of all client commands, except those that also format errors.
+const ALL_CLIENT_OPTIONS: &str = "client options";
+/// Stands for the command's own options.
+const ALL_OWN_OPTIONS: &str = "own options";
+
+/// Arguments are named as in the help: `--flag`, or the value name of a positional argument.
+struct Rule {
+    commands: &'static [&'static str],
+    options: &'static [&'static str],
+    /// The options have no effect if all of these hold.
+    conditions: &'static [Condition],
+}
+
+enum Condition {
+    With(&'static str),
+    Without(&'static str),
+    /// The argument is typed or has a default, and all its values pass the test. The text describes that case.
+    Values(&'static str, fn(&str) -> bool, &'static str),
+}
+
+use Condition::{Values, With, Without};
+
+const fn rule(
+    commands: &'static [&'static str],
+    options: &'static [&'static str],
+    conditions: &'static [Condition],
+) -> Rule {
+    Rule { commands, options, conditions }
+}
+
+/// Matches every command.
+const ANY_COMMAND: &[&str] = &[];
+const LOCAL_COMMANDS: &[&str] = &[
+    "serve",
+    "dev",
+    "config check",
+    "cert init",
+    "cert issue",
+    "cert revoke",
+    "cert show",
+    "completion",
+    "man",
+    "version",
+    "openapi",
+    "snapshot inspect",
+    "backup status",
+    "recover",
+];
+const CLAIM_COMMANDS: &[&str] = &["lock", "sem", "elect"];
+const CANDIDATE_OPTIONS: &[&str] =
+    &["--try", "--wait", "--ttl", "--grace", "--owner", "--conflict-exit-code", "--once", "COMMAND"];
+const ETCD_OPTIONS: &[&str] = &[
+    "--replace",
+    "--until-synced",
+    "--without-users",
+    "--etcd-user",
+    "--etcd-password-file",
+    "--etcd-ca",
+    "--etcd-cert",
+    "--etcd-key",
+];
+const RENDER_OPTIONS: &[&str] = &["--to", "--once", "--at-least", "--debounce", "--signal", "--pid-file", "COMMAND"];
+const READ_BENCHES: &[&str] = &["bench get", "bench range", "bench count"];
+const INLINE_PASSWORD: Condition = Values("NAME[:PASSWORD]", |login| login.contains(':'), "with NAME:PASSWORD");
+const MACHINE_OUTPUT: Condition = Values("--output", |mode| mode != "human", "with this --output");
+
+/// If several rules match an option, the first one gives the reason.
+const RULES: &[Rule] = &[
+    rule(LOCAL_COMMANDS, &[ALL_CLIENT_OPTIONS], &[]),
+    rule(&["snapshot restore"], &[ALL_CLIENT_OPTIONS, "--lost-namespace"], &[With("--data-dir")]),
+    rule(&["config show"], &[ALL_CLIENT_OPTIONS], &[Without("--running"), Without("--endpoints")]),
+    rule(&["config show"], &[ALL_OWN_OPTIONS], &[With("--running")]),
+    rule(&["config show"], &[ALL_OWN_OPTIONS], &[With("--endpoints")]),
+    rule(
+        &["auth reset-root"],
+        &["--endpoints", "--context", "--ns", "--user", "--token", "--ca", "--cert", "--key", "--timeout", "--curl"],
+        &[],
+    ),
+    rule(
+        ANY_COMMAND,
+        &["--ca", "--cert", "--key"],
+        &[Values("--endpoints", |url| url.trim().starts_with("http://"), "with http:// endpoints")],
+    ),
+    rule(&["login", "auth enable", "auth reset-root"], &["--token", "--verbose"], &[]),
+    rule(&["login"], &["--user", "--password-file"], &[With("--oidc")]),
+    rule(&["login"], &["--user"], &[With("NAME[:PASSWORD]")]),
+    rule(&["login"], &["--password-file"], &[INLINE_PASSWORD]),
+    rule(&["user add", "user passwd"], &["--new-password-file"], &[INLINE_PASSWORD]),
+    rule(&["import"], ETCD_OPTIONS, &[Without("--from-etcd")]),
+    rule(
+        &["get"],
+        &["--meta"],
+        &[Values("--output", |mode| matches!(mode, "env" | "yaml" | "properties"), "with this --output")],
+    ),
+    rule(&["ls"], &["--long"], &[Values("--output", |mode| mode.ends_with("json"), "with JSON output")]),
+    rule(&["history"], &["--diff"], &[MACHINE_OUTPUT]),
+    rule(&["top"], &["--rows"], &[MACHINE_OUTPUT]),
+    rule(&["ttl"], &["--dry-run", "--fence"], &[Without("--set"), Without("--clear")]),
+    rule(&["ratelimit"], &["--fence", "--idempotency-key"], &[With("--peek")]),
+    rule(&["watch"], &["--debounce"], &[Values("--mode", |mode| mode == "each", "with --mode each")]),
+    rule(&["lease hold"], &["--fence"], &[Without("COMMAND")]),
+    rule(&["elect"], CANDIDATE_OPTIONS, &[With("--observe")]),
+    rule(&["elect"], CANDIDATE_OPTIONS, &[With("--leader")]),
+    rule(CLAIM_COMMANDS, &["--grace"], &[Without("COMMAND")]),
+    rule(CLAIM_COMMANDS, &["--conflict-exit-code"], &[Without("--try"), Without("--wait")]),
+    rule(
+        &["register"],
+        &["--check-ca"],
+        &[Values("--check", |url| !url.to_ascii_lowercase().starts_with("https://"), "without an https --check")],
+    ),
+    rule(&["discover"], RENDER_OPTIONS, &[Without("--template")]),
+    rule(&["discover"], &["--debounce"], &[With("--once")]),
+    rule(&["discover"], &["--pid-file"], &[Without("--signal")]),
+    rule(&["restore", "snapshot restore"], &["--without-auth", "--lost-group"], &[With("--data-dir")]),
+    rule(&["restore", "snapshot restore"], &["--skip-hash-check", "--initial-memory-map-size"], &[]),
+    rule(&["restore"], &["--prefix", "--curl", "--verbose"], &[With("--data-dir")]),
+    rule(&["restore"], &["--without-auth"], &[With("--prefix")]),
+    rule(&["bench put", "bench mixed"], &["--clients"], &[Without("--grpc")]),
+    rule(READ_BENCHES, &["--clients"], &[Without("--grpc")]),
+    rule(READ_BENCHES, &["--value-size"], &[With("--no-fill")]),
+    rule(&["bench lease"], &["--bystanders"], &[Without("--expire")]),
+    rule(&["bench lease"], &["--duration"], &[With("--expire")]),
+];
+
+/// Returns a warning for each typed option that has no effect.
+pub(in crate::cli) fn describe_ineffective_options(definition: &Command, matches: &ArgMatches) -> Vec<String> {
+    let (mut typed, mut path) = (TypedCommand { definition, matches }, Vec::new());
+    while let Some((name, matches)) = typed.matches.subcommand()
+        && let Some(definition) = typed.definition.find_subcommand(name)
+    {
+        path.push(name);
+        typed = TypedCommand { definition, matches };
+    }
+    let path = path.join(" ");
+    let rules: Vec<&Rule> = RULES
+        .iter()
+        .filter(|rule| rule.commands.is_empty() || rule.commands.contains(&path.as_str()))
+        .filter(|rule| rule.conditions.iter().all(|condition| typed.meets(condition)))
+        .collect();
+    let describe = |arg: &Arg| {
+        let rule = rules.iter().find(|rule| rule.covers(arg))?;
+        Some(format!("{} has no effect {}", display_name(arg), rule.describe_mode(&path)))
+    };
+    typed.definition.get_arguments().filter(|arg| typed.has(arg)).filter_map(describe).collect()
+}
+
+impl Rule {
+    fn covers(&self, arg: &Arg) -> bool {
+        let (name, is_client_option) = (display_name(arg), arg.get_help_heading() == Some(CLIENT_OPTIONS));
+        self.options.iter().any(|option| match *option {
+            ALL_CLIENT_OPTIONS => is_client_option && name != "--output" && name != "--color",
+            ALL_OWN_OPTIONS => !is_client_option && name != "--running",
+            option => option == name,
+        })
+    }
+
+    fn describe_mode(&self, command: &str) -> String {
+        let parts = self.conditions.iter().enumerate().map(|(at, condition)| match condition {
+            With(name) => format!("with {name}"),
+            Without(name) if at > 0 => format!("or {name}"),
+            Without(name) => format!("without {name}"),
+            Values(_, _, text) => (*text).to_owned(),
+        });
+        if self.conditions.is_empty() { format!("on `{command}`") } else { parts.collect::<Vec<_>>().join(" ") }
+    }
+}
+
+/// The innermost subcommand of a command line.
+struct TypedCommand<'a> {
+    definition: &'a Command,
+    matches: &'a ArgMatches,
+}
+
+impl TypedCommand<'_> {
+    fn has(&self, arg: &Arg) -> bool {
+        self.matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
+    }
+
+    fn meets(&self, condition: &Condition) -> bool {
+        let is_typed = |name| find_argument(self.definition, name).is_some_and(|arg| self.has(arg));
+        match condition {
+            With(name) => is_typed(name),
+            Without(name) => !is_typed(name),
+            Values(name, test, _) => find_argument(self.definition, name)
+                .map(|arg| arg.get_id().as_str())
+                .filter(|id| self.matches.value_source(id) != Some(ValueSource::EnvVariable))
+                .and_then(|id| self.matches.get_raw(id))
+                .is_some_and(|mut values| values.all(|value| test(&value.to_string_lossy()))),
+        }
+    }
+}
+
+fn find_argument<'a>(definition: &'a Command, name: &str) -> Option<&'a Arg> {
+    definition.get_arguments().find(|arg| display_name(arg) == name)
+}
+
+fn display_name(arg: &Arg) -> String {
+    match (arg.get_long(), arg.get_value_names()) {
+        (Some(long), _) => format!("--{long}"),
+        (None, Some([name, ..])) => name.to_string(),
+        (None, _) => arg.get_id().to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::args::Cli;
+
+    #[test]
+    fn rules_name_only_commands_and_arguments_that_exist() {
+        let root = Cli::build_command();
+        for rule in RULES {
+            for path in if rule.commands.is_empty() { &["get"] } else { rule.commands } {
+                let command = path.split(' ').fold(&root, |parent, name| parent.find_subcommand(name).expect(path));
+                let tested = rule.conditions.iter().map(|(With(name) | Without(name) | Values(name, ..))| name);
+                for name in rule.options.iter().chain(tested) {
+                    let is_wildcard = [ALL_CLIENT_OPTIONS, ALL_OWN_OPTIONS].contains(name);
+                    assert!(is_wildcard || find_argument(command, name).is_some(), "{path} has no {name}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn only_ignored_options_get_a_warning() {
+        let mut definition = Cli::build_command();
+        for (line, expected) in [
+            ("import f --replace", "--replace has no effect without --from-etcd"),
+            ("import --from-etcd a:1 --replace", ""),
+            ("--curl recover --data-dir a --into b --force-new-cluster", "--curl has no effect on `recover`"),
+            ("version -o json", ""),
+            ("serve --name n1", ""),
+            ("restore --from b --data-dir d --prefix a/", "--prefix has no effect with --data-dir"),
+            ("restore --from b --confirm c --prefix a/", ""),
+            ("config show --running --name n1", "--name has no effect with --running"),
+            ("config show --endpoints a:1", ""),
+            ("config show --context c", "--context has no effect without --running or --endpoints"),
+            ("get k --endpoints http://a --ca f", "--ca has no effect with http:// endpoints"),
+            ("get k --endpoints http://a,b --ca f", ""),
+            ("watch k --debounce 1s -- true", "--debounce has no effect with --mode each"),
+            ("watch k --debounce 1s --mode latest -- true", ""),
+            ("elect e --observe -- true", "COMMAND has no effect with --observe"),
+            ("lock l -E 3", "--conflict-exit-code has no effect without --try or --wait"),
+            ("lock l -E 3 --try", ""),
+            ("lock ls", ""),
+            ("discover web --watch --to f", "--to has no effect without --template"),
+            ("user add a:canary --new-password-file f", "--new-password-file has no effect with NAME:PASSWORD"),
+            ("bench get --etcd --clients 2", "--clients has no effect without --grpc"),
+        ] {
+            let matches = definition.try_get_matches_from_mut(["tenure"].into_iter().chain(line.split(' ')));
+            let matches = matches.unwrap_or_else(|error| panic!("{line}: {error}"));
+            assert_eq!(describe_ineffective_options(&definition, &matches).join("\n"), expected, "{line}");
+        }
+    }
+}
