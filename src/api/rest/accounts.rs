@@ -1,6 +1,7 @@
 //! Users, roles and named tokens: `/v1/users`, `/v1/roles`, `/v1/tokens`.
 
 use super::fields::Fields;
+use super::list::link_in_namespace;
 use super::query::AllowedParams;
 use super::{idempotency, rules};
 use crate::api::call::{ALWAYS, Call, NAMESPACE, NAMESPACED_PARAMS, Outcome, Reply, WRITE};
@@ -108,9 +109,9 @@ pub(super) fn respond_with_list<T>(
     })
 }
 
-pub(super) fn with_location_header(mut reply: Reply, at: &str, name: &str) -> Reply {
+pub(super) fn with_location_header(call: &Call, mut reply: Reply, at: &str, name: &str) -> Reply {
     let location = format!("/v1/{at}/{}", utf8_percent_encode(name, PATH_SEGMENT_ESCAPES));
-    if let Ok(location) = HeaderValue::try_from(location) {
+    if let Ok(location) = HeaderValue::try_from(link_in_namespace(call, &location)) {
         reply.response.headers_mut().insert(LOCATION, location);
     }
     reply
@@ -216,7 +217,7 @@ pub(crate) async fn add_user(call: &mut Call) -> Outcome {
     fields.reject_unknown_fields()?;
     let answer = call.service.accounts().create(&context, name, password, roles).await?;
     let reply = respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_user(json, &answer.body))?;
-    Ok(with_location_header(reply, "users", &answer.body.name))
+    Ok(with_location_header(call, reply, "users", &answer.body.name))
 }
 
 pub(crate) async fn patch_user(call: &mut Call) -> Outcome {
@@ -337,7 +338,7 @@ pub(crate) async fn add_role(call: &mut Call) -> Outcome {
     let answer = call.service.rbac().put(&context, &name, permissions, false).await?;
     let reply =
         respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_custom_role(json, &answer.body.info))?;
-    Ok(with_location_header(reply, "roles", &name))
+    Ok(with_location_header(call, reply, "roles", &name))
 }
 
 pub(crate) async fn put_role(call: &mut Call) -> Outcome {
@@ -418,7 +419,7 @@ pub(crate) async fn add_token(call: &mut Call) -> Outcome {
     let secret = secret.into_text();
     let reply =
         respond_with_json(call, StatusCode::CREATED, answer.header, |json| write_token(json, &token, Some(&secret)))?;
-    Ok(with_location_header(reply, "tokens", &format!("{:016x}", token.id)))
+    Ok(with_location_header(call, reply, "tokens", &format!("{:016x}", token.id)))
 }
 
 pub(crate) async fn delete_token(call: &mut Call) -> Outcome {

@@ -51,7 +51,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let MembersRequest { context, members, wait } = read_members_request(call).await?;
     let answer = call.service.groups().add(&context, &members, wait).await?;
     let reply = respond_with_group(call, StatusCode::CREATED, &answer)?;
-    Ok(with_location_header(reply, "groups", &answer.body.id.to_string()))
+    Ok(with_location_header(call, reply, "groups", &answer.body.id.to_string()))
 }
 
 pub(crate) async fn patch(call: &mut Call) -> Outcome {

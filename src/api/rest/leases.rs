@@ -1,7 +1,7 @@
 //! Leases, which serve as sessions: `/v1/leases`. `hold` has its own module.
 
 use super::fields::{Fields, QueryOrBodyParams};
-use super::list::{add_next_page_link, has_namespace_param, link_in_namespace};
+use super::list::add_next_page_link;
 use super::query::AllowedParams;
 use super::ttl::{parse_lease_id, validate_and_round_ttl};
 use super::{dto, idempotency};
@@ -77,8 +77,6 @@ pub(crate) async fn grant(call: &mut Call) -> Outcome {
     let mut json = Writer::with_capacity(160);
     write_lease(&mut json, &answer.body);
     let location = format!("/v1/leases/{:016x}", answer.body.id);
-    // Programs append `/keepalive` to this path. That works if a header, token or host selects the namespace.
-    let location = if has_namespace_param(call) { link_in_namespace(call, &location) } else { location };
     let mut answered = call.json_response(StatusCode::CREATED, Some(answer.header), json)?;
     let headers = answered.response.headers_mut();
     if let Ok(location) = HeaderValue::try_from(location) {

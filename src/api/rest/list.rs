@@ -271,7 +271,7 @@ pub(super) fn link_in_namespace(call: &Call, target: &str) -> String {
     }
 }
 
-pub(super) fn has_namespace_param(call: &Call) -> bool {
+fn has_namespace_param(call: &Call) -> bool {
     matches!(parse_namespace_param(call.parts.uri.query()), Ok(Some(_)))
 }
 

@@ -185,7 +185,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let (answer, group) =
         call.service.namespace_table().create_in_group(&context, &name, group, |now| wanted.apply_to(now)).await?;
     let reply = respond_with_namespace(call, StatusCode::CREATED, answer, group)?;
-    Ok(with_location_header(reply, "namespaces", &name))
+    Ok(with_location_header(call, reply, "namespaces", &name))
 }
 
 pub(crate) async fn patch(call: &mut Call) -> Outcome {

@@ -13,8 +13,8 @@ pub(super) fn rolled_back_error() -> Fault {
     Fault::corrupt(
         "this member's log",
         "it lacks entries that the member had acknowledged, so the data directory is an older copy. The member may \
-         also have forgotten a vote, and must not rejoin. Empty its data directory, and run `tenure member replace \
-         NAME` against the other members",
+         also have forgotten a vote, and must not rejoin. Move its data directory aside, and run `tenure member \
+         replace` with its name against the other members",
     )
 }
 

@@ -194,7 +194,7 @@ fn links_in_responses_keep_the_namespace() {
         ("-X PUT -d second -H Tenure-Namespace:team", "/v1/kv/Yg?key_encoding=base64url", "second"),
         ("-H Tenure-Namespace:team", "/v1/kv?limit=1", r#""key":"b""#),
         ("", "/v1/kv?limit=1&ns=team", r#""key":"b""#),
-        ("-X POST", "/v1/leases?ttl=1h&name=mine&ns=team", r#""name":"mine""#),
+        (r#"-d '{"name":"mine"}'"#, "/v1/roles?ns=team", r#""name":"mine""#),
     ] {
         let head = shell.run_script(&format!("curl -si {options} '{}{target}'", shell.url)).assert_success();
         let link = head.stdout_text().lines().find_map(|line| {
