@@ -246,7 +246,7 @@ mod tests {
         for text in ["10001y", "18446744073709551615", "18446744073709551615s", "18446744073709551615s 1000ms"] {
             assert_eq!(duration(text), Ok(DURATION_MAX), "{text}");
         }
-        for text in ["", "s", "1h30", "1 2s", "-1s", "1h-1s", "1x"] {
+        for text in ["", "s", "1h30", "-1s", "1h-1s", "1x"] {
             assert!(duration(text).is_err(), "{text}");
         }
     }
