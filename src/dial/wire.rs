@@ -1,7 +1,7 @@
 //! The byte stream of a connection, plain or TLS, and how to dial one.
 //!
 //! Nothing above this module sees whether the bytes are encrypted. Invariants: small writes are not delayed
-//! (`TCP_NODELAY`); a dialled connection gives up on a peer that acknowledges nothing.
+//! (`TCP_NODELAY`); on Linux, a dialled connection gives up on a peer that acknowledges nothing.
 
 use super::ClientTls;
 use super::about::leaf_key_hash;
@@ -82,6 +82,7 @@ impl Wire {
         }
     }
 
+    #[cfg(target_os = "linux")]
     fn tcp_stream(&self) -> &TcpStream {
         match self {
             Self::Plain(stream) => stream,
@@ -92,14 +93,22 @@ impl Wire {
 
 /// A socket that can time out when its peer acknowledges nothing.
 pub trait SetAckTimeout {
-    /// Closes the connection once sent data has gone unacknowledged for this long.
+    /// Closes the connection once sent data has gone unacknowledged for this long. Only Linux supports this.
     fn set_ack_timeout(&self, unacknowledged: Duration) -> io::Result<()>;
 }
 
 impl SetAckTimeout for Wire {
+    #[cfg(target_os = "linux")]
     fn set_ack_timeout(&self, unacknowledged: Duration) -> io::Result<()> {
         let unacknowledged = u32::try_from(unacknowledged.as_millis()).unwrap_or(u32::MAX);
         Ok(rustix::net::sockopt::set_tcp_user_timeout(self.tcp_stream(), unacknowledged)?)
+    }
+
+    /// The connection lasts until an HTTP/2 ping times out or the kernel stops retransmitting. The equivalent option of
+    /// macOS, `TCP_RXT_CONNDROPTIME`, cannot be set without `unsafe`.
+    #[cfg(not(target_os = "linux"))]
+    fn set_ack_timeout(&self, _: Duration) -> io::Result<()> {
+        Ok(())
     }
 }
 

@@ -122,6 +122,16 @@ impl Activity {
 
     /// Sets the timeout for unacknowledged data. It takes effect with the next write.
     pub(super) fn set_ack_timeout(&self, AckTimeout(within): AckTimeout) {
+        #[cfg(not(target_os = "linux"))]
+        {
+            static WARNING: std::sync::Once = std::sync::Once::new();
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    "this system has no TCP_USER_TIMEOUT: if a client becomes unreachable, a lease or claim that its \
+                     connection holds may last for minutes"
+                );
+            });
+        }
         self.ack_timeout_ms.store(u32::try_from(within.as_millis()).unwrap_or(u32::MAX), Relaxed);
     }
 
@@ -434,6 +444,7 @@ mod tests {
         }
     }
 
+    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn ack_timeout_is_applied_to_the_socket_on_next_write() {
         use tokio::io::AsyncWriteExt;

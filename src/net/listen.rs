@@ -448,6 +448,7 @@ async fn serve_connection<H, F, B>(
 
 /// Sets socket options that detect a vanished peer even on a silent connection, and a peer that answers probes but
 /// reads nothing.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only `IdleWatchdog` detects a stall there"))]
 fn set_socket_options(stream: &TcpStream, stall_timeout: Duration) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);

@@ -22,7 +22,7 @@ const LOST_AND_FOUND: &str = "lost+found";
 
 /// Sets the umask so that other users cannot read new files, whatever umask the process inherited.
 pub(super) fn make_new_files_private() {
-    rustix::process::umask(rustix::fs::Mode::from_raw_mode(GROUP_AND_WORLD_BITS));
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
 /// Removes group and world permissions left by an earlier release, a copy or a volume driver.
