@@ -99,17 +99,21 @@ impl DiskFile for RealFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        // On macOS, `fsync` leaves the data in the drive's cache. The standard library uses `F_FULLFSYNC` there, both
+        // for this call and for `sync_all`.
         self.file.sync_data()
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
         use rustix::fs::FallocateFlags;
         use rustix::io::Errno;
+        // The first two are the same number on Linux, but not on macOS.
+        const UNSUPPORTED: [Errno; 3] = [Errno::OPNOTSUPP, Errno::NOTSUP, Errno::NOSYS];
         loop {
             match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, len) {
                 Ok(()) => return Ok(()),
                 Err(Errno::INTR) => {}
-                Err(Errno::OPNOTSUPP | Errno::NOSYS) => return self.allocate_by_writing_zeros(len),
+                Err(errno) if UNSUPPORTED.contains(&errno) => return self.allocate_by_writing_zeros(len),
                 Err(errno) => return Err(errno.into()),
             }
         }
