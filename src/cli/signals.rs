@@ -19,14 +19,9 @@ impl Signals {
         Self::listen_filtered("wait for signals", |signal| signal == Signal::INT || signal == Signal::TERM)
     }
 
-    /// Like `listen`, but leaves SIGHUP alone if it is ignored (as under `nohup`), or if there is no `/proc` to check.
+    /// Like `listen`, but leaves SIGHUP alone if it is ignored (as under `nohup`), or if that cannot be determined.
     pub(super) fn listen_respecting_nohup() -> Result<Self, CliError> {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let ignored =
-            status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-        Self::listen_filtered("signal handlers", |signal| {
-            signal != Signal::HUP || ignored.is_some_and(|mask| mask & 1 == 0)
-        })
+        Self::listen_filtered("signal handlers", |signal| signal != Signal::HUP || is_hangup_ignored() == Some(false))
     }
 
     fn listen_filtered(context: &str, is_wanted: impl Fn(Signal) -> bool) -> Result<Self, CliError> {
@@ -58,6 +53,18 @@ impl Signals {
         });
         futures_util::future::select_all(waits).await.0
     }
+}
+
+/// Returns whether this process ignores SIGHUP, or `None` if that cannot be determined.
+fn is_hangup_ignored() -> Option<bool> {
+    if cfg!(target_os = "linux") {
+        let status = std::fs::read_to_string("/proc/self/status").ok()?;
+        let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+        return mask.map(|mask| mask & 1 != 0);
+    }
+    // Asking `sigaction` needs `unsafe`. A child inherits ignored signals, so it survives its own SIGHUP only then.
+    let shell = std::process::Command::new("/bin/sh").args(["-c", "kill -s HUP $$"]).env_clear().output();
+    shell.ok().map(|output| output.status.success())
 }
 
 /// Checks whether the signal may have been typed at the terminal, which then sends it to the command as well.

@@ -19,9 +19,9 @@ lost or the cluster is unreachable; 126 or 127 if COMMAND cannot be run. Without
 apply.
 
 COMMAND cannot be stopped in time if the host is paused, if the process that supervises it is killed too, or if it \
-runs as another user. In those cases your data is safe only if writes check the fencing token. On systems without \
-/proc, the child processes of COMMAND are not stopped. Processes that COMMAND leaves behind when it exits keep \
-running.";
+runs as another user. In those cases your data is safe only if writes check the fencing token. On Linux without \
+/proc, the child processes of COMMAND are not stopped. On macOS, those whose parent has already exited may be missed. \
+Processes that COMMAND leaves behind when it exits keep running.";
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = HOLD_HELP)]

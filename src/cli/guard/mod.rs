@@ -6,10 +6,12 @@
 //! after SIGKILL. The guard is transparent: the command has the same terminal, process group and files as without it.
 //!
 //! Invariant: an interrupted command counts as ended only when its whole process tree has. A command is interrupted if
-//! a signal killed it, or if a signal reached the wrapper or the guard while it ran.
+//! a signal killed it, or if a signal reached the wrapper or the guard while it ran. Only Linux guarantees that
+//! every process of the tree is found; see `tracker`.
 
 mod process;
 mod protocol;
+mod tracker;
 mod tree;
 
 use super::destination;

@@ -4,7 +4,8 @@
 //! Users do not run it. A special first argument selects it before normal argument parsing, so it appears in neither
 //! help nor completions.
 
-use super::protocol::{Channel, GUARD_ARGUMENT, GUARD_PROCESS_NAME, NEW_GROUP, Order, Report};
+use super::protocol::{Channel, GUARD_ARGUMENT, NEW_GROUP, Order, Report};
+use super::tracker::Tracker;
 use super::tree;
 use crate::cli::exit::{CliError, USAGE};
 use crate::cli::session::print_note;
@@ -12,7 +13,7 @@ use crate::cli::signals::Signals;
 use crate::env::host_time;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
-use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, kill_process_group, wait};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, wait};
 use std::ffi::OsString;
 use std::io::{ErrorKind, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -52,10 +53,10 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
     let stdin = receive_stdin_fd(&socket)?;
     #[cfg(target_os = "linux")]
     {
-        let name = std::ffi::CString::new(GUARD_PROCESS_NAME)?;
+        let name = std::ffi::CString::new(super::protocol::GUARD_PROCESS_NAME)?;
         // If a sandbox denies these calls, the guard has a different name, and orphaned descendants are not stopped.
         rustix::thread::set_name(&name).ok();
-        rustix::process::set_child_subreaper(Some(getpid())).ok();
+        rustix::process::set_child_subreaper(Some(rustix::process::getpid())).ok();
     }
     // From here on, only SIGKILL can end the guard before the command has exited.
     let signals = Signals::listen().map_err(std::io::Error::other)?;
@@ -68,7 +69,9 @@ async fn run_guard(arguments: &[OsString]) -> std::io::Result<()> {
             Ok(child) => {
                 channel.send(&Report::Started);
                 let (command, leads_group) = (Pid::from_child(&child), group == NEW_GROUP);
-                let guard = Guard { command, leads_group, grace, signals, child_signals: children, status: None };
+                let tracker = cfg!(not(target_os = "linux")).then(|| Tracker::new(leads_group.then_some(command)));
+                let guard =
+                    Guard { command, leads_group, grace, signals, child_signals: children, status: None, tracker };
                 guard.supervise(&mut channel, gone_by).await
             }
             Err(error) => {
@@ -108,6 +111,8 @@ struct Guard {
     child_signals: tokio::signal::unix::Signal,
     /// Set once the command has been reaped.
     status: Option<ExitStatus>,
+    /// `None` on Linux, where this process adopts the orphans of the command.
+    tracker: Option<Tracker>,
 }
 
 impl Guard {
@@ -147,8 +152,12 @@ impl Guard {
                 () = tokio::time::sleep(left) => break Signal::TERM,
             }
         };
-        tree::stop_descendants(|signal| self.forward_signal(signal), stop_with, gone_by.min(host_time() + self.grace))
-            .await;
+        let kill_at = gone_by.min(host_time() + self.grace);
+        if let Some(tracker) = &self.tracker {
+            tracker.stop(stop_with, kill_at).await;
+        }
+        // After a tracker, this only reaps the command, unless `ps` has failed.
+        tree::stop_descendants(|signal| self.signal_command(signal), stop_with, kill_at).await;
         if is_wrapper_gone {
             print_note("tenure was killed: the command that it ran was stopped");
         }
@@ -156,6 +165,14 @@ impl Guard {
     }
 
     fn forward_signal(&self, signal: Signal) {
+        // If the signal kills the command, nothing links its children to this process any more.
+        if let Some(tracker) = &self.tracker {
+            tracker.refresh();
+        }
+        self.signal_command(signal);
+    }
+
+    fn signal_command(&self, signal: Signal) {
         // Once the command is reaped, its id may belong to another process.
         if self.status.is_none() {
             let kill = if self.leads_group { kill_process_group } else { kill_process };
@@ -172,7 +189,7 @@ impl Guard {
                 }
                 Ok(Some(_)) => {}
                 Ok(None) => return true,
-                Err(_) => return false,
+                Err(_) => return self.tracker.as_ref().is_some_and(Tracker::has_orphans),
             }
         }
     }

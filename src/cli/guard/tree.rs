@@ -2,7 +2,7 @@
 //!
 //! The process group is not used for this: it may be that of the calling script, and shells within it create other
 //! groups. On Linux this process adopts orphans as a subreaper, so every process to stop is its descendant. Without
-//! `/proc`, only the command itself can be signalled.
+//! `/proc`, only the command itself can be signalled here. Other systems use `tracker` first.
 
 use crate::env::host_time;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait};
