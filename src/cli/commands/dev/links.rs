@@ -1,10 +1,10 @@
 //! The network between the members of `dev`. Peers reach each member through a proxy port in this process, so that the
 //! member can be partitioned.
 //!
-//! The source of a connection is looked up in the kernel (Linux), once some member is partitioned. Where that is not
-//! possible, only connections to the member are cut, which is enough to keep it from leading and from hearing a leader.
+//! The source of a connection is looked up once some member is partitioned. If that fails, only connections to the
+//! member are cut.
 
-use super::sockets::{find_socket_inode, is_socket_owner};
+use super::sockets::find_socket_owner;
 use crate::cli::exit::CliError;
 use crate::env::TaskSet;
 use parking_lot::Mutex;
@@ -87,13 +87,17 @@ impl PeerProxy {
         let mut partitioned = self.0.partitioned.subscribe();
         // Waiting cannot fail, because `self` holds the sender.
         partitioned.wait_for(|members| !members.is_empty()).await.ok();
+        // The lookup starts a process on macOS, so it is skipped if its result cannot matter.
+        if partitioned.borrow().contains(&target) {
+            return;
+        }
         let ends = [Some(target), self.find_source_member(peer, proxy)];
         partitioned.wait_for(|members| ends.iter().flatten().any(|end| members.contains(end))).await.ok();
     }
 
     fn find_source_member(&self, peer: SocketAddr, proxy: SocketAddr) -> Option<usize> {
-        let inode = find_socket_inode(peer, proxy)?;
-        let processes = self.0.processes.lock();
-        processes.iter().find(|(process, _)| is_socket_owner(**process, inode)).map(|(_, member)| *member)
+        let processes: Vec<u32> = self.0.processes.lock().keys().copied().collect();
+        let owner = find_socket_owner(peer, proxy, &processes)?;
+        self.0.processes.lock().get(&owner).copied()
     }
 }

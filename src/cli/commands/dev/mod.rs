@@ -1,8 +1,8 @@
 //! `dev`: starts a throwaway cluster with one command, and offers a prompt to kill, pause and partition its members.
 //!
 //! Invariants: every member is a separate process, started as an operator would start it. Its peer addresses lead
-//! through `links`, which can be cut. All members exit with this process, whether it is asked to stop or (on Linux)
-//! killed. A temporary data directory is deleted when it is asked to stop.
+//! through `links`, which can be cut. All members exit with this process, whether it is asked to stop or killed. A
+//! temporary data directory is deleted when it is asked to stop.
 
 mod links;
 mod members;

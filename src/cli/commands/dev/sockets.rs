@@ -1,12 +1,46 @@
-//! Finds out which process opened a local TCP connection (Linux).
+//! Finds out which process opened a local TCP connection.
 //!
-//! Invariant: the cost does not depend on how many sockets the host has. The kernel is asked for one socket by its
-//! addresses (`sock_diag(7)`), whereas reading `/proc/net/tcp` walks all of them. This module must not know members.
+//! Invariant: the cost does not depend on how many sockets the host has. Linux is asked for one socket by its addresses
+//! (`sock_diag(7)`), whereas reading `/proc/net/tcp` walks all of them. Elsewhere, `lsof` lists the sockets of the
+//! given processes only. This module must not know members.
 
 use std::net::SocketAddr;
 
+/// Returns the one of `processes` that has the socket from `local` to `remote` open.
+#[cfg(target_os = "linux")]
+pub(super) fn find_socket_owner(local: SocketAddr, remote: SocketAddr, processes: &[u32]) -> Option<u32> {
+    let inode = find_socket_inode(local, remote)?;
+    processes.iter().copied().find(|process| is_socket_owner(*process, inode))
+}
+
+/// Returns the one of `processes` that has the socket from `local` to `remote` open.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn find_socket_owner(local: SocketAddr, remote: SocketAddr, processes: &[u32]) -> Option<u32> {
+    static WARNING: std::sync::Once = std::sync::Once::new();
+    let processes: Vec<String> = processes.iter().map(u32::to_string).collect();
+    let mut lsof = std::process::Command::new("/usr/sbin/lsof");
+    lsof.args(["-b", "-w", "-n", "-P", "-a", "-iTCP", "-Fpn", "-p", &processes.join(",")]);
+    // The exit status is ignored, because `lsof` also fails if just one of the processes has exited.
+    match crate::env::block_in_place_if(true, || lsof.output()) {
+        Ok(output) => parse_socket_owner(&String::from_utf8_lossy(&output.stdout), local, remote),
+        Err(error) => {
+            let note = format!("cannot run lsof, so a partitioned member still reaches the others: {error}");
+            WARNING.call_once(|| crate::cli::session::print_note(&note));
+            None
+        }
+    }
+}
+
+/// Parses the output of `lsof -Fpn`, where a line `pPID` precedes the lines `nLOCAL->REMOTE` of that process.
+#[cfg(any(test, not(target_os = "linux")))]
+fn parse_socket_owner(listing: &str, local: SocketAddr, remote: SocketAddr) -> Option<u32> {
+    let (before, _) = listing.split_once(&format!("\nn{local}->{remote}\n"))?;
+    before.lines().rev().find_map(|line| line.strip_prefix('p'))?.parse().ok()
+}
+
 /// Whether the process has the socket with this inode open.
-pub(super) fn is_socket_owner(process: u32, inode: u32) -> bool {
+#[cfg(target_os = "linux")]
+fn is_socket_owner(process: u32, inode: u32) -> bool {
     let socket = format!("socket:[{inode}]");
     let files = std::fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
     files.filter_map(|file| std::fs::read_link(file.path()).ok()).any(|link| link.to_str() == Some(&socket))
@@ -14,7 +48,7 @@ pub(super) fn is_socket_owner(process: u32, inode: u32) -> bool {
 
 /// Returns the inode of the IPv4 socket that is connected from `local` to `remote`.
 #[cfg(target_os = "linux")]
-pub(super) fn find_socket_inode(local: SocketAddr, remote: SocketAddr) -> Option<u32> {
+fn find_socket_inode(local: SocketAddr, remote: SocketAddr) -> Option<u32> {
     use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
 
     const REQUEST_BYTES: u32 = 72;
@@ -56,19 +90,23 @@ pub(super) fn find_socket_inode(local: SocketAddr, remote: SocketAddr) -> Option
     (kind == SOCK_DIAG_BY_FAMILY).then_some(inode)
 }
 
-#[cfg(not(target_os = "linux"))]
-pub(super) fn find_socket_inode(_: SocketAddr, _: SocketAddr) -> Option<u32> {
-    None
-}
-
 #[cfg(test)]
-#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
-    use std::net::{TcpListener, TcpStream};
 
     #[test]
+    fn lsof_output_names_the_process_at_the_local_end() {
+        let listing = "p7\nf9\nn127.0.0.1:80->127.0.0.1:5000\np8\nf3\nn*:81\nf4\nn127.0.0.1:5000->127.0.0.1:80\n";
+        let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        assert_eq!(parse_socket_owner(listing, address(5000), address(80)), Some(8));
+        assert_eq!(parse_socket_owner(listing, address(80), address(5000)), Some(7));
+        assert_eq!(parse_socket_owner(listing, address(5000), address(8)), None);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
     fn socket_is_found_by_its_addresses() {
+        use std::net::{TcpListener, TcpStream};
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (local, remote) = (client.local_addr().unwrap(), client.peer_addr().unwrap());
