@@ -15,14 +15,31 @@ pub(super) struct ConnectionLimits {
 /// Raises the soft limit to the hard limit. The usual soft limit of 1,024 exists for programs that use `select`.
 pub(super) fn raise_limit() {
     let limit = getrlimit(Resource::Nofile);
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }) {
+    let files = highest_soft_limit(limit);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: files, ..limit }) {
         tracing::warn!(%error, "could not raise the open-file limit");
     }
     let ConnectionLimits { clients, .. } = connection_limits();
     if clients < CONNECTIONS_MAX {
-        let files = limit.maximum;
-        tracing::warn!(files, connections = clients, "low open-file limit (`ulimit -Hn`) restricts connections");
+        let source = if files == limit.maximum { "ulimit -Hn" } else { "sysctl kern.maxfilesperproc" };
+        tracing::warn!(files, connections = clients, "low open-file limit (`{source}`) restricts connections");
     }
+}
+
+#[cfg(not(target_os = "macos"))]
+const fn highest_soft_limit(limit: Rlimit) -> Option<u64> {
+    limit.maximum
+}
+
+/// The hard limit on macOS is usually unlimited, but the kernel has a limit of its own. Depending on the release, it
+/// either refuses a higher soft limit, or accepts it and still enforces its own.
+#[cfg(target_os = "macos")]
+fn highest_soft_limit(limit: Rlimit) -> Option<u64> {
+    /// The limit that `setrlimit(2)` recommends.
+    const OPEN_MAX: u64 = 10_240;
+    let output = std::process::Command::new("/usr/sbin/sysctl").args(["-n", "kern.maxfilesperproc"]).output();
+    let kernel_limit = output.ok().and_then(|output| String::from_utf8_lossy(&output.stdout).trim().parse().ok());
+    Some(kernel_limit.unwrap_or(OPEN_MAX).min(limit.maximum.unwrap_or(u64::MAX)))
 }
 
 /// Returns the connection limits for the current open-file limit.

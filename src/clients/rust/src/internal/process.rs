@@ -34,6 +34,9 @@ impl Process {
 /// Returns this host's name, or `localhost` if the system does not provide it.
 #[must_use]
 pub fn host_name() -> String {
+    #[cfg(target_os = "macos")]
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    #[cfg(not(target_os = "macos"))]
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     if host.trim().is_empty() { "localhost".to_owned() } else { host.trim().to_owned() }
 }
@@ -57,6 +60,7 @@ fn read_start_time(pid: i32) -> Option<u64> {
 }
 
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
 
