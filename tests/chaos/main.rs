@@ -5,6 +5,9 @@
 //! `scripts/chaos.sh` a much longer campaign. A test that cannot run on this machine prints `SKIPPED` and the reason;
 //! `TENURE_FAULTS_REQUIRED=1` makes that a failure. `TENURE_SEED=…` repeats the random choices, but not the timing. The
 //! tests run one at a time, so each has the machine to itself.
+//!
+//! They need Linux, because they read the states of threads from `/proc`.
+#![cfg(target_os = "linux")]
 #![allow(
     clippy::print_stderr,
     clippy::unwrap_used,

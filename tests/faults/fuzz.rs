@@ -299,7 +299,11 @@ fn mutate(rng: &mut StdRng, input: &mut Vec<u8>, other: &[u8]) {
     }
 }
 
+/// Only Linux reports the peak. Elsewhere this returns 0, so that inputs are only checked for panics.
 fn address_space_peak() -> u64 {
+    if cfg!(not(target_os = "linux")) {
+        return 0;
+    }
     let status = std::fs::read_to_string("/proc/self/status").expect("procfs");
     let line = status.lines().find_map(|line| line.strip_prefix("VmPeak:")).expect("VmPeak");
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") << 10

@@ -31,6 +31,8 @@ mod op;
 #[path = "../support/ports.rs"]
 mod ports;
 mod powercut;
+#[path = "../support/ps.rs"]
+mod ps;
 mod refusal;
 mod self_test;
 mod server;

@@ -147,6 +147,9 @@ impl Server {
         self.signal(Signal::STOP);
         let tasks = format!("/proc/{}/task", self.child.id());
         super::eventually("all threads are stopped", Duration::from_secs(10), || {
+            if cfg!(not(target_os = "linux")) {
+                return super::ps::read_column(self.child.id(), "state")?.starts_with('T').then_some(());
+            }
             let mut tasks = std::fs::read_dir(&tasks).ok()?;
             let stopped = |task: std::io::Result<std::fs::DirEntry>| {
                 let stat = std::fs::read_to_string(task.ok()?.path().join("stat")).ok()?;

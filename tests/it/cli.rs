@@ -488,7 +488,8 @@ fn edit_saves_unless_the_key_changed_concurrently() {
     let edit = |editor: &str, key: &str| {
         run_to_completion(shell.build_command().env("EDITOR", editor).args(["edit", key]), b"")
     };
-    let saved = edit("sed -i s/old/new/", "k").assert_success();
+    let saved = edit(if cfg!(target_os = "macos") { "sed -i '' s/old/new/" } else { "sed -i s/old/new/" }, "k")
+        .assert_success();
     assert!(saved.stdout_text().starts_with("saved, revision "), "{}", saved.stdout_text());
     let entry = shell.run(&["get", "k", "-o", "json"]).assert_success().stdout_json();
     assert_eq!((&entry["value"], &entry["content_type"]), (&json!("new"), &json!("text/x-test")));

@@ -3,6 +3,7 @@
 
 #![expect(clippy::large_futures, reason = "a test may hold a whole exchange on its stack")]
 
+use crate::support::skip::is_skipped_unless_linux;
 use crate::support::{Node, TempDataDir, eventually};
 use crate::wire::{RawConnection, get, put};
 use std::net::SocketAddr;
@@ -65,6 +66,9 @@ async fn idle_connections_are_closed_before_file_descriptors_run_out() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn per_client_connection_limit_spares_other_clients_and_health_checks() {
+    if is_skipped_unless_linux("the limit per client", "127.0.0.2") {
+        return;
+    }
     let node = Node::start_in_shell(&TempDataDir::new(), LOW_FILE_LIMIT_SETUP).await;
     let (mut watches, mut refused) = (Vec::new(), 0);
     for _ in 0..150 {
@@ -96,6 +100,9 @@ async fn per_client_connection_limit_spares_other_clients_and_health_checks() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn soft_open_file_limit_is_raised_to_the_hard_limit() {
+    if is_skipped_unless_linux("the open-file limit", "/proc") {
+        return;
+    }
     let node = Node::start_in_shell(&TempDataDir::new(), "ulimit -Sn 300; ulimit -Hn 900; exec").await;
     assert_eq!(read_open_file_limits(&node), (900, 900));
 }

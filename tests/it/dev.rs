@@ -135,7 +135,6 @@ fn port_in_use_is_reported_and_no_data_dir_is_left() {
     assert!(!data.exists());
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn members_exit_when_the_dev_process_is_killed() {
     let mut dev = DevCluster::start();

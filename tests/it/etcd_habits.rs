@@ -3,6 +3,7 @@
 
 use crate::support::grpc::{EtcdClient, etcd};
 use crate::support::ports::free_port;
+use crate::support::skip::is_skipped_unless_linux;
 use crate::support::{Node, TempDataDir};
 use std::time::Duration;
 use tonic::Code;
@@ -40,6 +41,9 @@ async fn size_limit_applies_to_the_decompressed_message() {
 
 #[tokio::test]
 async fn member_listens_on_several_addresses_and_exports_grpc_metrics() {
+    if is_skipped_unless_linux("several listen addresses", "127.0.0.2") {
+        return;
+    }
     let port = free_port();
     let addresses = format!("127.0.0.1:{port},127.0.0.2:{port}");
     let node = Node::start_with(&TempDataDir::new(), &["-name=a", "-listen-client", &addresses]).await;

@@ -58,6 +58,7 @@ async fn a_member_that_is_paused_or_down_fails_only_its_own_entry() {
     for (api, entry) in apis.iter().zip(all["members"].as_array().unwrap()) {
         let (own, fields) = (api.get("/v1/status").await, ["name", "id", "cluster_id", "version"]);
         assert_eq!((&entry["name"], pick(&entry["status"], &fields)), (&own["name"], pick(&own, &fields)), "{all}");
+        #[cfg(target_os = "linux")]
         assert!(entry["memory_bytes"].as_u64() > Some(1 << 20), "{all}");
     }
     cluster.pause(2);
@@ -120,6 +121,10 @@ async fn samples_count_both_apis_but_no_monitoring() {
     for series in
         ["proposals", "read_p99_us", "write_p99_us", "fsync_p99_us", "apply_p99_us", "data_bytes", "memory_bytes"]
     {
+        // Only Linux reports a member's memory.
+        if series == "memory_bytes" && cfg!(not(target_os = "linux")) {
+            continue;
+        }
         assert!(list_values(busy, series).iter().any(|value| *value > 0), "{series}: {all}");
     }
     let times: Vec<u64> = serde_json::from_value(busy["at_ms"].clone()).unwrap();

@@ -101,7 +101,7 @@ async fn etcd_style_restore_forms_one_cluster_once_a_quorum_matches() {
     assert_single_healthy_cluster(&mut cluster).await;
     assert_eq!(cluster.client(0).get("event").await.as_deref(), Some("seen"));
     assert!(cluster.status(0).await["revision"].as_i64() > Some(5_000_000_000));
-    run_cli(&cluster, 0, "lock deploy --try -- /bin/true").assert_exit_code(0);
+    run_cli(&cluster, 0, "lock deploy --try -- true").assert_exit_code(0);
 
     // A voter that is restored again has forgotten its votes and its log.
     cluster.kill(2);

@@ -3,7 +3,7 @@
 
 mod process_trees;
 
-use crate::support::skip::is_skipped_without;
+use crate::support::skip::{is_skipped_unless_linux, is_skipped_without};
 use crate::support::{Node, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -175,6 +175,9 @@ async fn signalled_lock_waiter_leaves_the_queue() {
 /// command ignores SIGTERM.
 #[tokio::test(flavor = "multi_thread")]
 async fn partitioned_holders_command_stops_before_the_next_holder_starts() {
+    if is_skipped_unless_linux("a partitioned holder", "GNU date") {
+        return;
+    }
     let bench = Fixture::start().await;
     let (door, cut) = start_blackhole_proxy(bench.node.address().to_owned()).await;
     let (first, second) = (bench.file_path("first"), bench.file_path("second"));
@@ -200,6 +203,9 @@ async fn partitioned_holders_command_stops_before_the_next_holder_starts() {
 /// Once the wrapper is killed, only the guard can stop the command and the processes that it moved to another session.
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_wrappers_command_stops_before_the_next_holder_starts() {
+    if is_skipped_unless_linux("a killed wrapper", "GNU date and setsid") {
+        return;
+    }
     let bench = Fixture::start().await;
     let (first, apart, second) = (bench.file_path("first"), bench.file_path("apart"), bench.file_path("second"));
     let ttl = ["--ttl", "3s", "--grace", "1s"];
@@ -255,6 +261,9 @@ async fn paused_wrappers_command_stops_before_the_lock_is_reassigned() {
 /// Ctrl-C reaches the command once, Ctrl-Z suspends it, `fg` resumes it, and it can read from the terminal.
 #[tokio::test(flavor = "multi_thread")]
 async fn wrapped_command_gets_terminal_input_and_job_control() {
+    if is_skipped_unless_linux("commands at a terminal", "util-linux's script") {
+        return;
+    }
     if is_skipped_without("script", "commands at a terminal") {
         return;
     }

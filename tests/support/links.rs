@@ -1,7 +1,7 @@
 //! Links between members that can be cut, using one proxy in front of each member's peer port.
 //!
 //! A cut link stops forwarding but keeps its connections open, like a network that drops all packets. Bytes in flight
-//! arrive when the link heals. The caller is identified by the socket's owner in `/proc`.
+//! arrive when the link heals. The caller is identified by the socket's owner.
 
 use super::sockets;
 use std::collections::BTreeSet;

@@ -4,6 +4,7 @@ pub(crate) mod grpc;
 pub(crate) mod links;
 pub(crate) mod members;
 pub(crate) mod ports;
+mod ps;
 pub(crate) mod run;
 pub(crate) mod settings;
 pub(crate) mod skip;
@@ -243,7 +244,11 @@ fn wait_until_paused(process: u32) {
         let Ok(stat) = std::fs::read_to_string(task.path().join("stat")) else { return true };
         stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with('T'))
     };
-    while !std::fs::read_dir(format!("/proc/{process}/task")).unwrap().flatten().all(is_stopped) {
+    let is_paused = || match cfg!(target_os = "linux") {
+        true => std::fs::read_dir(format!("/proc/{process}/task")).unwrap().flatten().all(is_stopped),
+        false => ps::read_column(process, "state").is_some_and(|state| state.starts_with('T')),
+    };
+    while !is_paused() {
         assert!(began.elapsed() < Duration::from_secs(60), "it does not stop");
         std::thread::sleep(Duration::from_millis(1));
     }
@@ -261,6 +266,9 @@ pub(crate) async fn eventually(what: &str, within: Duration, mut ask: impl Async
 
 /// Returns a process's resident memory, or `None` if it has exited.
 pub(crate) fn resident_bytes(pid: u32) -> Option<u64> {
+    if cfg!(not(target_os = "linux")) {
+        return ps::read_column(pid, "rss")?.parse::<u64>().ok().map(|kib| kib << 10);
+    }
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     line.trim().trim_end_matches(" kB").parse::<u64>().ok().map(|kib| kib << 10)

@@ -28,6 +28,15 @@ pub(crate) fn is_skipped_without(program: &str, what: &str) -> bool {
     is_missing
 }
 
+/// Reports `what` as skipped and returns true on other systems than Linux. `needs` names what they lack.
+pub(crate) fn is_skipped_unless_linux(what: &str, needs: &str) -> bool {
+    let is_other_system = cfg!(not(target_os = "linux"));
+    if is_other_system {
+        report_skipped(what, &format!("it needs {needs}"));
+    }
+    is_other_system
+}
+
 /// The library that shifts a process's clock.
 pub(crate) fn find_faketime() -> Option<PathBuf> {
     let folders = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten().map(|entry| entry.path());

@@ -2,7 +2,7 @@
 //! works, and no secret is printed.
 
 use super::{Credentials, MemberClient, start_node};
-use crate::support::skip::is_skipped_without;
+use crate::support::skip::{is_skipped_unless_linux, is_skipped_without};
 use crate::support::{Node, TempDataDir, binary_path};
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
@@ -70,8 +70,14 @@ impl Shell {
 
     /// Builds a command that runs without a terminal, in a minimal environment plus `env`.
     fn build_command(&self, env: Env<'_>, args: &[&str]) -> Command {
-        let mut command = Command::new("setsid");
-        command.arg("--wait").arg(env!("CARGO_BIN_EXE_tenure")).args(args);
+        let setsid = if cfg!(target_os = "linux") {
+            ["setsid", "--wait"].as_slice()
+        } else {
+            // macOS has no `setsid` program.
+            &["perl", "-MPOSIX", "-e", "setsid; exec @ARGV"]
+        };
+        let mut command = Command::new(setsid[0]);
+        command.args(&setsid[1..]).arg(env!("CARGO_BIN_EXE_tenure")).args(args);
         command.env_clear().env("PATH", "/usr/bin:/bin").env("HOME", self.dir.path()).env("EDITOR", "true");
         command.env("TENURE_ENDPOINTS", &self.url).envs(env.iter().copied()).current_dir(self.dir.path());
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -229,6 +235,9 @@ async fn cli_output_never_contains_credentials() {
 
 #[tokio::test]
 async fn password_prompt_does_not_echo_and_restores_the_terminal() {
+    if is_skipped_unless_linux("the password prompt", "util-linux's script") {
+        return;
+    }
     if is_skipped_without("script", "the password prompt") {
         return;
     }

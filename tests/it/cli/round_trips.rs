@@ -2,7 +2,7 @@
 
 use super::Shell;
 use crate::support::settings::{choose_seed, short_or_long};
-use crate::support::skip::is_skipped_without;
+use crate::support::skip::{is_skipped_unless_linux, is_skipped_without};
 use crate::support::start_server;
 use base64::prelude::*;
 use rand::prelude::*;
@@ -105,6 +105,9 @@ fn printed_curl_lines_store_special_bytes_unchanged() {
 
 #[test]
 fn no_command_shows_control_characters_on_a_terminal() {
+    if is_skipped_unless_linux("output on a terminal", "util-linux's script") {
+        return;
+    }
     if is_skipped_without("script", "output on a terminal") || is_skipped_without("curl", "output on a terminal") {
         return;
     }

@@ -5,6 +5,7 @@ use crate::api::{Api, TIMEOUT, pick};
 use crate::guards::log_in;
 use crate::support::eventually;
 use crate::support::grpc::{EtcdClient, etcd, to_bytes};
+use crate::support::skip::is_skipped_unless_linux;
 use crate::tls::TestCa;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
@@ -174,6 +175,9 @@ async fn check_certificates_and_audit(pair: &RelayPair, ca: &TestCa, root: &Api)
 
 #[tokio::test(flavor = "multi_thread")]
 async fn relay_passes_on_the_identity_of_its_client_and_no_other() {
+    if is_skipped_unless_linux("the identity of a relayed client", "127.0.0.2") {
+        return;
+    }
     let ca = TestCa::new();
     ca.run_cert_command(&["issue", "--server", "member"]);
     let [certificate, key, authority] = ["member.crt", "member.key", "ca.crt"].map(|name| ca.file_path(name));

@@ -2,6 +2,7 @@
 
 use super::{Fixture, TIMEOUT, read_lines, send_signal, wait_for_line_count};
 use crate::support::eventually;
+use crate::support::skip::is_skipped_unless_linux;
 use futures_util::future::join_all;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group, test_kill_process};
 use std::os::unix::process::CommandExt as _;
@@ -98,6 +99,9 @@ async fn put_watched_key(bench: &Fixture) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupting_a_command_stops_its_whole_process_tree() {
+    if is_skipped_unless_linux("stopping orphans", "a subreaper and setsid") {
+        return;
+    }
     // With a handler here, children do not inherit an ignored SIGHUP from `nohup cargo test`.
     let _hangups = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup()).unwrap();
     let bench = Fixture::start().await;
@@ -123,6 +127,9 @@ async fn interrupting_a_command_stops_its_whole_process_tree() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn watch_restart_waits_for_all_processes_of_the_previous_run() {
+    if is_skipped_unless_linux("stopping orphans", "a subreaper and setsid") {
+        return;
+    }
     let bench = Fixture::start().await;
     put_watched_key(&bench).await;
     let mut watch = spawn_wrapper(&bench, bench.dir.path(), "watch k --initial --mode restart", JOB_SCRIPT);
