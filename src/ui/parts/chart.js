@@ -41,7 +41,8 @@ export function Chart({ title, about, unit, times, lines }) {
   const top = axisTop(lines, unit);
   const box = usePlot({ unit, times, lines, top });
   const last = times.length - 1;
-  const pointed = times.indexOf(useStore(cursor) ?? NaN);
+  // When the window slides past the cursor, the cursor stays on the oldest sample.
+  const pointed = times.indexOf(Math.max(useStore(cursor) ?? NaN, times[0]));
   const at = pointed < 0 ? last : pointed;
   const valueOf = (/** @type {Line} */ { values }) => (values[at] === null ? null : unit.format(values[at]));
   const moveTo = (/** @type {number} */ index) => cursor.set(times[Math.max(0, Math.min(last, Math.round(index)))]);
