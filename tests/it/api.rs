@@ -1,6 +1,6 @@
 //! A small REST client for the tests of claims, holds and guards.
 
-use crate::support::{Node, eventually, install_tls_provider};
+use crate::support::{Node, eventually, http_client_builder};
 use reqwest::header::HeaderMap;
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
@@ -22,8 +22,7 @@ pub(crate) struct Api {
 
 impl Api {
     pub(crate) fn new(address: &str) -> Self {
-        install_tls_provider();
-        let http = reqwest::Client::builder().no_proxy().timeout(2 * TIMEOUT).build().unwrap();
+        let http = http_client_builder().timeout(2 * TIMEOUT).build().unwrap();
         Self { http, url: format!("http://{address}"), headers: HeaderMap::new() }
     }
 

@@ -3,7 +3,7 @@
 use crate::backups::mark_log_time;
 use crate::support::members::{Client, Cluster, Outcome};
 use crate::support::run::run_tenure;
-use crate::support::{Node, TempDataDir, eventually};
+use crate::support::{Node, TempDataDir, eventually, http_client};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -219,7 +219,7 @@ async fn callers_need_the_backup_right_and_see_only_their_namespace() {
     let root = json!({ "name": "root", "password": PASSWORD, "roles": ["root"] }).to_string();
     assert!(client.request("POST", "/v1/users", &root).await.status().is_success());
     assert!(client.request("PUT", "/v1/auth", r#"{"enabled":true}"#).await.status().is_success());
-    let (http, url) = (reqwest::Client::new(), node.url());
+    let (http, url) = (http_client(), node.url());
     let in_team = format!("{DRY_RUN}?ns=team");
     assert_eq!(client.request("GET", "/v1/backups", "").await.status(), 401);
     assert_eq!(client.request("POST", DRY_RUN, "").await.status(), 401);

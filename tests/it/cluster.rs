@@ -1,7 +1,7 @@
 //! Clusters of real processes: what survives the loss of a member, and the changes that an operator makes.
 
-use crate::support::eventually;
 use crate::support::members::{Cluster, NO_ANSWER, Outcome};
+use crate::support::{eventually, http_client};
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -414,7 +414,7 @@ async fn members_bootstrap_a_cluster_from_one_seed_address() {
 #[tokio::test(flavor = "multi_thread")]
 async fn peer_port_rejects_clients_garbage_and_foreign_members() {
     let mut cluster = Cluster::start(3, &[]).await;
-    let http = reqwest::Client::new();
+    let http = http_client();
     let answer = http.get(format!("{}/v1/kv/a", cluster.peer_url(0))).send().await.unwrap();
     assert_eq!(answer.status(), StatusCode::MISDIRECTED_REQUEST);
     assert!(answer.text().await.unwrap().contains("--listen-client"));

@@ -1,7 +1,7 @@
 //! Peers that belong to another cluster, are unreachable or have moved, and concurrent membership changes.
 
-use crate::support::eventually;
 use crate::support::members::{Client, Cluster, Outcome};
+use crate::support::{eventually, http_client};
 use reqwest::StatusCode;
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -40,7 +40,7 @@ async fn foreign_and_misdirected_peers_are_rejected_and_logged_once() {
     said(&there, "--listen-peer address, not a client port").await;
     said(&here, "a member was refused at the peer port: cluster id differs").await;
     // Simulate a browser or a misconfigured client that keeps calling the peer port.
-    let http = reqwest::Client::new();
+    let http = http_client();
     for _ in 0..20 {
         let answer = http.get(format!("{}/v1/kv/a", here.peer_url(0))).send().await.unwrap();
         assert_eq!(answer.status(), StatusCode::MISDIRECTED_REQUEST);

@@ -1,6 +1,6 @@
 //! Tests the prompt of `tenure dev`, and that the command leaves nothing behind.
 
-use crate::support::{eventually, install_tls_provider};
+use crate::support::{eventually, http_client};
 use reqwest::StatusCode;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
@@ -28,7 +28,6 @@ struct DevCluster {
 
 impl DevCluster {
     fn start() -> Self {
-        install_tls_provider();
         let base = reserve_base_port();
         let (client, peer) = (base.to_string(), (base + 1).to_string());
         let child = Command::new(env!("CARGO_BIN_EXE_tenure"))
@@ -38,7 +37,7 @@ impl DevCluster {
             .stderr(Stdio::piped())
             .spawn()
             .expect("the binary starts");
-        Self { child, base_port: base, http: reqwest::Client::new() }
+        Self { child, base_port: base, http: http_client() }
     }
 
     fn send_command(&mut self, line: &str) {

@@ -1,7 +1,7 @@
 //! The etcd API through its JSON gateway, which calls the gRPC services in process. Covers the responses and their JSON
 //! encoding. `scripts/etcd-clients.sh` tests gRPC itself with etcd's own client.
 
-use crate::support::Node;
+use crate::support::{Node, http_client};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ async fn post_for_error(node: &Node, path: &str, body: &'static str) -> (i64, St
 
 /// Makes a streaming call and reads at least `count` lines.
 async fn read_stream_lines(node: &Node, path: &str, body: &'static str, count: usize) -> Vec<Value> {
-    let mut answer = reqwest::Client::new().post(format!("{}{path}", node.url())).body(body).send().await.unwrap();
+    let mut answer = http_client().post(format!("{}{path}", node.url())).body(body).send().await.unwrap();
     let mut text = String::new();
     while text.lines().count() < count || !text.ends_with('\n') {
         let chunk = tokio::time::timeout(TIMEOUT, answer.chunk()).await.unwrap().unwrap().unwrap();
@@ -125,7 +125,7 @@ async fn etcd_and_rest_locks_exclude_each_other() {
     let name = r#"{"name":"X3RlbnVyZS9sb2Nrcy9kZXBsb3k="}"#;
     let held = post_for_json(&node, "/v3/lock/lock", name).await;
     assert!(held["key"].as_str().unwrap().starts_with("X3RlbnVyZS9sb2Nrcy9kZXBsb3kv"), "{held}");
-    let rest = reqwest::Client::new().post(format!("{}/v1/locks/deploy?ttl=10s", node.url())).send().await.unwrap();
+    let rest = http_client().post(format!("{}/v1/locks/deploy?ttl=10s", node.url())).send().await.unwrap();
     assert_eq!(rest.status(), 409, "REST sees who holds it");
     post_for_json(&node, "/v3/lease/grant", r#"{"TTL":"30","ID":"9"}"#).await;
     let won = post_for_json(&node, "/v3/election/campaign", r#"{"name":"ZQ==","lease":"9","value":"bWU="}"#).await;
@@ -146,7 +146,7 @@ async fn status_and_member_list_meet_kubernetes_requirements() {
 }
 
 async fn post_for_text(node: &Node, path: &str, body: &'static str) -> (u16, String) {
-    let answer = reqwest::Client::new().post(format!("{}{path}", node.url())).body(body).send().await.unwrap();
+    let answer = http_client().post(format!("{}{path}", node.url())).body(body).send().await.unwrap();
     (answer.status().as_u16(), answer.text().await.unwrap())
 }
 
@@ -176,7 +176,7 @@ async fn gateway_follows_the_protobuf_json_mapping() {
     let (_, watched) = post_for_text(&node, "/v3/watch", r#"{"create_request":{"key":"Zg*="}}"#).await;
     let told: Value = serde_json::from_str(&watched).unwrap();
     assert_eq!((&told["error"]["code"], &told["error"]["grpc_code"]), (&json!(3), &json!(3)), "{watched}");
-    let got = reqwest::get(format!("{}/v3/kv/range", node.url())).await.unwrap();
+    let got = http_client().get(format!("{}/v3/kv/range", node.url())).send().await.unwrap();
     assert_eq!(got.status(), 405);
     assert!(got.headers()["content-type"].to_str().unwrap().starts_with("text/plain"));
 }

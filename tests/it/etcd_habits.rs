@@ -4,7 +4,7 @@
 use crate::support::grpc::{EtcdClient, etcd};
 use crate::support::ports::free_port;
 use crate::support::skip::is_skipped_unless_linux;
-use crate::support::{Node, TempDataDir};
+use crate::support::{Node, TempDataDir, http_client};
 use std::time::Duration;
 use tonic::Code;
 use tonic::codec::CompressionEncoding;
@@ -50,7 +50,8 @@ async fn member_listens_on_several_addresses_and_exports_grpc_metrics() {
     for address in ["127.0.0.1", "127.0.0.2"] {
         EtcdClient::connect(&format!("{address}:{port}")).await.put("k", "v").await;
     }
-    let metrics = reqwest::get(format!("http://127.0.0.1:{port}/metrics")).await.unwrap().text().await.unwrap();
+    let metrics =
+        http_client().get(format!("http://127.0.0.1:{port}/metrics")).send().await.unwrap().text().await.unwrap();
     let labels = r#"grpc_type="unary",grpc_service="etcdserverpb.KV",grpc_method="Put""#;
     assert!(metrics.contains(&format!("grpc_server_started_total{{{labels}}} 2")), "{metrics}");
     assert!(metrics.contains(&format!("grpc_server_handled_total{{{labels},grpc_code=\"OK\"}} 2")), "{metrics}");

@@ -3,7 +3,7 @@
 use crate::support::grpc::{
     EtcdClient, error_code_and_message, etcd, get_op, prefix_range_request, prefix_watch_request, put_op, to_bytes,
 };
-use crate::support::{Node, resident_bytes};
+use crate::support::{Node, http_client, resident_bytes};
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd::watch_request::RequestUnion;
 use http_body_util::{BodyExt, Full};
@@ -304,7 +304,7 @@ async fn unknown_grpc_methods_and_wrong_protocol_requests_are_rejected() {
             "{path}"
         );
     }
-    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let http = http_client();
     for path in ["/etcdserverpb.KV/Range", "/grpc.health.v1.Health/Check"] {
         let answer = http.post(format!("{}{path}", node.url())).json(&serde_json::json!({"key": "YQ=="})).send();
         assert_eq!(answer.await.unwrap().status(), 404, "{path}");

@@ -9,7 +9,7 @@ mod revisions;
 use crate::support::grpc::{EtcdClient, delete_op, etcd, mvccpb, prefix_range_request, prefix_watch_request, put_op};
 use crate::support::ports::free_port;
 use crate::support::skip::is_skipped_without;
-use crate::support::{Node, TempDataDir, eventually};
+use crate::support::{Node, TempDataDir, eventually, http_client};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
 use std::process::Stdio;
@@ -288,7 +288,7 @@ async fn start_real_etcd() -> Option<(Child, TempDataDir, String)> {
         .expect("etcd starts");
     let address = client.trim_start_matches("http://").to_owned();
     eventually("etcd is there", TIMEOUT, async || {
-        let Ok(answer) = reqwest::get(format!("{client}/health")).await else { return false };
+        let Ok(answer) = http_client().get(format!("{client}/health")).send().await else { return false };
         answer.text().await.is_ok_and(|text| text.contains("true"))
     })
     .await;
@@ -300,11 +300,11 @@ async fn import_into_a_namespace_leaves_the_default_namespace_empty() {
     let (source, target) = (Node::start().await, Node::start().await);
     let [from, to] = [source.address(), target.address()].map(EtcdClient::connect);
     from.await.put("/registry/a", "1").await;
-    let made = reqwest::Client::new().post(format!("{}/v1/namespaces", target.url()));
+    let made = http_client().post(format!("{}/v1/namespaces", target.url()));
     assert_eq!(made.body(r#"{"name":"team-a"}"#).send().await.unwrap().status(), 201);
     let (code, _, said) = run_import(&source.url(), &target.url(), &["--until-synced", "--ns", "team-a"]).await;
     assert_eq!(code, 0, "{said}");
     assert_eq!(to.await.range(prefix_range_request("/")).await.unwrap().count, 0);
-    let copied = reqwest::get(format!("{}/v1/kv/%2Fregistry%2Fa?ns=team-a", target.url())).await.unwrap();
+    let copied = http_client().get(format!("{}/v1/kv/%2Fregistry%2Fa?ns=team-a", target.url())).send().await.unwrap();
     assert_eq!(copied.text().await.unwrap(), "1");
 }

@@ -1,13 +1,13 @@
 //! The gRPC calls that a Kubernetes apiserver needs from its store, one by one, followed by its overall traffic
 //! pattern.
 
-use crate::support::Node;
 use crate::support::grpc::{
     EtcdClient, WatchStream, delete_op, error_code_and_message, etcd, get_op, header_revision, mvccpb, prefix_bounds,
     prefix_range_request, prefix_watch_request, put_op, to_bytes, txn_if_mod_revision,
 };
 use crate::support::members::Cluster;
 use crate::support::settings::short_or_long;
+use crate::support::{Node, http_client};
 use etcd::response_op::Response;
 use futures_util::future::join_all;
 use std::collections::BTreeMap;
@@ -394,7 +394,7 @@ async fn apiserver_watch_cache_matches_the_store_under_load() {
 #[ignore = "slow: scripts/test-long.sh runs it"]
 async fn fifty_apiservers_in_separate_namespaces_stay_isolated() {
     let cluster = Cluster::start(3, &["--namespace-domain", "etcd.test"]).await;
-    let http = reqwest::Client::new();
+    let http = http_client();
     for n in 0..50 {
         let made = http.post(format!("http://{}/v1/namespaces", cluster.client_address(0)));
         let made = made.body(format!(r#"{{"name":"team-{n}"}}"#)).send().await.unwrap();

@@ -1,7 +1,7 @@
 //! `tenure watch` against a real member: what it prints and runs. Restarting the member or the command must not lose or
 //! repeat a change.
 
-use crate::support::{Node, TempDataDir, eventually};
+use crate::support::{Node, TempDataDir, eventually, http_client};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs;
@@ -54,7 +54,7 @@ struct RestClient {
 
 impl RestClient {
     fn new(url: String) -> Self {
-        Self { url, http: reqwest::Client::builder().no_proxy().build().unwrap() }
+        Self { url, http: http_client() }
     }
 
     async fn put(&self, key: &str, value: &str) -> i64 {

@@ -1,7 +1,7 @@
 //! Which members may join a cluster, following Tenure's manual or etcd's.
 
 use crate::support::members::{Cluster, Outcome};
-use crate::support::{binary_path, eventually};
+use crate::support::{binary_path, eventually, http_client_builder};
 use crate::tls::TestCa;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde_json::{Value, json};
@@ -49,7 +49,7 @@ async fn joining_with_auth_enabled_requires_a_single_use_token() {
     let known = post_json(&cluster, "/v3/auth/authenticate", json!({"name": "root", "password": "pw"})).await;
     let bearer = format!("Bearer {}", known["token"].as_str().unwrap());
     let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer.parse().unwrap())]);
-    cluster.use_http_client(reqwest::Client::builder().default_headers(headers).build().unwrap());
+    cluster.use_http_client(http_client_builder().default_headers(headers).build().unwrap());
 
     let url = cluster.peer_url(0);
     let stranger = cluster.launch_new_member(&["--join", &url]);

@@ -2,7 +2,7 @@
 //! kill -9, a pause and a shutdown.
 
 use crate::support::settings::size_for_run;
-use crate::support::{Node, eventually};
+use crate::support::{Node, eventually, http_client};
 use futures_util::StreamExt;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ struct Client {
 
 impl Client {
     fn new(node: &Node) -> Self {
-        Self { http: reqwest::Client::new(), url: node.url() }
+        Self { http: http_client(), url: node.url() }
     }
 
     async fn send_request(&self, method: &str, target: &str) -> (u16, Value) {
@@ -214,7 +214,7 @@ async fn hold_renews_while_connected_and_revokes_on_disconnect() {
     }
     // Each hold uses its own client, so that dropping the response closes the connection.
     let hold = async |target: &str| {
-        let http = reqwest::Client::new();
+        let http = http_client();
         http.post(format!("{}{target}", node.url())).send().await.expect("an answer")
     };
     let mut first = hold("/v1/leases/a1/hold").await;

@@ -3,7 +3,7 @@
 
 use crate::support::settings::size_for_run;
 use crate::support::skip::is_skipped_without;
-use crate::support::{Node, eventually};
+use crate::support::{Node, eventually, http_client};
 use serde_json::{Value, json};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
@@ -19,7 +19,7 @@ async fn post_for_json(client: &reqwest::Client, url: String) -> (u16, Value) {
 }
 
 async fn get_json(node: &Node, path: &str) -> Value {
-    reqwest::get(format!("{}{path}", node.url())).await.unwrap().json().await.unwrap()
+    http_client().get(format!("{}{path}", node.url())).send().await.unwrap().json().await.unwrap()
 }
 
 async fn release_lock(client: &reqwest::Client, node: &Node, name: &str, lease: &Value) -> u16 {
@@ -36,7 +36,7 @@ async fn lock_is_mutually_exclusive_among_fifty_clients() {
     let clients = (0..50).map(|_| {
         let (node, inside, newest, grants) = (node.clone(), inside.clone(), newest.clone(), grants.clone());
         tokio::spawn(async move {
-            let client = reqwest::Client::new();
+            let client = http_client();
             for _ in 0..3 {
                 let (status, claim) =
                     post_for_json(&client, format!("{}/v1/locks/one?ttl=30s&wait=60s", node.url())).await;
@@ -63,7 +63,7 @@ async fn lock_is_mutually_exclusive_among_fifty_clients() {
 #[tokio::test(flavor = "multi_thread")]
 async fn waiters_get_the_lock_in_fifo_order_without_delay() {
     let node = Arc::new(Node::start().await);
-    let client = reqwest::Client::new();
+    let client = http_client();
     let (_, first) = post_for_json(&client, format!("{}/v1/locks/q?ttl=60s", node.url())).await;
     let mut waiters = Vec::new();
     for at in 0..8_usize {
@@ -98,7 +98,7 @@ async fn waiters_get_the_lock_in_fifo_order_without_delay() {
 #[tokio::test(flavor = "multi_thread")]
 async fn disconnected_waiter_leaves_the_queue() {
     let node = Node::start().await;
-    let client = reqwest::Client::new();
+    let client = http_client();
     post_for_json(&client, format!("{}/v1/locks/w?ttl=60s", node.url())).await;
     for path in ["w?wait=60s", "w/hold"] {
         let request = client.post(format!("{}/v1/locks/{path}", node.url()));
@@ -117,7 +117,7 @@ async fn disconnected_waiter_leaves_the_queue() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lease_expiry_passes_the_lock_on_and_fences_the_former_holder() {
     let node = Node::start().await;
-    let client = reqwest::Client::new();
+    let client = http_client();
     let began = Instant::now();
     let (_, first) = post_for_json(&client, format!("{}/v1/locks/f?ttl=1s", node.url())).await;
     let (status, second) = post_for_json(&client, format!("{}/v1/locks/f?ttl=60s&wait=30s", node.url())).await;
@@ -163,7 +163,7 @@ async fn wrapper_forwards_exit_codes_and_exports_the_claim_in_env_vars() {
     let mut missing = build_wrapper_command(&node, &["lock", "a"], "");
     missing.args(["--", "/nowhere/command"]);
     assert_eq!(run_to_completion(missing).await.0, 127);
-    let client = reqwest::Client::new();
+    let client = http_client();
     post_for_json(&client, format!("{}/v1/locks/a?ttl=60s&owner=other", node.url())).await;
     let (code, _, err) = run_to_completion(build_wrapper_command(&node, &["lock", "a", "--try"], "echo no")).await;
     assert!(code == 5 && err.contains("held by other"), "{code} {err}");
@@ -226,7 +226,7 @@ async fn wrapper_forwards_signals_and_kills_its_command_on_lock_loss() {
     .unwrap();
     eventually("it holds again", TIMEOUT, async || held().await).await;
     let lease = get_json(&node, "/v1/locks/sig").await["holder"]["lease"].as_str().unwrap().to_owned();
-    let revoked = reqwest::Client::new().delete(format!("{}/v1/leases/{lease}", node.url())).send().await.unwrap();
+    let revoked = http_client().delete(format!("{}/v1/leases/{lease}", node.url())).send().await.unwrap();
     assert_eq!(revoked.status(), 200);
     assert_eq!(wait_for_exit_code(child).await, 125);
 }
@@ -263,7 +263,7 @@ async fn paused_holder_cannot_overwrite_the_next_holders_writes() {
     }
     let rounds = size_for_run("TENURE_LOCK_ROUNDS", 3, 12);
     let node = Node::start().await;
-    let client = reqwest::Client::new();
+    let client = http_client();
     for round in 0..rounds {
         let name = format!("r{round}");
         let url = format!("{}/v1/kv/{name}", node.url());
@@ -297,7 +297,7 @@ async fn paused_holder_cannot_overwrite_the_next_holders_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_queue_is_served_in_order_while_waiters_leave() {
     let node = Node::start().await;
-    let client = reqwest::Client::new();
+    let client = http_client();
     for (path, options, holders) in [("locks/l", "", 1), ("semaphores/s", "&limit=3", 3), ("elections/e", "", 1)] {
         let mut queue = Vec::new();
         for _ in 0..40 {

@@ -7,7 +7,7 @@ use crate::auth::matrix::{self, GRPC_ONLY, find_expected_access, list_grpc_metho
 use crate::contract::{CONTRACT, Operation};
 use crate::support::grpc::{EtcdClient, etcd, prefix_range_request, prefix_watch_request};
 use crate::support::members::Cluster;
-use crate::support::{Node, TempDataDir, binary_path, eventually, start_server};
+use crate::support::{Node, TempDataDir, binary_path, eventually, http_client, start_server};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tonic::Code;
@@ -22,7 +22,7 @@ struct RestClient {
 
 impl RestClient {
     fn new(url: String) -> Self {
-        Self { http: reqwest::Client::new(), url, host: None, token: None }
+        Self { http: http_client(), url, host: None, token: None }
     }
 
     async fn send_request(&self, method: &str, target: &str, body: &str) -> reqwest::Response {

@@ -2,7 +2,7 @@
 //! Every operation is driven to each documented status that a client can trigger, and must respond as described.
 
 use crate::contract::{CONTRACT, Contract, HttpResponse, Operation, build_refined_schema};
-use crate::support::{Node, TempDataDir};
+use crate::support::{Node, TempDataDir, http_client};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -218,7 +218,7 @@ impl ContractChecker {
     async fn start() -> Self {
         Self {
             node: Node::start().await,
-            client: reqwest::Client::new(),
+            client: http_client(),
             seen_statuses: BTreeSet::new(),
             violations: Vec::new(),
         }

@@ -1,7 +1,7 @@
 //! Operator tasks other than membership changes: restoring onto a running cluster, and recovering from a lost quorum.
 
 use crate::support::members::{Cluster, Outcome};
-use crate::support::{Node, TempDataDir, eventually};
+use crate::support::{Node, TempDataDir, eventually, http_client};
 use reqwest::StatusCode;
 use serde_json::Value;
 use std::time::Duration;
@@ -128,7 +128,7 @@ async fn a_lost_quorum_is_recovered_from_one_member() {
     let (code, _, again) = run_cli(&recover);
     assert!(code == 1 && again.contains("not empty"), "{code} {again}");
     let node = Node::start_with(&data, &["--name", "n9"]).await;
-    let http = reqwest::Client::new();
+    let http = http_client();
     let get = async |target: &str| http.get(format!("{}{target}", node.url())).send().await.unwrap();
     for i in 0..150 {
         assert_eq!(get(&format!("/v1/kv/k{i}")).await.text().await.unwrap(), value, "k{i}");

@@ -2,7 +2,7 @@
 
 use crate::support::members::Cluster;
 use crate::support::run::run_tenure;
-use crate::support::{Node, eventually};
+use crate::support::{Node, eventually, http_client, http_client_builder};
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
@@ -44,7 +44,7 @@ async fn diff_and_revert_find_and_undo_a_bad_change() {
     }
     let basic = [("authorization", "Basic cm9vdDpyb290cHc=")]
         .map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-    cluster.use_http_client(reqwest::Client::builder().default_headers(basic.into_iter().collect()).build().unwrap());
+    cluster.use_http_client(http_client_builder().default_headers(basic.into_iter().collect()).build().unwrap());
     let written = |user: &str, lines: String| {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), lines).unwrap();
@@ -199,7 +199,8 @@ async fn keys_are_searched_and_compared_between_namespaces() {
     assert_eq!(run(&["ls", "--match", "*color*"]).assert_exit_code(0).stdout, "app/color\nweb/ui/color\n");
     assert_eq!(run(&["ls", "web/", "--match", "*color", "--count"]).assert_exit_code(0).stdout, "1\n");
     assert!(run(&["ls", "app/", "--match", "color"]).assert_exit_code(0).stderr.contains("--match '*color*'"));
-    let page = reqwest::get(format!("{}/v1/kv?match=web/*", node.url())).await.unwrap().text().await.unwrap();
+    let page =
+        http_client().get(format!("{}/v1/kv?match=web/*", node.url())).send().await.unwrap().text().await.unwrap();
     assert!(page.contains(r#""items":[],"more":true"#), "{page}");
 
     run(&["namespace", "create", "prod"]).assert_exit_code(0);

@@ -3,7 +3,7 @@
 //! restoring its backup into a new directory or onto a running node. `released_record` creates these directories.
 
 use crate::support::zeros::len_without_trailing_zeros;
-use crate::support::{Node, TempDataDir, binary_path};
+use crate::support::{Node, TempDataDir, binary_path, http_client};
 use reqwest::{RequestBuilder, Response, StatusCode};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
@@ -129,7 +129,7 @@ pub(crate) fn restore_into_new_dir(backup: &Path) -> TempDataDir {
 
 /// Builds a request that is authenticated as root.
 pub(crate) fn build_root_request(node: &Node, method: &str, target: &str) -> RequestBuilder {
-    let request = reqwest::Client::new().request(method.parse().unwrap(), format!("{}{target}", node.url()));
+    let request = http_client().request(method.parse().unwrap(), format!("{}{target}", node.url()));
     request.basic_auth("root", Some("rootpw"))
 }
 
@@ -231,7 +231,7 @@ async fn diff_against_recorded(node: &Node, contents: &RecordedResponses) -> Vec
 
 /// Checks that the stored passwords and permissions still apply, and that authentication is still on.
 async fn assert_auth_still_enforced(node: &Node) {
-    let http = reqwest::Client::new();
+    let http = http_client();
     for (password, key, status) in [
         ("annpw", "app/k1", StatusCode::OK),
         ("annpw", "svc/web", StatusCode::FORBIDDEN),

@@ -1,7 +1,7 @@
 //! SIGHUP applies the settings that can change at run time, and logs those that cannot. An invalid file changes
 //! nothing.
 
-use crate::support::{Node, TempDataDir, eventually};
+use crate::support::{Node, TempDataDir, eventually, http_client};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -36,7 +36,7 @@ impl Member {
     }
 
     async fn get_json(&self, path: &str) -> Value {
-        reqwest::get(format!("{}{path}", self.node.url())).await.unwrap().json().await.unwrap()
+        http_client().get(format!("{}{path}", self.node.url())).send().await.unwrap().json().await.unwrap()
     }
 
     /// Returns each setting's value and source, by name.
@@ -76,7 +76,7 @@ async fn sighup_applies_live_settings_and_logs_those_needing_a_restart() {
     }
     member.wait_for_log_line(&["setting changed", "quota-bytes", "1GiB", "3GiB"]).await;
     assert_eq!(member.get_json("/v1/status").await["quota_bytes"], 3_u64 << 30);
-    let level = reqwest::Client::new().put(format!("{}/v1/log-level?level=info", member.node.url()));
+    let level = http_client().put(format!("{}/v1/log-level?level=info", member.node.url()));
     let level: Value = level.send().await.unwrap().json().await.unwrap();
     assert_eq!(level["previous"], "debug,openraft=error");
 

@@ -3,7 +3,7 @@
 use crate::support::members::{Client, Cluster, Outcome};
 use crate::support::ports::free_port;
 use crate::support::run::run_tenure;
-use crate::support::{binary_path, eventually};
+use crate::support::{binary_path, eventually, http_client};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -142,7 +142,8 @@ async fn empty_store_at_a_members_address_raises_alarm_and_stops_serving() {
     (0..2).for_each(|member| cluster.pause(member));
     cluster.launch_in_shell(2, "tenure serve", "");
     cluster.wait_until_ready(&[2]).await;
-    let watch = reqwest::get(format!("http://{}/v1/watch?prefix=a", cluster.client_address(2))).await.unwrap();
+    let watch =
+        http_client().get(format!("http://{}/v1/watch?prefix=a", cluster.client_address(2))).send().await.unwrap();
     // One member is enough to tell the empty store about the cluster, even without a quorum.
     cluster.resume(0);
     assert!(tokio::time::timeout(TIMEOUT, watch.bytes()).await.is_ok(), "its watchers are cut off");

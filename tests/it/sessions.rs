@@ -3,10 +3,10 @@
 //!
 //! `TENURE_LEADER_CHANGES`, `TENURE_LOCK_ROUNDS` and `TENURE_STALL_SECONDS` scale the tests beyond their short forms.
 
-use crate::support::eventually;
 use crate::support::members::Cluster;
 use crate::support::settings::{env_number, size_for_run};
 use crate::support::skip::report_skipped;
+use crate::support::{eventually, http_client_builder};
 use rand::Rng;
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn build_http_client(timeout: Duration) -> reqwest::Client {
-    reqwest::Client::builder().no_proxy().timeout(timeout).build().unwrap()
+    http_client_builder().timeout(timeout).build().unwrap()
 }
 
 fn client_urls(cluster: &Cluster) -> Vec<String> {

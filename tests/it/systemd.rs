@@ -1,8 +1,8 @@
 //! A member reports its status accurately: to systemd through the notify protocol, and to Kubernetes through `/livez`,
 //! even while it waits for other members.
 
-use crate::support::eventually;
 use crate::support::ports::free_port;
+use crate::support::{eventually, http_client};
 use reqwest::{Method, StatusCode};
 use std::os::unix::net::UnixDatagram;
 use std::process::{Child, Command, Stdio};
@@ -34,7 +34,7 @@ impl Member {
     }
 
     async fn send_request(&self, method: Method, path: &str) -> Option<(StatusCode, String)> {
-        let request = reqwest::Client::new().request(method, format!("{}{path}", self.url));
+        let request = http_client().request(method, format!("{}{path}", self.url));
         let answer = request.timeout(Duration::from_secs(5)).send().await.ok()?;
         Some((answer.status(), answer.text().await.ok()?))
     }

@@ -2,7 +2,7 @@
 //! configuration can change under load.
 
 use crate::support::members::Cluster;
-use crate::support::{Node, TempDataDir, binary_path, eventually};
+use crate::support::{Node, TempDataDir, binary_path, eventually, http_client_builder};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::process::Command;
@@ -227,7 +227,7 @@ async fn rolling_switch_to_tls_fails_no_client_request() {
     encrypted.wait_for_progress().await;
     plain.finish().await;
     let ca = reqwest::Certificate::from_pem(&std::fs::read(office.file_path("ca.crt")).unwrap()).unwrap();
-    cluster.use_tls_client(reqwest::Client::builder().tls_certs_only([ca]).build().unwrap());
+    cluster.use_tls_client(http_client_builder().tls_certs_only([ca]).build().unwrap());
     roll(&mut cluster, "require").await;
     encrypted.finish().await;
     let refused =

@@ -1,7 +1,7 @@
 //! Bad input and bad timing for watches, leases and claims. Each case gets its documented response, and other clients
 //! are not affected.
 
-use crate::support::{Node, eventually};
+use crate::support::{Node, eventually, http_client};
 use futures_util::StreamExt;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Self {
-        Self { node: Node::start().await, http: reqwest::Client::builder().no_proxy().build().unwrap() }
+        Self { node: Node::start().await, http: http_client() }
     }
 
     async fn send(&self, method: &str, target: &str) -> (u16, Value) {

@@ -1,6 +1,6 @@
 //! Watches against the real binary: each format, resuming, the initial state, compaction, slow readers and shutdown.
 
-use crate::support::{Node, eventually};
+use crate::support::{Node, eventually, http_client};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,7 +29,7 @@ struct SseEvent {
 
 impl Fixture {
     async fn start() -> Self {
-        Self { node: Node::start().await, http: reqwest::Client::builder().no_proxy().build().unwrap() }
+        Self { node: Node::start().await, http: http_client() }
     }
 
     fn url(&self, target: &str) -> String {

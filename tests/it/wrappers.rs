@@ -4,7 +4,7 @@
 mod process_trees;
 
 use crate::support::skip::{is_skipped_unless_linux, is_skipped_without};
-use crate::support::{Node, eventually};
+use crate::support::{Node, eventually, http_client};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -28,7 +28,7 @@ impl Fixture {
     async fn start() -> Self {
         // Start the node first: that installs the TLS provider that the HTTP client needs.
         let node = Node::start().await;
-        let http = reqwest::Client::builder().no_proxy().build().unwrap();
+        let http = http_client();
         Self { node, dir: tempfile::tempdir().unwrap(), http }
     }
 

@@ -3,7 +3,7 @@
 use super::links::Links;
 use super::ports::free_port;
 use super::spawn::spawn;
-use super::{eventually, install_tls_provider, wait_until_paused};
+use super::{eventually, http_client, wait_until_paused};
 use reqwest::{Method, Response, StatusCode};
 use serde_json::Value;
 use std::fs::File;
@@ -37,8 +37,7 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(url: &str) -> Self {
-        super::install_tls_provider();
-        Self { http: reqwest::Client::new(), url: url.to_owned() }
+        Self { http: http_client(), url: url.to_owned() }
     }
 
     pub(crate) async fn try_request(&self, method: &str, target: &str, body: &str) -> reqwest::Result<Response> {
@@ -117,17 +116,9 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     fn empty(settings: &[&str]) -> Self {
-        install_tls_provider();
         let settings = settings.iter().map(|&text| text.to_owned()).collect();
         let root = TempDir::new().expect("a temporary directory");
-        Self {
-            root,
-            members: Vec::new(),
-            http: reqwest::Client::new(),
-            settings,
-            links: Links::default(),
-            scheme: "http",
-        }
+        Self { root, members: Vec::new(), http: http_client(), settings, links: Links::default(), scheme: "http" }
     }
 
     /// Starts `count` members with `--initial-cluster`, and waits until they are ready. A single member founds a

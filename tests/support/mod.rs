@@ -69,6 +69,17 @@ pub(crate) fn install_tls_provider() {
     rustls::crypto::ring::default_provider().install_default().ok();
 }
 
+/// Configures an HTTP client without the system's proxy and CA certificates. Loading those certificates takes more CPU
+/// time than most tests do.
+pub(crate) fn http_client_builder() -> reqwest::ClientBuilder {
+    install_tls_provider();
+    reqwest::Client::builder().no_proxy().tls_certs_only([])
+}
+
+pub(crate) fn http_client() -> reqwest::Client {
+    http_client_builder().build().expect("the client's settings are valid")
+}
+
 impl Node {
     pub(crate) async fn start() -> Self {
         Self::start_with(&TempDataDir::new(), &[]).await

@@ -13,7 +13,7 @@ mod signed;
 
 use crate::support::members::Cluster;
 use crate::support::zeros::len_without_trailing_zeros;
-use crate::support::{Node, TempDataDir, eventually};
+use crate::support::{Node, TempDataDir, eventually, http_client};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::{Method, RequestBuilder, Response};
@@ -51,7 +51,7 @@ struct MemberClient {
 
 impl MemberClient {
     fn new(url: String) -> Self {
-        Self { http: reqwest::Client::new(), url }
+        Self { http: http_client(), url }
     }
 
     async fn send_request(&self, who: &Credentials, method: &str, target: &str, body: &str) -> Response {

@@ -3,8 +3,8 @@
 use super::{I64_MAX, U64_MAX, assert_no_failures, find_server_panic, read_table};
 use crate::api::start_node;
 use crate::contract::{CONTRACT, Operation};
-use crate::support::Node;
 use crate::support::run::run_tenure;
+use crate::support::{Node, http_client_builder};
 use futures_util::{StreamExt, future, stream};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -118,7 +118,7 @@ struct Sender {
 
 impl Sender {
     fn new(node: &Node) -> Self {
-        let http = reqwest::Client::builder().no_proxy().timeout(PATIENCE).build().unwrap();
+        let http = http_client_builder().timeout(PATIENCE).build().unwrap();
         Self { http, url: node.url(), names: AtomicU64::new(0) }
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Quantity, U64_MAX, assert_no_failures, find_panic};
 use crate::api::TIMEOUT;
-use crate::support::{binary_path, install_tls_provider};
+use crate::support::{binary_path, http_client};
 use futures_util::{StreamExt, future, stream};
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ async fn find_failure(flags: &Flags) -> Option<String> {
         while !log.contains("://127.0.0.1:") && stderr.read_line(&mut log).await.unwrap() > 0 {}
         if let Some((_, rest)) = log.split_once("://127.0.0.1:") {
             let port: String = rest.chars().take_while(char::is_ascii_digit).collect();
-            let http = reqwest::Client::builder().no_proxy().build().unwrap();
+            let http = http_client();
             let logins = if flags.contains_key("auth-token") { LOGIN_REQUESTS } else { &[] };
             for (path, body) in REQUESTS.iter().chain(logins) {
                 let url = format!("http://127.0.0.1:{port}{path}");
@@ -72,7 +72,6 @@ async fn find_failure(flags: &Flags) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_setting_panics() {
-    install_tls_provider();
     let mut cases = Vec::new();
     for key in KEYS {
         let values = Quantity::from_value_name(key.value_name).unwrap().map_or(&[][..], Quantity::extremes);

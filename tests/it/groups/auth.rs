@@ -3,9 +3,9 @@
 use super::{HOLDER, HOLDER_NAME, RELAY, RelayPair, read_header};
 use crate::api::{Api, TIMEOUT, pick};
 use crate::guards::log_in;
-use crate::support::eventually;
 use crate::support::grpc::{EtcdClient, etcd, to_bytes};
 use crate::support::skip::is_skipped_unless_linux;
+use crate::support::{eventually, http_client_builder};
 use crate::tls::TestCa;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
@@ -152,7 +152,7 @@ async fn check_certificates_and_audit(pair: &RelayPair, ca: &TestCa, root: &Api)
     for (subject, user, status) in [("ann@team", "ann", 201), ("root", "root", 201), ("eve", "eve", 401)] {
         ca.run_cert_command(&["issue", "--client", subject]);
         let pem = [read_file(&format!("{subject}.crt")), read_file(&format!("{subject}.key"))].concat();
-        let http = reqwest::Client::builder()
+        let http = http_client_builder()
             .tls_certs_only([reqwest::Certificate::from_pem(&read_file("ca.crt")).unwrap()])
             .identity(reqwest::Identity::from_pem(&pem).unwrap())
             .local_address(CLIENT_ADDRESS)

@@ -3,9 +3,9 @@
 use super::{HOLDER_NAME, LineStream, RELAY, RelayPair, grpc, read_header};
 use crate::api::{Api, TIMEOUT, pick};
 use crate::auth::b64;
-use crate::support::eventually;
 use crate::support::grpc::{EtcdClient, etcd, to_bytes};
 use crate::support::ports::free_port;
+use crate::support::{eventually, http_client};
 use serde_json::{Value, json};
 use tenure::model::limits::REQUEST_BYTES_MAX;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -93,7 +93,7 @@ async fn check_streamed_import(pair: &RelayPair) {
     let (sender, mut receiver) = mpsc::channel::<std::io::Result<String>>(1);
     let body = reqwest::Body::wrap_stream(futures_util::stream::poll_fn(move |cx| receiver.poll_recv(cx)));
     let url = format!("http://{}/v1/import?ns=team", pair.cluster.client_address(RELAY));
-    let response = tokio::spawn(reqwest::Client::new().post(url).timeout(2 * TIMEOUT).body(body).send());
+    let response = tokio::spawn(http_client().post(url).timeout(2 * TIMEOUT).body(body).send());
     let count_keys = async || pair.holder.get("/v1/kv?ns=team&prefix=import/&count_only").await["count"].take();
     let format_entries = |part: &str| -> String {
         (0..300)

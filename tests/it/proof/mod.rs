@@ -11,8 +11,8 @@ mod reader;
 mod stream;
 mod traffic;
 
-use crate::support::eventually;
 use crate::support::members::Cluster;
+use crate::support::{eventually, http_client_builder};
 use oracle::{ChangeRecord, GROUPS, KEY_COUNT, KEYS_PER_GROUP, key_name};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -130,7 +130,7 @@ impl Nemesis {
 
 /// Repeatedly compacts history that is already in the record. Returns the number of successful compactions.
 async fn run_compactor(shared: Arc<SharedState>, stop: Arc<AtomicBool>, mut rng: StdRng) -> usize {
-    let http = reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(2)).build().unwrap();
+    let http = http_client_builder().timeout(Duration::from_secs(2)).build().unwrap();
     let mut done = 0;
     while !stop.load(Ordering::SeqCst) {
         tokio::time::sleep(Duration::from_millis(700)).await;

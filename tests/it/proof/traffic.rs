@@ -1,6 +1,7 @@
 //! Writers that write unique values and record the outcome of each write.
 
 use super::oracle::{ChangeRecord, Event, KEY_COUNT, key_name};
+use crate::support::http_client_builder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
@@ -77,7 +78,7 @@ pub(super) async fn run_writer(
     stop: Arc<AtomicBool>,
 ) -> Vec<WriteAttempt> {
     let mut rng = StdRng::seed_from_u64(seed);
-    let http = reqwest::Client::builder().no_proxy().timeout(REQUEST_TIMEOUT).build().unwrap();
+    let http = http_client_builder().timeout(REQUEST_TIMEOUT).build().unwrap();
     let mut all = Vec::new();
     while !stop.load(Ordering::SeqCst) {
         let (mut write, method, target, body) = build_random_write(&mut rng, writer, all.len());
