@@ -4,6 +4,7 @@
 mod accounts;
 mod compaction;
 mod data_dir;
+mod restarts;
 mod revisions;
 
 use crate::support::grpc::{EtcdClient, delete_op, etcd, mvccpb, prefix_range_request, prefix_watch_request, put_op};
