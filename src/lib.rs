@@ -1,7 +1,7 @@
 //! Tenure: a strongly consistent store for the small data a fleet must agree on.
 //!
 //! ARCHITECTURE.md is the map of the code. Each module's docs state its purpose, its invariants and what it must not
-//! know. Imports point from higher ranks to lower ones, which `tests/tidy.rs` checks: `model, env, telemetry, net` <
+//! know. Imports point from higher ranks to lower ones, which `tests/tidy` checks: `model, env, telemetry, net` <
 //! `storage` < `machine` < `watch, raft` < `backup, service` < `peer, api` < `node`.
 //!
 //! This crate is the server. The command-line program has its root in `program.rs`.

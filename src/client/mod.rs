@@ -2,7 +2,7 @@
 //! lines, OpenID Connect, and a client for etcd's API, for copying from an etcd. New programs use `tenure-client`.
 //!
 //! Outside this module and that crate, only the CLI's benchmark, `node::signed` and the backup's bucket connections may
-//! use reqwest (`tests/tidy.rs` checks this). It must not know the service, the state machine, terminals or exit codes.
+//! use reqwest (`tests/tidy` checks this). It must not know the service, the state machine, terminals or exit codes.
 
 mod compat;
 mod curl;

@@ -1,7 +1,7 @@
 //! The replicated state machine (rank 2): applies batches of proposals to an MVCC store, and serves reads from
 //! immutable views of it.
 //!
-//! Each submodule imports only from those before it (checked by `tests/tidy.rs`): `state`, `read`, `writer`, `apply`,
+//! Each submodule imports only from those before it (checked by `tests/tidy`): `state`, `read`, `writer`, `apply`,
 //! then the rest.
 //!
 //! Invariants:

@@ -2,7 +2,7 @@
 //! proposal batcher, the read barrier, log time, the snapshot schedule, the comparison of members' states, the disk
 //! watchdog, and the handle to all of these.
 //!
-//! Each part imports only from those listed before it (`tests/tidy.rs` checks this): `protocol` and `settings`, `log`,
+//! Each part imports only from those listed before it (`tests/tidy` checks this): `protocol` and `settings`, `log`,
 //! `state`, `snapshots`, `proposals`, `link`, `handle`, `groups`.
 //!
 //! Invariants: an acknowledged write is durable on a quorum and applied; a proposal is reported as not proposed only if

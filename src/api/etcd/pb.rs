@@ -1,5 +1,5 @@
-//! The messages and services that `build.rs` generates from `proto/`. Nothing here is handwritten, and the generated
-//! code does not depend on ours.
+//! The messages and services that `tests/tidy/generated.rs` generates from `proto/`. Nothing here is handwritten, and
+//! the generated code does not depend on ours.
 #![allow(
     unreachable_pub,
     missing_debug_implementations,
@@ -8,7 +8,7 @@
     reason = "generated code keeps its own style"
 )]
 
-include!(concat!(env!("OUT_DIR"), "/etcd.rs"));
+include!("../../generated/server/etcd.rs");
 
 /// The encoded `FileDescriptorSet`, for reflection and the JSON gateway.
-pub(crate) const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/etcd.bin"));
+pub(crate) const DESCRIPTORS: &[u8] = include_bytes!("../../generated/server/etcd.bin");

@@ -5,8 +5,8 @@ use crate::api::call::{Call, Outcome};
 
 const YAML: &str = include_str!("../../../openapi.yaml");
 
-/// `build.rs` generates this from the YAML.
-const JSON: &str = include_str!(concat!(env!("OUT_DIR"), "/openapi.json"));
+/// `tests/tidy/generated.rs` generates this from the YAML, so that the server needs no YAML parser.
+const JSON: &str = include_str!("../../generated/openapi.json");
 
 pub(crate) async fn serve_yaml(call: &mut Call) -> Outcome {
     call.parse_query(&BASIC_PARAMS)?;

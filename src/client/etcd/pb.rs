@@ -1,5 +1,5 @@
-//! etcd's messages and service clients, which `build.rs` generates from the same definitions as the server side.
-//! Nothing here is handwritten.
+//! etcd's messages and service clients, which `tests/tidy/generated.rs` generates from the same definitions as the
+//! server side. Nothing here is handwritten.
 #![allow(
     unreachable_pub,
     missing_debug_implementations,
@@ -8,4 +8,4 @@
     reason = "generated code keeps its own style"
 )]
 
-include!(concat!(env!("OUT_DIR"), "/etcd.rs"));
+include!("../../generated/client/etcd.rs");

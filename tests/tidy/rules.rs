@@ -53,8 +53,8 @@ const PARTS: &[(&str, &[&str])] = &[
     ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle", "groups"]),
 ];
 
-/// Files that are exempt from the import rules: the crate roots, the build script, and the deprecated aliases.
-const UNRANKED_FILES: &[&str] = &["lib", "program", "build", "compat"];
+/// Files that are exempt from the import rules: the crate roots and the deprecated aliases.
+const UNRANKED_FILES: &[&str] = &["lib", "program", "compat"];
 
 /// The path prefixes under which each third-party library may be used.
 const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
@@ -63,7 +63,7 @@ const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
     ("axum", &["src/api/"]),
     ("tonic", &["src/api/etcd/", "src/peer/", "src/client/"]),
     ("tonic_reflection", &["src/api/etcd/"]),
-    ("prost", &["src/api/etcd/", "src/client/etcd/", "src/build.rs"]),
+    ("prost", &["src/api/etcd/", "src/client/etcd/"]),
     ("prost_reflect", &["src/api/etcd/"]),
     ("tower", &["src/api/", "src/net/"]),
     ("tower_http", &["src/api/"]),
@@ -143,7 +143,6 @@ const DETERMINISTIC_DIRS: &[&str] = &["src/model/", "src/storage/", "src/machine
 const TOP_LEVEL: &[&str] = &[
     "Cargo.toml",
     "Cargo.lock",
-    "build.rs",
     "src",
     "openapi.yaml",
     "tests",
@@ -155,6 +154,8 @@ const TOP_LEVEL: &[&str] = &[
     "CHANGELOG.md",
     "LICENSE",
 ];
+
+const GENERATED: &[&str] = &["Cargo.lock", "src/generated"];
 
 const BANNED_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "misc", "stuff"];
 
@@ -728,7 +729,7 @@ fn check_operations_are_described_once(document: &str) -> Vec<String> {
 }
 
 fn project_root() -> PathBuf {
-    std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| PathBuf::from("."), PathBuf::from)
+    std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| PathBuf::from("."), |dir| Path::new(&dir).join("../.."))
 }
 
 /// Returns the names listed in .gitignore, plus `.git`.
@@ -751,13 +752,16 @@ fn list_top_level_entries() -> Vec<String> {
     list_dir_names(&project_root()).into_iter().filter(|name| !ignored.contains(name)).collect()
 }
 
-/// Loads every file of the project, except the generated top-level `Cargo.lock`. A binary file has no text.
+/// Loads every file of the project, except the generated ones. A binary file has no text.
 fn load_project_sources() -> Vec<Source> {
     let root = project_root();
     let ignored = read_gitignore_names(&root);
     let mut sources = Vec::new();
-    let mut pending: Vec<String> = list_top_level_entries().into_iter().filter(|name| name != "Cargo.lock").collect();
+    let mut pending: Vec<String> = list_top_level_entries();
     while let Some(path) = pending.pop() {
+        if GENERATED.contains(&path.as_str()) {
+            continue;
+        }
         let place = root.join(&path);
         if place.is_dir() {
             let own = list_dir_names(&place).into_iter().filter(|name| !ignored.contains(name));
