@@ -6,7 +6,7 @@ usage() {
     cat <<'HELP'
 usage: scripts/check.sh [--fix]
 
-Formatting, clippy, the house rules and the unit tests. --fix formats instead of complaining.
+Formatting, clippy, the house rules, generated files and the unit tests. --fix formats instead of complaining.
 HELP
 }
 
@@ -31,11 +31,11 @@ if [ -n "$fix" ]; then
 else
     step cargo fmt --all --check
 fi
+step cargo test --quiet --locked --test tidy --test generated
 step cargo clippy --quiet --locked --all-targets -- -D warnings
-step cargo test --quiet --locked --test tidy
 step cargo test --quiet --locked --lib
-for script in scripts/*.sh .ci/run; do
-    step bash -n "$script"
+for script in scripts/*.sh .ci/run .ci/*.sh .ci/steps/*.sh; do
+    bash -n "$script"
 done
 if command -v shellcheck >/dev/null; then
     # Scripts that are older than the linter have notes. `.ci/run scripts` checks the newer ones in full.

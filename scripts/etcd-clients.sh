@@ -2,7 +2,7 @@
 # etcd's clients against a running node: TENURE_URL, as `with-node.sh` sets it, or an address. Its own command line,
 # of which every line must succeed and say what etcd would have said; then, as far as there is Python, Node and Java, the
 # libraries of these in scripts/etcd, pinned, in environments below target/ci. Over TLS, if ETCDCTL_CACERT, ETCDCTL_CERT and
-# ETCDCTL_KEY name files; then plaintext must be taken, too.
+# ETCDCTL_KEY name files; then plaintext must be taken, too. ETCDCTL_ONLY=1 leaves out the libraries.
 set -euo pipefail
 
 endpoint=${1:-${TENURE_URL:-127.0.0.1:2379}}
@@ -202,6 +202,7 @@ expect 'Authentication Disabled' "${root[@]}" auth disable
 expect 'User root deleted' user delete root
 ctl role delete root >/dev/null 2>&1 || true
 echo "etcdctl: all as expected"
+[ -z "${ETCDCTL_ONLY:-}" ] || exit 0
 
 here=$(dirname "$(readlink -f "$0")")
 tools=${CARGO_TARGET_DIR:-$here/../target}/ci/etcd
@@ -239,7 +240,7 @@ if command -v python3 >/dev/null && python3 -m venv --help >/dev/null 2>&1; then
     python python3 clients.py
     [ -n "${ETCDCTL_CACERT:-}" ] || python python3-async clients-async.py
 else
-    echo 'no python3: etcd3, etcd3gw, aetcd and Patroni are not tried'
+    echo 'SKIPPED etcd3, etcd3gw, aetcd and Patroni: python3 is not installed'
 fi
 # The library's build asks for protoc, which Tenure's own does not: a compiler of protobuf in Rust does as well.
 if [ -n "${ETCDCTL_CACERT:-}" ]; then
@@ -256,7 +257,7 @@ elif command -v cargo >/dev/null; then
     CARGO_TARGET_DIR=$tools/rust cargo run --quiet --locked --manifest-path "$here/etcd/rust/Cargo.toml" \
         --example clients -- "$endpoint"
 else
-    echo 'no cargo: etcd-client of Rust is not tried'
+    echo 'SKIPPED etcd-client for Rust: cargo is not installed'
 fi
 if command -v npm >/dev/null; then
     modules() {
@@ -267,7 +268,7 @@ if command -v npm >/dev/null; then
     alone modules
     NODE_PATH=$tools/node/node_modules node "$here/etcd/clients.js" "$endpoint"
 else
-    echo 'no npm: the etcd3 of Node is not tried'
+    echo 'SKIPPED etcd3 for Node: npm is not installed'
 fi
 if command -v mvn >/dev/null; then
     made=$tools/java
@@ -278,5 +279,5 @@ if command -v mvn >/dev/null; then
     alone classes
     java -cp "$made/classes:$made/lib/*" Clients "$endpoint"
 else
-    echo 'no Maven: jetcd is not tried'
+    echo 'SKIPPED jetcd: Maven is not installed'
 fi

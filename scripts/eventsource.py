@@ -175,7 +175,7 @@ if __name__ == "__main__":
         sys.exit(print(__doc__))
     found = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome", "chrome"))), None)
     if found is None:
-        print("eventsource: skipped, there is no Chromium here")
+        print("SKIPPED EventSource: chromium is not installed")
         sys.exit(77)
     if "TENURE_URL" not in os.environ:
         here = os.path.dirname(os.path.abspath(__file__))

@@ -98,7 +98,7 @@ for language in "$@"; do
     program=${required_program[$language]:-}
     [ -n "$program" ] || { usage >&2; exit 2; }
     if ! command -v "$program" >/dev/null; then
-        echo "no $program: the $language client is not tried"
+        echo "SKIPPED the $language client: $program is not installed"
         code=77
         continue
     fi

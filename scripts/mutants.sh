@@ -4,7 +4,7 @@
 # Needs root for the power cuts and strace for the failing syncs.
 set -eu
 cd "$(dirname "$0")/.."
-export TENURE_LONG=1 TENURE_FAULTS_REQUIRED=1 TENURE_FAULT_CUTS=15 RUST_BACKTRACE=0
+export TENURE_LONG=1 TENURE_FAULTS_REQUIRED=1 TENURE_FAULT_CUTS=15 RUST_BACKTRACE=0 RUST_TEST_THREADS=2
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 

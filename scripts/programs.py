@@ -74,10 +74,10 @@ def run(directory: Path, *command: str | Path) -> str:
 def build_etcd3gw(home: Path) -> None:
     run(home, sys.executable, "-m", "venv", "venv")
     run(home, home / "venv/bin/pip", "install", "--constraint", PYTHON_PINS, "etcd3gw")
-    # The step `scripts` of .ci/run installs these two.
+    # `.ci/run programs` installs these two.
     ruff, mypy = TOOLS / "ruff/bin/ruff", TOOLS / "mypy/bin/mypy"
     if not (ruff.exists() and mypy.exists()):
-        print("no ruff or mypy: the Python program is not linted")
+        print("SKIPPED the Python program's lints: ruff or mypy is not installed")
         return
     run(home, ruff, "format", "--diff", "--line-length", "120", "tour.py")
     run(home, ruff, "check", "--line-length", "120", "tour.py")
@@ -265,7 +265,7 @@ def main() -> int:
     for name in arguments.languages or LANGUAGES:
         language, home = LANGUAGES[name], TOOLS / "programs" / name
         if language.tool and not shutil.which(language.tool):
-            print(f"no {language.tool}: the {name} program is not tried")
+            print(f"SKIPPED the {name} program: {language.tool} is not installed")
             code = SKIPPED
             continue
         try:

@@ -4,18 +4,19 @@ set -uo pipefail
 
 usage() {
     cat <<'HELP'
-usage: scripts/test-long.sh [unit|it|faults|chaos|sim]...
+usage: scripts/test-long.sh [unit|it|faults|chaos|sim|upgrade]...
 
-Runs the slow tests and the long forms of these suites, or of all five. A failing suite does not stop the others.
+Runs the slow tests and the long forms of these suites, or of all six. A failing suite does not stop the others.
 
-  TENURE_RELEASED   released binaries to upgrade a cluster from, separated by colons
+  TENURE_RELEASED   released binaries to upgrade a cluster from, separated by colons. scripts/released-binaries.sh
+                    provides them
 HELP
 }
 
-[ $# -gt 0 ] || set -- unit it faults chaos sim
+[ $# -gt 0 ] || set -- unit it faults chaos sim upgrade
 for suite in "$@"; do
     case $suite in
-        unit | it | faults | chaos | sim) ;;
+        unit | it | faults | chaos | sim | upgrade) ;;
         -h | --help) usage; exit 0 ;;
         *) usage >&2; exit 2 ;;
     esac
@@ -23,6 +24,8 @@ done
 
 cd "$(dirname "$(readlink -f "$0")")/.." || exit 1
 failed=
+# The long forms keep a core busy each.
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(getconf _NPROCESSORS_ONLN)}
 
 run() {
     TENURE_LONG=1 cargo test --locked --no-fail-fast "$@" || failed="$failed $suite"
@@ -40,7 +43,9 @@ for suite in "$@"; do
             run --test it -- "${modules[@]}"
             ;;
         faults) run --test faults -- --include-ignored --skip decoders_in_this_process ;;
-        *) run --test "$suite" -- --include-ignored ;;
+        chaos) run --test chaos -- --include-ignored --skip upgrade:: ;;
+        sim) run --test sim -- --include-ignored ;;
+        upgrade) run --test chaos -- --include-ignored upgrade:: ;;
     esac
 done
 [ -z "$failed" ] || { echo "test-long: failed:$failed" >&2; exit 1; }

@@ -24,7 +24,7 @@ for candidate in "${candidates[@]}"; do
     break
   fi
 done
-[ -n "$python" ] || { echo "skipped: there is no Python 3.9 or later with venv" >&2 && exit 77; }
+[ -n "$python" ] || { echo "SKIPPED the Python client: there is no Python 3.9 or later with venv" >&2 && exit 77; }
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 work=$target/ci/clients/python

@@ -14,7 +14,7 @@ TENURE_BIN=$(realpath -m "${TENURE_BIN:-$target/debug/tenure}")
 export TENURE_BIN
 
 if ! command -v npm >/dev/null || ! node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'; then
-    echo 'no Node 20 with npm: the TypeScript client is not tested'
+    echo 'SKIPPED the TypeScript client: there is no Node 20 or later with npm'
     exit 77
 fi
 

@@ -1,0 +1,12 @@
+# shellcheck shell=bash
+# A real browser follows a watch with EventSource.
+
+prepare() {
+    require_program python3 python3
+    require_program chromium chromium
+    build_binary
+}
+
+check() {
+    scripts/eventsource.py
+}

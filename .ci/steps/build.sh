@@ -1,0 +1,11 @@
+# shellcheck shell=bash
+# Compiles the program and its tests. If that fails, the run ends.
+
+prepare() {
+    install_c_compiler
+}
+
+check() {
+    cargo test --locked --no-run
+    build_binary
+}

@@ -1,0 +1,23 @@
+# shellcheck shell=bash
+# The console's types, lints and logic, and its pages in a real browser.
+
+# A copy keeps node_modules out of the sources.
+CONSOLE_DIR=$TOOLS/console
+
+prepare() {
+    require_program npm
+    build_binary
+    rm -rf "$CONSOLE_DIR"
+    cp -r src/ui "$CONSOLE_DIR"
+    cd "$CONSOLE_DIR" || return
+    npm ci --no-audit --no-fund --silent
+    npm run --silent check
+}
+
+check() {
+    if install_program chromium chromium; then
+        npm --prefix "$CONSOLE_DIR" run --silent browse
+    else
+        echo 'SKIPPED the pages in a browser: chromium is not installed'
+    fi
+}

@@ -1,0 +1,16 @@
+# shellcheck shell=bash
+# A node and a real etcd give the same responses to the same random requests.
+
+prepare() {
+    require_program python3 python3
+    require_program etcd etcd-server
+    build_binary
+}
+
+check() {
+    local seed
+    for seed in 1 2 3; do
+        TENURE_SERVE_ARGS='--log-level warn' scripts/with-node.sh \
+            sh -c "scripts/etcd-diff.py etcd \"\$TENURE_URL\" 1000 $seed"
+    done
+}

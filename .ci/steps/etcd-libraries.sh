@@ -1,0 +1,18 @@
+# shellcheck shell=bash
+# etcd's libraries for Python, Rust, Node and Java, in the setups of the step `etcd`. For changes to etcd's API.
+
+source .ci/steps/etcd.sh
+
+prepare() {
+    require_program etcdctl etcd-client
+    build_binary
+    # Without protoc, scripts/etcd-clients.sh compiles a replacement, and then the library.
+    if install_program protoc protobuf-compiler; then
+        CARGO_TARGET_DIR=$TOOLS/etcd/rust cargo build --quiet --locked --examples \
+            --manifest-path scripts/etcd/rust/Cargo.toml
+    fi
+}
+
+check() {
+    try_all_setups
+}

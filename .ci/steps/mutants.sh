@@ -1,0 +1,14 @@
+# shellcheck shell=bash
+# The tests find every planted bug. For changes to the tests' checkers or to the code that has such a bug.
+
+prepare() {
+    is_root || skip_step 'the whole step' 'cutting the power takes root'
+    install_c_compiler
+    require_program strace strace
+    require_program mkfs.ext4 e2fsprogs
+    require_program python3 python3
+}
+
+check() {
+    scripts/mutants.sh
+}

@@ -1,0 +1,14 @@
+# shellcheck shell=bash
+# The programs of docs/programs.md and docs/etcd-clients.md. For changes to those pages or to a client.
+
+prepare() {
+    install_python_linters
+    build_binary
+    scripts/clients/python.sh --build
+    allow_skipped_parts scripts/clients/typescript.sh --build
+    allow_skipped_parts scripts/programs.py --build
+}
+
+check() {
+    allow_skipped_parts scripts/with-node.sh scripts/programs.py
+}

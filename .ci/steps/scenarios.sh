@@ -1,0 +1,11 @@
+# shellcheck shell=bash
+# The Rust client's scenarios and examples, on three members that fail.
+
+prepare() {
+    require_program python3 python3
+    build_binary
+}
+
+check() {
+    scripts/scenarios.py
+}

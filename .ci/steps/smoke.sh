@@ -1,0 +1,10 @@
+# shellcheck shell=bash
+# The commands in the manual and in openapi.yaml, including those of released versions.
+
+prepare() {
+    build_binary
+}
+
+check() {
+    scripts/smoke.sh README.md docs/*.md openapi.yaml tests/released/*/openapi.yaml
+}

@@ -1,0 +1,13 @@
+# shellcheck shell=bash
+# The TypeScript client: lints, types, its package, its tests and the scenarios.
+
+prepare() {
+    require_program python3 python3
+    install_program chromium chromium || echo 'SKIPPED the client in a browser: chromium is not installed'
+    build_binary
+    scripts/clients/typescript.sh --build
+}
+
+check() {
+    scripts/clients/typescript.sh
+}

@@ -1,0 +1,14 @@
+# shellcheck shell=bash
+# A rolling upgrade from each released version. For changes to stored data or to messages between members.
+
+prepare() {
+    install_c_compiler
+    # Without zstd, packed binaries are ignored and built again.
+    install_program zstd zstd || true
+    [ -n "${TENURE_RELEASED:-}" ] || scripts/released-binaries.sh >"$RUN_DIR/released-binaries"
+}
+
+check() {
+    require_fault_tests
+    TENURE_RELEASED=${TENURE_RELEASED:-$(cat "$RUN_DIR/released-binaries")} scripts/test-long.sh upgrade
+}

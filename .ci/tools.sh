@@ -1,0 +1,104 @@
+# shellcheck shell=bash
+# Functions that install and build what the steps need. .ci/run sets TARGET, TOOLS, RUN_DIR and TENURE_BIN.
+
+# Reports that the step cannot run on this machine, and ends it.
+skip_step() {
+    echo "SKIPPED $1: $2"
+    exit 77
+}
+
+is_root() {
+    [ "$(id -u)" = 0 ]
+}
+
+is_installed() {
+    type -P "$1" >/dev/null
+}
+
+# Runs apt-get, and again with fresh package lists if it fails. The lock makes background work and steps take turns.
+run_apt() {
+    is_root && is_installed apt-get || return 1
+    (
+        flock 9
+        apt-get -y -qq "$@" || { apt-get -qq update && apt-get -y -qq "$@"; }
+    ) >/dev/null 2>&1 9>"$TOOLS/apt.lock"
+}
+
+# install_program PROGRAM PACKAGE: fails if the program is still missing afterwards.
+install_program() {
+    is_installed "$1" || { run_apt install "$2" && is_installed "$1"; }
+}
+
+# require_program PROGRAM [PACKAGE]: skips the step unless the program is there or can be installed.
+require_program() {
+    if [ $# = 1 ]; then is_installed "$1"; else install_program "$1" "$2"; fi ||
+        skip_step 'the whole step' "$1 is not installed"
+}
+
+# unpack_packages DIR PACKAGE...: unpacks Debian packages and their missing dependencies, because installing them would
+# start servers.
+unpack_packages() {
+    local dir=$1 package
+    shift
+    mkdir -p "$dir/partial"
+    run_apt install --reinstall --download-only --no-install-recommends -o "Dir::Cache::archives=$dir" "$@" || return 1
+    for package in "$dir"/*.deb; do dpkg -x "$package" "$dir"; done
+}
+
+require_python() {
+    require_program python3 python3
+    python3 -c 'import ensurepip' 2>/dev/null || run_apt install python3-venv ||
+        skip_step 'the whole step' "Python's venv module is not installed"
+}
+
+# install_python_program NAME VERSION [EXTRAS]: installs it from PyPI into its own environment, $TOOLS/NAME.
+install_python_program() {
+    local name=$1 version=$2 extras=${3-} dir=$TOOLS/$1
+    [ ! -e "$dir/$version" ] || return 0
+    require_python
+    python3 -m venv --clear "$dir"
+    "$dir/bin/pip" install --quiet --disable-pip-version-check "$name$extras==$version"
+    touch "$dir/$version"
+}
+
+install_python_linters() {
+    install_python_program ruff 0.17.8
+    install_python_program mypy 2.5.0
+}
+
+install_c_compiler() {
+    install_program cc gcc || { echo 'Rust needs a C compiler to link: install gcc' >&2; return 1; }
+}
+
+# Builds TENURE_BIN and the Rust client's examples. Asking for the examples selects the same features of the
+# dependencies as `cargo test`, so that both share one build.
+build_binary() {
+    [ ! -e "$RUN_DIR/binary-is-built" ] || return 0
+    install_c_compiler
+    # The scripts that start a node ask it with curl whether it is ready.
+    install_program curl curl || { echo 'curl is not installed' >&2; return 1; }
+    cargo build --locked --quiet --bins --examples
+    touch "$RUN_DIR/binary-is-built"
+}
+
+# Installs the programs that `cargo test` uses if it finds them. Fails if any is still missing.
+install_test_tools() {
+    local pair code=0
+    for pair in curl:curl openssl:openssl strace:strace mkfs.ext4:e2fsprogs faketime:faketime etcd:etcd-server \
+        python3:python3 script:bsdutils setpriv:util-linux; do
+        install_program "${pair%:*}" "${pair#*:}" || code=1
+    done
+    return "$code"
+}
+
+# Turns a test's skip into a failure if the machine has everything that the tests need.
+require_fault_tests() {
+    if install_test_tools && is_root && [ -e /dev/loop-control ]; then
+        export TENURE_FAULTS_REQUIRED=1
+    fi
+}
+
+# Runs a script that exits with 77 after it has reported some parts as skipped and passed the others.
+allow_skipped_parts() {
+    "$@" || [ $? = 77 ]
+}

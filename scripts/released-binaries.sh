@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# Prints the paths of the released binaries, separated by colons, as TENURE_RELEASED takes them.
+#
+# They are kept in target/ci/released. A missing one is unpacked from ../shared/released/COMMIT if it is there, and is
+# otherwise built from the commit that tests/released/VERSION/commit names.
+set -euo pipefail
+cd "$(dirname "$(readlink -f "$0")")/.."
+
+released=$(readlink -m "${CARGO_TARGET_DIR:-target}/ci/released")
+
+# build_commit COMMIT FILE: all versions share a target directory, because they share most dependencies.
+build_commit() {
+    local sources=$released/sources
+    git cat-file -e "$1" 2>/dev/null || {
+        echo "This clone lacks the commit $1. Run \`git fetch --unshallow\`, or set TENURE_RELEASED." >&2
+        exit 1
+    }
+    rm -rf "$sources" && mkdir "$sources"
+    # Cargo compares modification times, so the files must not get the commit's date.
+    git archive "$1" | tar -x --touch -C "$sources"
+    (cd "$sources" && CARGO_TARGET_DIR=$released/target CARGO_INCREMENTAL=0 cargo build --quiet --locked --bin tenure)
+    cp "$released/target/debug/tenure" "$2"
+}
+
+mkdir -p "$released"
+paths=
+for folder in tests/released/*/; do
+    version=$(basename "$folder") commit=$(cat "$folder/commit")
+    binary=$released/tenure-$version packed=../shared/released/${commit:0:7}/tenure-$(uname -m)-linux.zst
+    if [ ! -x "$binary" ]; then
+        if [ -e "$packed" ] && command -v zstd >/dev/null; then
+            zstd -dfq "$packed" -o "$binary.new"
+        else
+            echo "Building $version from ${commit:0:7}. This takes a few minutes." >&2
+            build_commit "$commit" "$binary.new"
+        fi
+        chmod +x "$binary.new" && mv "$binary.new" "$binary"
+    fi
+    paths+=${paths:+:}$binary
+done
+echo "$paths"
