@@ -71,5 +71,6 @@ async fn import_copies_again_if_the_source_restarts_and_compacts() {
     connect(&synced.source).await.compact(revision).await.unwrap();
     kill_process(import, Signal::CONT).unwrap();
     synced.import.wait_for_stderr_line("compacted the next revision to be read: copying again").await;
+    synced.import.wait_for_stderr_line("synced at etcd revision").await;
     synced.assert_catches_up().await;
 }
