@@ -2,7 +2,7 @@
 # etcd's clients against a running node: TENURE_URL, as `with-node.sh` sets it, or an address. Its own command line,
 # of which every line must succeed and say what etcd would have said; then, as far as there is Python, Node and Java, the
 # libraries of these in scripts/etcd, pinned, in environments below target/ci. Over TLS, if ETCDCTL_CACERT, ETCDCTL_CERT and
-# ETCDCTL_KEY name files; then plaintext must be taken, too. ETCDCTL_ONLY=1 leaves out the libraries.
+# ETCDCTL_KEY name files; then plaintext must be taken, too. WITHOUT_LIBRARIES=1 leaves out the libraries.
 set -euo pipefail
 
 endpoint=${1:-${TENURE_URL:-127.0.0.1:2379}}
@@ -202,7 +202,7 @@ expect 'Authentication Disabled' "${root[@]}" auth disable
 expect 'User root deleted' user delete root
 ctl role delete root >/dev/null 2>&1 || true
 echo "etcdctl: all as expected"
-[ -z "${ETCDCTL_ONLY:-}" ] || exit 0
+[ -z "${WITHOUT_LIBRARIES:-}" ] || exit 0
 
 here=$(dirname "$(readlink -f "$0")")
 tools=${CARGO_TARGET_DIR:-$here/../target}/ci/etcd

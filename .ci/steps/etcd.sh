@@ -7,7 +7,7 @@ prepare() {
 }
 
 check() {
-    export ETCDCTL_ONLY=1
+    export WITHOUT_LIBRARIES=1
     try_all_setups
 }
 
