@@ -7,15 +7,18 @@ set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 
 released=$(readlink -m "${CARGO_TARGET_DIR:-target}/ci/released")
+# Below this project, Cargo would take old sources for a part of today's workspace.
+scratch=$(mktemp -d "${TMPDIR:-/tmp}/tenure-released.XXXXXX")
+trap 'rm -rf "$scratch"' EXIT
 
 # build_commit COMMIT FILE: all versions share a target directory, because they share most dependencies.
 build_commit() {
-    local sources=$released/sources
+    local sources=$scratch/$1
     git cat-file -e "$1" 2>/dev/null || {
         echo "This clone lacks the commit $1. Run \`git fetch --unshallow\`, or set TENURE_RELEASED." >&2
         exit 1
     }
-    rm -rf "$sources" && mkdir "$sources"
+    mkdir "$sources"
     # Cargo compares modification times, so the files must not get the commit's date.
     git archive "$1" | tar -x --touch -C "$sources"
     (cd "$sources" && CARGO_TARGET_DIR=$released/target CARGO_INCREMENTAL=0 cargo build --quiet --locked --bin tenure)
