@@ -34,7 +34,7 @@ for folder in tests/released/*/; do
         if [ -e "$packed" ] && command -v zstd >/dev/null; then
             zstd -dfq "$packed" -o "$binary.new"
         else
-            echo "Building $version from ${commit:0:7}. This takes a few minutes." >&2
+            echo "Building $version from ${commit:0:7}. This takes about ten minutes on two cores." >&2
             build_commit "$commit" "$binary.new"
         fi
         chmod +x "$binary.new" && mv "$binary.new" "$binary"
