@@ -8,6 +8,6 @@ prepare() {
 
 check() {
     cargo clippy --locked --quiet --all-targets -- -D warnings
-    # The client library as other programs get it, without the features that the rest of the workspace turns on.
+    # Lint the client library alone too. Other programs build it without the features that our workspace turns on.
     cargo clippy --locked --quiet --package tenure-client -- -D warnings
 }

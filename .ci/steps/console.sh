@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The console's types, lints and logic, and its pages in a real browser.
+# The web console passes its type check, lints and unit tests, and works in Chromium.
 
 # A copy keeps node_modules out of the sources.
 CONSOLE_DIR=$TOOLS/console

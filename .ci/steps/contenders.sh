@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Twelve programs compete for a lock and an election while they and the members fail.
+# Locks and elections stay exclusive while twelve competing clients and the servers are paused or killed.
 
 prepare() {
     require_program python3 python3
