@@ -142,7 +142,7 @@ impl CliError {
                      (TENURE_CERT) and --key (TENURE_KEY_FILE)"
                         .to_owned(),
                 ),
-                _ if error.is_redirect() => {
+                _ if client::is_redirect(error) => {
                     Some("the endpoints come from --endpoints, TENURE_ENDPOINTS or your context".to_owned())
                 }
                 (client::Error::Unreachable { message, .. }, _) if message.contains("not TLS") => {

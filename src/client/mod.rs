@@ -13,10 +13,10 @@ pub mod oidc;
 pub use crate::client::compat::client::*;
 pub use crate::model::quote;
 pub use curl::curl_line;
-pub(crate) use tenure_client::internal::http::format_api_duration;
 #[doc(inline)]
 pub use tenure_client::internal::http::{
     Answer, Applied, Attempt, Body, Client, Credentials, Endpoint, Entry, Error, Kind, Lines, Method, Options, Problem,
     ReconnectingWatch, Request, Stream, TextOrBase64, Upload, WatchEvent, WatchUpdate, bytes_to_json_field,
     encode_component, encode_key_path,
 };
+pub(crate) use tenure_client::internal::http::{format_api_duration, is_redirect};

@@ -23,7 +23,7 @@ use super::args::{BenchCommand, BenchLoop};
 use super::exit::CliError;
 use super::output::Mode;
 use super::session::Session;
-use crate::client::{Client, Method, Request};
+use crate::client::{Client, Method, Request, is_redirect};
 use crate::env::{Entropy as _, SystemEntropy};
 use door::ConnectionPlan;
 use futures_util::future::join_all;
@@ -65,7 +65,7 @@ pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), Cl
 async fn reject_redirects(client: &Client) -> Result<(), CliError> {
     let request = Request::new(Method::Get, "/version");
     let answers = join_all(client.endpoints().iter().map(|endpoint| client.send_to(endpoint, &request))).await;
-    let redirect = answers.into_iter().filter_map(Result::err).find(|error| error.is_redirect());
+    let redirect = answers.into_iter().filter_map(Result::err).find(is_redirect);
     redirect.map_or(Ok(()), |error| Err(error.into()))
 }
 

@@ -123,19 +123,12 @@ impl Error {
         Self::Unreachable { endpoint, message }
     }
 
-    /// Whether the endpoint responded with a redirect.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_redirect(&self) -> bool {
-        matches!(self, Self::Unreachable { message, .. } if message.starts_with(REDIRECT_MESSAGE))
-    }
-
     /// Of this error and an earlier endpoint's, returns the one to report. A member's own error says the most, and a
     /// redirect says more than an endpoint that is down.
     pub(super) fn or_more_informative(self, earlier: Option<Self>) -> Self {
         match earlier {
             Some(earlier @ Self::Refused(_)) => earlier,
-            Some(earlier) if earlier.is_redirect() && self.problem().is_none() => earlier,
+            Some(earlier) if is_redirect(&earlier) && self.problem().is_none() => earlier,
             _ => self,
         }
     }
@@ -169,6 +162,12 @@ impl Error {
     pub fn from_local_error(context: impl Into<String>, error: &(dyn std::error::Error + 'static)) -> Self {
         Self::Local { context: context.into(), message: root_cause(error) }
     }
+}
+
+/// Whether the endpoint responded with a redirect. This is not a method, because `Error` is a released type.
+#[must_use]
+pub fn is_redirect(error: &Error) -> bool {
+    matches!(error, Error::Unreachable { message, .. } if message.starts_with(REDIRECT_MESSAGE))
 }
 
 impl Problem {

@@ -1,5 +1,5 @@
-//! Requests to the REST API, and failover between endpoints. The `tenure` program re-exports this module as
-//! `tenure_cli::client`, which is released: its public items must keep working.
+//! Requests to the REST API, and failover between endpoints. The `tenure` program re-exports most of this module as
+//! `tenure_cli::client`, which is released: those items must keep working.
 //!
 //! Invariants: a request is built once, as data. It is retried on another endpoint only if the first certainly did not
 //! apply it, or if it is safe to repeat. Every error says whether a write may have been applied. It must not know what
@@ -22,7 +22,7 @@ mod watch;
 pub use credentials::{Credentials, trim_file_password};
 pub use endpoint::Endpoint;
 pub use entry::{Entry, TextOrBase64, bytes_to_json_field};
-pub use error::{Applied, Error, Kind, Problem};
+pub use error::{Applied, Error, Kind, Problem, is_redirect};
 pub use key::{encode_component, encode_key_path};
 pub use lines::Lines;
 pub use request::{Body, Method, Request};
