@@ -4,6 +4,8 @@
 //! It uses only the standard library and looks only at text. A rule that needs a compiler belongs in clippy. Each rule
 //! is a function that returns the violations in the sources, and has a self-test that breaks it on purpose.
 
+mod surface;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -802,6 +804,7 @@ fn sources_follow_all_structure_rules() {
         ("links lead somewhere", check_markdown_links),
         ("metric names follow the convention", check_metric_names),
         ("metrics carry the product's name", check_metric_prefix),
+        ("only re-exports name compat", surface::check_compat_is_only_reexported),
     ];
     let sources = load_project_sources();
     let broken: Vec<String> = rules
@@ -830,7 +833,7 @@ mod self_tests {
     use super::*;
 
     #[track_caller]
-    fn assert_rule_flags_only_bad_input(rule: Rule, bad: &[(&str, &str)], good: &[(&str, &str)]) {
+    pub(super) fn assert_rule_flags_only_bad_input(rule: Rule, bad: &[(&str, &str)], good: &[(&str, &str)]) {
         for (path, text) in bad {
             assert!(!rule(&[Source::new(path, text)]).is_empty(), "not caught in {path}: {text}");
         }
