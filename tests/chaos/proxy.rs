@@ -5,7 +5,7 @@
 //! connection breaks when it heals. Held, dropped and delayed bytes are counted, because a cut that no traffic hit
 //! proves nothing.
 
-use super::sockets;
+use super::sockets::SocketOwners;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener as Bound};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -36,6 +36,7 @@ struct State {
     changed: watch::Sender<u64>,
     /// Each member's process id, used to identify its connections.
     processes: Mutex<Vec<Option<u32>>>,
+    socket_owners: SocketOwners,
     affected_bytes: AtomicU64,
 }
 
@@ -75,6 +76,7 @@ impl Net {
             rules: Mutex::new(vec![vec![LinkRule::Pass; MEMBERS_MAX]; MEMBERS_MAX]),
             changed: watch::Sender::new(0),
             processes: Mutex::new(vec![None; MEMBERS_MAX]),
+            socket_owners: SocketOwners::default(),
             affected_bytes: AtomicU64::new(0),
         };
         Self { state: Arc::new(state), runtime: Arc::new(runtime) }
@@ -132,13 +134,14 @@ impl Net {
 impl State {
     /// Returns the member that owns the connection from local port `port` to the proxy port `door`.
     fn find_calling_member(&self, port: u16, door: u16) -> Option<usize> {
-        const LOOKUPS_MAX: u32 = 50;
+        // A connection that its caller has given up is never found, so it must not be looked for long.
+        const LOOKUPS_MAX: u32 = 5;
         (0..LOOKUPS_MAX).find_map(|look| {
             if look > 0 {
                 std::thread::sleep(Duration::from_millis(4));
             }
             let processes = self.processes.lock().unwrap().clone();
-            sockets::find_owner(port, door, &processes)
+            self.socket_owners.find(port, door, &processes)
         })
     }
 }

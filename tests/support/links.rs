@@ -3,7 +3,7 @@
 //! A cut link stops forwarding but keeps its connections open, like a network that drops all packets. Bytes in flight
 //! arrive when the link heals. The caller is identified by the socket's owner.
 
-use super::sockets;
+use super::sockets::SocketOwners;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -19,6 +19,7 @@ const OWNER_LOOKUPS_MAX: usize = 200;
 struct Shared {
     /// Process ids by member.
     pids: Arc<Mutex<Vec<Option<u32>>>>,
+    socket_owners: SocketOwners,
     /// The cut links, as sender and receiver.
     cut: Mutex<BTreeSet<(usize, usize)>>,
 }
@@ -102,7 +103,7 @@ impl Links {
     async fn find_calling_member(&self, port: u16, door: u16) -> Option<usize> {
         for _ in 0..OWNER_LOOKUPS_MAX {
             let pids = self.0.pids.lock().unwrap().clone();
-            if let Some(member) = sockets::find_owner(port, door, &pids) {
+            if let Some(member) = self.0.socket_owners.find(port, door, &pids) {
                 return Some(member);
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -1,42 +1,66 @@
 //! Finds the process that owns a local connection, from the kernel's tables. It must not know what the connection
 //! carries.
 
-/// Returns the index of the process that owns the socket from `port` to `peer_port`. The table is read in pieces, so a
-/// socket can be missed while others open and close. Retry if you need an answer.
-pub(crate) fn find_owner(port: u16, peer_port: u16, processes: &[Option<u32>]) -> Option<usize> {
-    if cfg!(not(target_os = "linux")) {
-        return find_owner_with_lsof(port, peer_port, processes);
+use std::collections::HashMap;
+use std::sync::Mutex;
+use std::time::Instant;
+
+/// The index of each socket's process, by the socket's port and its peer's.
+type Owners = HashMap<(u16, u16), usize>;
+
+/// Reading the tables takes many milliseconds, so lookups that wait at the same time share one reading. With one reading
+/// each, a burst of connections would time out, be opened again, and never let up.
+#[derive(Debug, Default)]
+pub(crate) struct SocketOwners(Mutex<Option<(Instant, Owners)>>);
+
+impl SocketOwners {
+    /// Returns the index of the process that owns the socket from `port` to `peer_port`. The table is read in pieces, so
+    /// a socket can be missed while others open and close. Retry if you need an answer.
+    pub(crate) fn find(&self, port: u16, peer_port: u16, processes: &[Option<u32>]) -> Option<usize> {
+        let asked_at = Instant::now();
+        let mut last = self.0.lock().unwrap();
+        last.take_if(|(read_at, _)| *read_at < asked_at);
+        let read = if cfg!(target_os = "linux") { read_from_proc } else { read_with_lsof };
+        let (_, owners) = last.get_or_insert_with(|| (Instant::now(), read(processes).unwrap_or_default()));
+        owners.get(&(port, peer_port)).copied()
     }
-    let socket = find_socket_name(port, peer_port)?;
-    processes.iter().position(|process| process.is_some_and(|process| has_socket_open(process, &socket)))
 }
 
-fn find_owner_with_lsof(port: u16, peer_port: u16, processes: &[Option<u32>]) -> Option<usize> {
+fn read_with_lsof(processes: &[Option<u32>]) -> Option<Owners> {
     let pids: Vec<String> = processes.iter().flatten().map(u32::to_string).collect();
     let mut lsof = std::process::Command::new("lsof");
     let output = lsof.args(["-b", "-w", "-n", "-P", "-a", "-iTCP", "-Fpn", "-p", &pids.join(",")]).output().ok()?;
-    // A line `pPID` precedes the sockets of that process.
-    let listing = String::from_utf8_lossy(&output.stdout);
-    let (before, _) = listing.split_once(&format!("\nn127.0.0.1:{port}->127.0.0.1:{peer_port}\n"))?;
-    let owner = before.lines().rev().find_map(|line| line.strip_prefix('p'))?.parse().ok()?;
-    processes.iter().position(|process| *process == Some(owner))
+    let mut owner = None;
+    let parse_line = |line: &str| {
+        // A line `pPID` precedes the sockets of that process.
+        if let Some(pid) = line.strip_prefix('p') {
+            owner = processes.iter().position(|process| *process == pid.parse().ok());
+        }
+        let (port, peer_port) = line.strip_prefix("n127.0.0.1:")?.split_once("->127.0.0.1:")?;
+        Some(((port.parse().ok()?, peer_port.parse().ok()?), owner?))
+    };
+    Some(String::from_utf8_lossy(&output.stdout).lines().filter_map(parse_line).collect())
 }
 
-/// Returns the socket's name as `/proc/<pid>/fd` shows it. Matches both ports, because several connections, including
-/// old ones, can share one.
-fn find_socket_name(port: u16, peer_port: u16) -> Option<String> {
-    let at = |port: u16| format!("0100007F:{port:04X}");
-    let ends = (at(port), at(peer_port));
-    let table = std::fs::read_to_string("/proc/net/tcp").ok()?;
-    let inode = table.lines().find_map(|line| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let is_it = fields.get(1) == Some(&ends.0.as_str()) && fields.get(2) == Some(&ends.1.as_str());
-        is_it.then(|| fields.get(9).copied())?
-    })?;
-    Some(format!("socket:[{inode}]"))
+fn read_from_proc(processes: &[Option<u32>]) -> Option<Owners> {
+    let running = processes.iter().enumerate().filter_map(|(index, process)| Some((index, (*process)?)));
+    let by_inode: HashMap<String, usize> =
+        running.flat_map(|(index, pid)| list_socket_inodes(pid).map(move |inode| (inode, index))).collect();
+    let parse_port = |address: &str| u16::from_str_radix(address.strip_prefix("0100007F:")?, 16).ok();
+    let parse_line = |line: &str| {
+        let mut fields = line.split_ascii_whitespace().skip(1);
+        let (local, remote) = (fields.next()?, fields.next()?);
+        // Most lines are of closed connections, which are in the state TIME_WAIT.
+        fields.next().filter(|state| *state != "06")?;
+        Some(((parse_port(local)?, parse_port(remote)?), *by_inode.get(fields.nth(5)?)?))
+    };
+    Some(std::fs::read_to_string("/proc/net/tcp").ok()?.lines().filter_map(parse_line).collect())
 }
 
-fn has_socket_open(process: u32, socket: &str) -> bool {
-    let Ok(open) = std::fs::read_dir(format!("/proc/{process}/fd")) else { return false };
-    open.flatten().any(|entry| std::fs::read_link(entry.path()).is_ok_and(|link| link.as_os_str() == socket))
+fn list_socket_inodes(pid: u32) -> impl Iterator<Item = String> {
+    let descriptors = std::fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    descriptors.filter_map(|entry| {
+        let link = std::fs::read_link(entry.path()).ok()?;
+        Some(link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned())
+    })
 }
