@@ -11,6 +11,7 @@ use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation, decode, decode_header};
 use serde_json::{Map, Value};
+use std::panic::AssertUnwindSafe;
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -88,7 +89,8 @@ pub struct Provider {
     /// The current keys. Receivers are notified after every fetch, even a failed one.
     keys: watch::Sender<ProviderKeys>,
     refresh_requested: Notify,
-    pub(super) http_client: OnceLock<Box<dyn ProviderClient>>,
+    // `Provider` was released as unwind safe. This is set once, so a panic cannot leave it half changed.
+    pub(super) http_client: AssertUnwindSafe<OnceLock<Box<dyn ProviderClient>>>,
 }
 
 impl Provider {
@@ -99,7 +101,7 @@ impl Provider {
             settings,
             keys: watch::channel(ProviderKeys::default()).0,
             refresh_requested: Notify::new(),
-            http_client: OnceLock::new(),
+            http_client: AssertUnwindSafe(OnceLock::new()),
         }
     }
 
