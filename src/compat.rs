@@ -1,11 +1,19 @@
-//! Public items of releases 0.1.0 and 0.2.0 that have moved or were renamed. Programs that use them keep compiling.
+//! The public items that the server itself no longer uses. Programs that were written for 0.2.0 or later keep compiling.
+//! Those for 0.1.0 need new paths: its `tenure::cli` and `tenure::client` moved to the crate `tenure_cli` in 0.2.0.
 //!
-//! Each item only forwards to its replacement. New code must not use them.
+//! This file and `renamed` have the items that were moved or renamed. The other files have the released types that
+//! cannot grow, and the functions that name them. Invariant: each item only converts and forwards. Other modules may
+//! only re-export them.
 #![expect(deprecated, reason = "this file defines and connects the deprecated items")]
 
+pub(crate) mod machine;
+pub(crate) mod model;
+pub(crate) mod node;
 pub(crate) mod renamed;
+pub(crate) mod service;
 
-use crate::machine::{Applied, AppliedEntry, Changes, DetachedEntry, LeasePolicy, Machine, Machines, Readers};
+use crate::machine::{Applied, AppliedEntry, Changes, DetachedEntry, Machine, Machines, Readers};
+use crate::model::log::LeasePolicy;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
     Batch, Caller, ChangesOp, ChangesPage, ClaimName, DiffOp, DiffPage, Failure, Fault, Idempotency, KeyRange,
@@ -31,23 +39,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-
-pub(crate) mod machine {
-    use crate::machine::{Applied, Changes, Machine};
-    use crate::model::NamespaceId;
-
-    #[deprecated(note = "use `Changes`")]
-    pub type Elsewhere = Changes;
-
-    /// The result of a log entry, with `default` apart from the other namespaces.
-    #[deprecated(note = "use `AppliedEntry`")]
-    #[derive(Debug)]
-    pub struct AppliedAll {
-        pub applied: Applied,
-        pub elsewhere: Vec<Changes>,
-        pub ended: Vec<(NamespaceId, Machine)>,
-    }
-}
 
 impl Machines {
     #[deprecated(note = "use `get(DEFAULT_ID)`")]

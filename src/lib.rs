@@ -13,6 +13,8 @@ pub mod api;
 pub mod backup;
 mod compat;
 pub mod env;
+#[doc(hidden)]
+pub mod internal;
 pub mod machine;
 pub mod model;
 pub mod net;

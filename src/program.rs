@@ -6,4 +6,4 @@
 pub mod cli;
 pub mod client;
 
-use tenure::{env, model, net, node};
+use tenure::{env, internal, model, net, node};

@@ -4,7 +4,7 @@ use super::body::Body;
 use super::json::{Writer, pretty_print};
 use super::relay::Reroute;
 use super::status::{Applied, Code, classify_failure};
-use crate::model::{Failure, Rejection, Revision};
+use crate::model::{Failure, Rejection, RejectionKind, Revision};
 use crate::service::{Admission, Header};
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Response, StatusCode};
@@ -274,10 +274,7 @@ impl From<Failure> for Problem {
             Failure::Fault(_) => "this member has failed".to_owned(),
             // In these, `field` marks the kind of rejection. It is not a field of the request, so it is left out.
             Failure::Rejected(rejection @ Rejection::Invalid { problem, .. })
-                if rejection.is_group_not_found()
-                    || rejection.is_member_holds_replica()
-                    || rejection.is_namespace_closed()
-                    || rejection.is_move_undone() =>
+                if rejection.kind().is_some_and(|kind| kind != RejectionKind::FenceRequired) =>
             {
                 problem.clone()
             }

@@ -2,7 +2,7 @@
 //! does not compile until it has a row here.
 
 use super::json::Writer;
-use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, Why};
+use crate::model::{AuthRefusal, Failure, Need, Outcome, Rejection, RejectionKind, Why};
 
 /// Defines `Code`, and a list of all codes for the tests.
 macro_rules! codes {
@@ -429,15 +429,17 @@ fn classify_rejection(rejection: &Rejection, members: &mut Writer) -> Code {
         Rejection::WouldLoseQuorum { .. } => Code::WouldLoseQuorum,
         Rejection::NotAVoter(_) => Code::NotAVoter,
         Rejection::BadSnapshot(_) => Code::BadSnapshot,
-        Rejection::Invalid { .. } if rejection.is_missing_fence() => Code::FenceRequired,
-        Rejection::Invalid { .. } if rejection.is_group_not_found() => Code::GroupNotFound,
-        Rejection::Invalid { .. } if rejection.is_member_holds_replica() => Code::MemberHoldsReplica,
-        Rejection::Invalid { .. } if rejection.is_move_undone() => Code::MoveUndone,
-        Rejection::Invalid { .. } if rejection.is_namespace_closed() => Code::ChangeInProgress,
-        Rejection::Invalid { field, problem: _ } => {
-            members.write_string("parameter", field);
-            Code::InvalidParameter
-        }
+        Rejection::Invalid { field, problem: _ } => match rejection.kind() {
+            Some(RejectionKind::FenceRequired) => Code::FenceRequired,
+            Some(RejectionKind::GroupNotFound) => Code::GroupNotFound,
+            Some(RejectionKind::MemberHoldsReplica) => Code::MemberHoldsReplica,
+            Some(RejectionKind::MoveUndone) => Code::MoveUndone,
+            Some(RejectionKind::NamespaceClosed) => Code::ChangeInProgress,
+            None => {
+                members.write_string("parameter", field);
+                Code::InvalidParameter
+            }
+        },
     }
 }
 

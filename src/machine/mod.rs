@@ -32,22 +32,21 @@ mod writer;
 pub use crate::compat::machine::*;
 #[doc(hidden)]
 pub use crate::compat::renamed::machine::*;
-pub use apply::{Applied, Outcome, validate};
+pub(crate) use apply::{AppliedBatch, validate_command};
 pub(crate) use image::Image;
 pub(crate) use image::restore::verify::{Spill, Verified};
-pub use namespaces::{
-    AppliedEntry, Changes, DetachedEntry, DetachedResult, Images, Machines, Readers, affects_namespace,
+pub use namespaces::{Changes, DetachedEntry, Images, Machines, Readers};
+pub(crate) use namespaces::{EntryResult, FinishedEntry, SINGLE_GROUP, must_wait_for};
+pub(crate) use read::{
+    AccountChange, Coverage, NeedsRights, QueueOrder, QueuedKey, RequiredRights, RoleCoverage, UserResources,
 };
-pub(crate) use namespaces::{SINGLE_GROUP, find_adoption, find_takeover};
-pub(crate) use read::{AccountChange, Coverage, QueueOrder, QueuedKey, RequiredRights, RoleCoverage, UserResources};
 pub use read::{
-    Authorized, Credentials, LeaseInfo, NamedTokenInfo, NarrowRight, Reader, Request, Stats, TokenInfo, TokenLife,
-    UserInfo, View,
+    Authorized, Credentials, LeaseInfo, NamedTokenInfo, NarrowRight, Reader, Stats, TokenInfo, TokenLife, UserInfo,
+    View,
 };
-pub(crate) use renew::LeasePolicy;
 pub use renew::LeftOut;
-pub(crate) use state::numbers::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_MAX};
+pub(crate) use state::numbers::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_MAX};
 pub use state::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL};
-pub use trial::DryRunResult;
+pub(crate) use trial::DryRunOutcome;
 pub use trim::{TrimStep, Trimmed};
 pub use writer::{LeaseChange, Machine, Options};

@@ -5,36 +5,13 @@
 //! and login tokens are dropped, because a backup must not confer ownership. Leases are dropped with their keys, or
 //! restart with their full TTL. Every remaining key keeps its value, revisions and version.
 
-use crate::machine::apply::{Applied, Outcome};
+use crate::machine::apply::AppliedBatch;
 use crate::machine::writer::{LeaseChange, Machine};
-use crate::model::{
-    Batch, Caller, ClaimKind, Command, DeleteReason, Fault, HIDDEN_PREFIX, KeyRange, LogPosition, Op, Proposal, Reply,
-    Revision, Txn, limits,
-};
+use crate::model::log::{Batch, Command, LeasePolicy, Op, Outcome, Proposal, Reply, Txn};
+use crate::model::{Caller, ClaimKind, DeleteReason, Fault, HIDDEN_PREFIX, KeyRange, LogPosition, Revision, limits};
 use bytes::Bytes;
 
 const CLAIM_KINDS: [ClaimKind; 3] = [ClaimKind::Lock, ClaimKind::Semaphore, ClaimKind::Election];
-
-/// What a restore does with the leases in a backup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LeasePolicy {
-    Drop,
-    Keep,
-}
-
-impl LeasePolicy {
-    /// The command that follows `Command::Restore` in its log entry to request `Keep`. No real lease has id 0, so here
-    /// it means all leases. `Command` is a released type, so it cannot get a field for this.
-    pub(crate) const KEEP_COMMAND: Command = Command::LeaseRenew { id: 0 };
-
-    pub(crate) fn from_keep_flag(keep_leases: bool) -> Self {
-        if keep_leases { Self::Keep } else { Self::Drop }
-    }
-
-    pub(crate) fn from_batch(batch: &Batch) -> Self {
-        Self::from_keep_flag(matches!(&batch.proposals[..], [_, second, ..] if second.command == Self::KEEP_COMMAND))
-    }
-}
 
 /// What a restore leaves out of a backup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -101,7 +78,12 @@ impl Machine {
     ///
     /// # Errors
     /// As `start_new_history`.
-    pub fn replace_with_backup(&mut self, mut backup: Self, at: LogPosition, batch: &Batch) -> Result<Applied, Fault> {
+    pub(crate) fn continue_from_backup(
+        &mut self,
+        mut backup: Self,
+        at: LogPosition,
+        batch: &Batch,
+    ) -> Result<AppliedBatch, Fault> {
         let former = &self.root;
         let (now_ms, quota_bytes) = (former.numbers.now_ms.max(batch.proposed_at_ms), former.numbers.quota_bytes);
         let (feature_level, lease_starts) = (former.numbers.feature_level, former.lease_starts);
@@ -112,7 +94,7 @@ impl Machine {
         // Kept leases restart with new generations, so an expiry that is still in the log cannot match them.
         backup.root.lease_starts = backup.root.lease_starts.max(lease_starts);
         let bump = above - backup.root.numbers.revision;
-        let revision = backup.start_new_history_with_policy(LeasePolicy::from_batch(batch), bump, at, Bytes::new())?;
+        let revision = backup.start_new_history_with_policy(batch.lease_policy(), bump, at, Bytes::new())?;
         let root = &mut backup.root;
         let started = |id| Some(LeaseChange::Started { id, ttl_ms: root.leases.get(id)?.ttl_ms });
         leases.extend(root.leases.ids().filter_map(started));
@@ -124,7 +106,7 @@ impl Machine {
         root.numbers.feature_level = root.numbers.feature_level.max(feature_level);
         self.install(backup);
         let outcome = Outcome { result: Ok(Reply::Restored { revision }), replayed: false };
-        Ok(Applied { outcomes: vec![outcome], events: Vec::new(), leases, revision })
+        Ok(AppliedBatch { outcomes: vec![outcome], events: Vec::new(), leases, revision })
     }
 
     fn apply_lease_policy(&mut self, policy: LeasePolicy) -> Result<(), Fault> {
@@ -149,6 +131,6 @@ impl Machine {
         let proposals = commands.into_iter().map(propose).collect();
         let next = self.root.applied.map_or(1, |applied| applied.index + 1);
         let at = LogPosition { index: next, ..self.root.applied.unwrap_or_default() };
-        self.apply(at, &Batch { proposed_at_ms: 0, wall_ms: 0, proposals }).map(drop)
+        self.apply_batch(at, &Batch { proposed_at_ms: 0, wall_ms: 0, proposals }).map(drop)
     }
 }

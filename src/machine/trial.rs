@@ -3,19 +3,19 @@
 //! Invariant: a dry run leaves no trace. The copy shares its keys with the live state, whose value cache accounting
 //! must not change, so it gets a `ValueCache` that does no accounting.
 
-use crate::machine::apply::Outcome;
 use crate::machine::read::View;
 use crate::machine::state::values::ValueCache;
 use crate::machine::writer::Machine;
-use crate::model::{Fault, Proposal, RevisionEvents};
+use crate::model::log::{Outcome, Proposal};
+use crate::model::{Fault, RevisionEvents};
 use std::sync::Arc;
 
 /// The result of a dry run.
 #[derive(Debug)]
-pub struct DryRunResult {
-    pub outcome: Outcome,
+pub(crate) struct DryRunOutcome {
+    pub(crate) outcome: Outcome,
     /// The events that the proposal would produce.
-    pub events: Vec<RevisionEvents>,
+    pub(crate) events: Vec<RevisionEvents>,
 }
 
 impl View {
@@ -23,7 +23,7 @@ impl View {
     ///
     /// # Errors
     /// A fault of the block store.
-    pub fn dry_run(&self, proposal: &Proposal, wall_ms: u64) -> Result<DryRunResult, Fault> {
+    pub(crate) fn simulate(&self, proposal: &Proposal, wall_ms: u64) -> Result<DryRunOutcome, Fault> {
         let mut root = (*self.root).clone();
         root.numbers.now_ms = root.numbers.now_ms.max(wall_ms);
         root.values = Arc::new(ValueCache::new_untracked(Arc::clone(&root.values.store)));
@@ -33,6 +33,6 @@ impl View {
             machine.root.numbers.feature_level = scope.cluster.feature_level;
         }
         let outcome = machine.apply_proposal(self.scope.as_ref(), proposal, &mut events)?;
-        Ok(DryRunResult { outcome, events })
+        Ok(DryRunOutcome { outcome, events })
     }
 }

@@ -1,30 +1,117 @@
-//! The encoding of logged and stored values: one version byte, then `postcard`.
+//! The encoding of logged and stored values, and of messages between members: one version byte, then `postcard`.
+//!
+//! postcard writes fields by position, so a reader must know which fields there are. Version 1 has those of 0.3.0. A
+//! later version is named after the feature level that added fields (`Since`). Invariant: a value gets the lowest
+//! version that can hold it, so its bytes stay the same until a newer field is used.
 
 use super::Fault;
 use postcard::ser_flavors::Size;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::cell::Cell;
+use std::ops::RangeInclusive;
 
-const VERSION: u8 = 1;
+pub(super) const FIRST_VERSION: u8 = 1;
+const LATER_VERSIONS: RangeInclusive<u8> = 5..=5;
+
+thread_local! {
+    /// The version that is being encoded or decoded, because serde cannot pass it to a field. `Serialize` and
+    /// `Deserialize` implementations must therefore not call this module's functions.
+    static VERSION: Cell<u8> = const { Cell::new(FIRST_VERSION) };
+}
+
+/// Marks a field that was added at a feature level: `#[serde(with = "Since::<5>")]`. Earlier versions lack the field, and
+/// it reads as its default. It must keep that value until the cluster has reached the level.
+pub(crate) struct Since<const LEVEL: u8>;
+
+impl<const LEVEL: u8> Since<LEVEL> {
+    pub(crate) fn serialize<T, S>(value: &T, serializer: S) -> Result<S::Ok, S::Error>
+    where
+        T: Serialize + Default + PartialEq,
+        S: Serializer,
+    {
+        if VERSION.get() < LEVEL && *value == T::default() {
+            return serializer.serialize_unit();
+        }
+        VERSION.set(VERSION.get().max(LEVEL));
+        value.serialize(serializer)
+    }
+
+    pub(crate) fn deserialize<'de, T, D>(deserializer: D) -> Result<T, D::Error>
+    where
+        T: Deserialize<'de> + Default,
+        D: Deserializer<'de>,
+    {
+        if VERSION.get() < LEVEL { Ok(T::default()) } else { T::deserialize(deserializer) }
+    }
+}
 
 /// Encodes a model value. This cannot fail for plain data, so an error is a bug.
 pub fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, Fault> {
+    encode_from(FIRST_VERSION, value)
+}
+
+/// Like `encode`, with at least this version.
+pub(super) fn encode_from<T: Serialize>(version: u8, value: &T) -> Result<Vec<u8>, Fault> {
     let to_fault = |error| Fault::Invariant(format!("encode: {error}"));
-    // Measuring first costs less than growing the buffer.
+    VERSION.set(version);
+    // Measuring first costs less than growing the buffer. It also finds the version that the value needs.
     let length: usize = postcard::serialize_with_flavor(value, Size::default()).map_err(to_fault)?;
     let mut bytes = Vec::with_capacity(1 + length);
-    bytes.push(VERSION);
+    bytes.push(VERSION.get());
     postcard::to_extend(value, bytes).map_err(to_fault)
 }
 
 /// Decodes the output of `encode`. Trailing bytes, an unknown version and corruption are faults.
 pub fn decode<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, Fault> {
-    match bytes.split_first() {
-        Some((&VERSION, rest)) => match postcard::take_from_bytes(rest) {
-            Ok((value, [])) => Ok(value),
-            Ok(_) => Err(Fault::corrupt(what, "trailing bytes")),
-            Err(error) => Err(Fault::corrupt(what, error.to_string())),
-        },
-        Some((version, _)) => Err(Fault::corrupt(what, format!("format version {version} is unknown to this release"))),
-        None => Err(Fault::corrupt(what, "empty")),
+    let (value, rest) = decode_first(what, bytes)?;
+    require_end(what, rest).map(|()| value)
+}
+
+/// Like `decode`, but returns the bytes that follow the value.
+pub(super) fn decode_first<'a, T: DeserializeOwned>(what: &str, bytes: &'a [u8]) -> Result<(T, &'a [u8]), Fault> {
+    let (&version, rest) = bytes.split_first().ok_or_else(|| Fault::corrupt(what, "empty"))?;
+    if version != FIRST_VERSION && !LATER_VERSIONS.contains(&version) {
+        return Err(Fault::corrupt(what, format!("format version {version} is unknown to this release")));
+    }
+    VERSION.set(version);
+    postcard::take_from_bytes(rest).map_err(|error| Fault::corrupt(what, error.to_string()))
+}
+
+pub(super) fn require_end(what: &str, rest: &[u8]) -> Result<(), Fault> {
+    if rest.is_empty() { Ok(()) } else { Err(Fault::corrupt(what, "trailing bytes")) }
+}
+
+pub(super) fn is_first_version(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&FIRST_VERSION)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Record {
+        old: u8,
+        #[serde(with = "Since::<5>")]
+        added: Option<u8>,
+    }
+
+    #[test]
+    fn added_field_changes_the_bytes_only_once_it_is_used() {
+        for (added, bytes) in [(None, &[1, 2, 7, 8][..]), (Some(9), &[5, 2, 7, 0, 8, 1, 9])] {
+            let records = vec![Record { old: 7, added: None }, Record { old: 8, added }];
+            assert_eq!(encode(&records).unwrap(), bytes);
+            assert_eq!(decode::<Vec<Record>>("records", bytes).unwrap(), records);
+        }
+    }
+
+    #[test]
+    fn unknown_version_is_refused() {
+        for version in [0, 2, 4, LATER_VERSIONS.end() + 1] {
+            assert!(
+                decode::<u8>("a number", &[version, 7]).unwrap_err().to_string().contains("unknown to this release")
+            );
+        }
     }
 }

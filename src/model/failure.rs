@@ -170,6 +170,16 @@ pub enum Rejection {
     NamespaceStopped,
 }
 
+impl Rejection {
+    /// Returns the rejection of a request that needs a higher feature level.
+    pub(crate) fn upgrade_needed() -> Self {
+        Self::Invalid {
+            field: "feature_level".to_owned(),
+            problem: "upgrade all members to this release first".to_owned(),
+        }
+    }
+}
+
 fn unreachable_hint(reachable: &bool) -> &'static str {
     if *reachable { "" } else { " and is unreachable: check that it is running and that its peer URL is correct" }
 }

@@ -3,11 +3,9 @@
 //! Invariants: group and replica ids are never reused. A member has at most one replica of a group in the table. This
 //! module must not know how replicas are started, or how they reach each other.
 
+use super::log::NamespaceLimits;
 use super::moves::{Move, MoveId};
-use super::namespace::DEFAULT_ID;
-use super::{Command, Fault, NamespaceCommand, NamespaceId, NamespaceLimits, Rejection, Revision, codec};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD_NO_PAD;
+use super::{NamespaceId, Rejection, RejectionKind, Revision};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,10 +20,6 @@ const REPLICA_ID_BASE: ReplicaId = 1 << 53;
 pub(crate) const GROUPS_MAX: usize = 64;
 /// Each group has its own log. More logs than this on one disk slow each other down.
 pub(crate) const GROUPS_PER_MEMBER_MAX: usize = 8;
-
-/// `Rejection` is a released type, so these `field` names of `Invalid` stand in for variants.
-const GROUP_NOT_FOUND: &str = "group_id";
-const HOLDS_REPLICA: &str = "member";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct GroupTable {
@@ -170,8 +164,7 @@ pub(crate) struct GroupMembership {
     pub(crate) learners: BTreeSet<ReplicaId>,
 }
 
-/// New variants must be appended. `Follow` and `Adopt` go into the log of the group, and all others into that of
-/// group 0.
+/// New variants must be appended. `Follow` goes into the log of the group, and all others into that of group 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum GroupCommand {
     /// Replies with the new group's id.
@@ -220,10 +213,6 @@ pub(crate) enum GroupCommand {
         to: GroupId,
         max_pause_ms: u64,
     },
-    /// Turns the restore before it, in the same log entry, into the adoption of this move's copy.
-    Adopt {
-        id: MoveId,
-    },
     /// Decides a move for the target, which must have adopted its copy. It is refused if the move is over.
     FinishMove {
         id: MoveId,
@@ -231,10 +220,6 @@ pub(crate) enum GroupCommand {
     /// Decides a move for the source. It is refused if the move is over.
     UndoMove {
         id: MoveId,
-    },
-    /// Makes the restore before it, in the same log entry, take its namespace away from this lost group.
-    TakeOver {
-        from: GroupId,
     },
     /// It is refused while the group has namespaces, or takes part in a move.
     Remove {
@@ -274,37 +259,8 @@ pub(crate) struct HostedNamespace {
     pub(crate) limits: NamespaceLimits,
 }
 
-/// `Command` is a released type, so it cannot get a variant. A group command travels as a change of the namespace
-/// `default`, which no client can ask for, encoded in the only host name.
-impl GroupCommand {
-    pub(crate) fn to_command(&self) -> Result<Command, Fault> {
-        let hosts = vec![STANDARD_NO_PAD.encode(codec::encode(self)?)];
-        Ok(Command::Namespace(NamespaceCommand::Set { id: DEFAULT_ID, limits: NamespaceLimits::EMPTY, hosts }))
-    }
-
-    /// Returns `None` for an ordinary namespace command.
-    pub(crate) fn from_command(command: &NamespaceCommand) -> Result<Option<Self>, Fault> {
-        let NamespaceCommand::Set { id: DEFAULT_ID, hosts, .. } = command else { return Ok(None) };
-        let [text] = &hosts[..] else { return Ok(None) };
-        let Ok(bytes) = STANDARD_NO_PAD.decode(text) else { return Ok(None) };
-        codec::decode("a group command", &bytes).map(Some)
-    }
-}
-
 impl Rejection {
     pub(crate) fn group_not_found(id: GroupId) -> Self {
-        Self::Invalid { field: GROUP_NOT_FOUND.to_owned(), problem: format!("there is no group {id}") }
-    }
-
-    pub(crate) fn is_group_not_found(&self) -> bool {
-        matches!(self, Self::Invalid { field, .. } if field == GROUP_NOT_FOUND)
-    }
-
-    pub(crate) fn member_holds_replica(problem: String) -> Self {
-        Self::Invalid { field: HOLDS_REPLICA.to_owned(), problem }
-    }
-
-    pub(crate) fn is_member_holds_replica(&self) -> bool {
-        matches!(self, Self::Invalid { field, .. } if field == HOLDS_REPLICA)
+        RejectionKind::GroupNotFound.with_problem(format!("there is no group {id}"))
     }
 }

@@ -5,12 +5,10 @@
 //! Invariant: keys below `_tenure/` are never guarded, so no guard can block claims or its own removal. This module
 //! must not know how guards are looked up or enforced.
 
-use super::{ClaimKind, ClaimName, Rejection};
+use super::{ClaimKind, ClaimName, Rejection, RejectionKind};
 use bytes::Bytes;
 
 pub const GUARD_PREFIX: &str = "_tenure/guards/";
-/// The field of the `Rejection::Invalid` that stands for a missing fence. A released enum cannot get a variant for it.
-const MISSING_FENCE_FIELD: &str = "Tenure-Fence";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Guard {
@@ -39,13 +37,6 @@ impl Guard {
     pub(crate) fn missing_fence_error(&self) -> Rejection {
         let (prefix, claim) = (String::from_utf8_lossy(&self.prefix), &self.claim);
         let problem = format!("keys below {prefix:?} accept only writes that carry the fence of {claim}");
-        Rejection::Invalid { field: MISSING_FENCE_FIELD.to_owned(), problem }
-    }
-}
-
-impl Rejection {
-    /// Whether a guard rejected the write.
-    pub(crate) fn is_missing_fence(&self) -> bool {
-        matches!(self, Self::Invalid { field, .. } if field == MISSING_FENCE_FIELD)
+        RejectionKind::FenceRequired.with_problem(problem)
     }
 }

@@ -4,7 +4,7 @@
 //! Invariants: plain data only, with no I/O, async, clock or hash-ordered maps. It must not know JSON field names,
 //! HTTP, protobuf, the Raft library or the storage engine. Types serialised here go into the Raft log and snapshots
 //! with `postcard`, so fields are never reordered and enum variants are only ever appended. `codec` puts a version byte
-//! in front.
+//! in front, and allows for new fields.
 
 pub mod auth;
 pub mod caller;
@@ -18,12 +18,14 @@ pub mod group;
 pub mod guard;
 pub mod key;
 pub mod limits;
+pub(crate) mod log;
 pub(crate) mod moves;
 pub mod namespace;
 mod pattern;
 pub mod position;
 pub mod rate;
 pub mod read;
+mod rejection_kind;
 pub mod reply;
 pub(crate) mod reserved;
 pub(crate) mod rule;
@@ -53,6 +55,7 @@ pub use read::{
     Changed, ChangesOp, ChangesPage, Delimiter, DiffOp, DiffPage, Difference, HistoryItem, HistoryOp, HistoryPage,
     ListOp, ListPage,
 };
+pub(crate) use rejection_kind::RejectionKind;
 pub use reply::{KeyValue, OpReply, RangeReply, Reply, TxnReply};
 pub use shell::quote;
 

@@ -5,15 +5,11 @@
 //! namespace's image travels.
 
 use super::group::{GroupId, GroupTable};
-use super::{NamespaceId, Rejection};
+use super::{NamespaceId, Rejection, RejectionKind};
 use serde::{Deserialize, Serialize};
 
 /// The table's version when the move began, so a later move has a higher id.
 pub(crate) type MoveId = u64;
-
-/// `Rejection` is a released type, so these `field` names of `Invalid` stand in for variants.
-const NAMESPACE_CLOSED: &str = "moving_namespace";
-const MOVE_UNDONE: &str = "move";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Move {
@@ -71,19 +67,7 @@ impl GroupTable {
 
 impl Rejection {
     pub(crate) fn namespace_closed() -> Self {
-        let problem = "the namespace is moving to another group: retry in a moment".to_owned();
-        Self::Invalid { field: NAMESPACE_CLOSED.to_owned(), problem }
-    }
-
-    pub(crate) fn is_namespace_closed(&self) -> bool {
-        matches!(self, Self::Invalid { field, .. } if field == NAMESPACE_CLOSED)
-    }
-
-    pub(crate) fn move_undone(problem: String) -> Self {
-        Self::Invalid { field: MOVE_UNDONE.to_owned(), problem }
-    }
-
-    pub(crate) fn is_move_undone(&self) -> bool {
-        matches!(self, Self::Invalid { field, .. } if field == MOVE_UNDONE)
+        RejectionKind::NamespaceClosed
+            .with_problem("the namespace is moving to another group: retry in a moment".to_owned())
     }
 }

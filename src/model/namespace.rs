@@ -2,7 +2,7 @@
 
 pub use super::NamespaceId;
 use super::{Rejection, limits};
-use serde::{Deserialize, Serialize};
+pub use crate::compat::model::{NamespaceCommand, NamespaceLimits};
 
 /// The id and name of the default namespace, which always exists.
 pub const DEFAULT_ID: NamespaceId = 0;
@@ -12,45 +12,6 @@ pub const DEFAULT_NAME: &str = "default";
 pub const NAMESPACE_HEADER: &str = "tenure-namespace";
 /// Names the namespace of the caller's account, in a request that is about the cluster.
 pub const USER_NAMESPACE_HEADER: &str = "tenure-user-namespace";
-
-/// The resource limits of a namespace.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NamespaceLimits {
-    /// The quota in bytes.
-    pub bytes: u64,
-    pub keys: Option<u64>,
-    pub leases: Option<u64>,
-    /// How long history is kept. `None` uses the members' setting.
-    pub history_ms: Option<u64>,
-    /// Maximum requests per second, and maximum open watches, on each member.
-    pub requests: Option<u64>,
-    pub watches: Option<u64>,
-}
-
-impl NamespaceLimits {
-    /// A placeholder: no room, and no other limits.
-    pub(crate) const EMPTY: Self =
-        Self { bytes: 0, keys: None, leases: None, history_ms: None, requests: None, watches: None };
-}
-
-/// A change to the set of namespaces. New variants must be appended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NamespaceCommand {
-    Create {
-        name: String,
-        limits: NamespaceLimits,
-        /// The host names through which clients reach the namespace.
-        hosts: Vec<String>,
-    },
-    Set {
-        id: NamespaceId,
-        limits: NamespaceLimits,
-        hosts: Vec<String>,
-    },
-    Delete {
-        id: NamespaceId,
-    },
-}
 
 /// Checks that a namespace name is a valid DNS label, so that a host name can select the namespace.
 ///

@@ -7,7 +7,7 @@
 //! its ports.
 
 use super::asker::{FormingClient, PeerResponse};
-use super::config::Checked;
+use super::config::Settings;
 use super::identity::Identity;
 use super::reception::{Answer, Card, Question, Told};
 use crate::raft::{Consensus, Member};
@@ -28,7 +28,7 @@ pub(super) struct AdvertisedUrls {
 }
 
 impl AdvertisedUrls {
-    pub(super) fn new(config: &Checked, derived: Card) -> Self {
+    pub(super) fn new(config: &Settings, derived: Card) -> Self {
         let client_url = if config.advertise_client_set { config.advertise_client.clone() } else { String::new() };
         Self { peer_url: config.advertise_peer.clone(), client_url, derived }
     }

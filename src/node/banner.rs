@@ -1,13 +1,13 @@
 //! The startup banner, printed to standard error before the log lines of normal operation.
 
-use super::config::{Checked, TlsMode};
+use super::config::{Settings, TlsMode};
 use crate::net::Listener;
 use crate::net::tls::{ClientAuth, format_unix_seconds};
 use crate::service::Service;
 use serde_json::json;
 
 #[expect(clippy::print_stderr, reason = "the one greeting of a server started by a person")]
-pub(super) fn print_banner(config: &Checked, listener: &Listener, service: &Service, is_json: bool, wall_ms: u64) {
+pub(super) fn print_banner(config: &Settings, listener: &Listener, service: &Service, is_json: bool, wall_ms: u64) {
     let (address, status, auth) = (listener.address(), service.health().status(), service.auth().is_enabled());
     let mode = config.tls.as_ref().map(|tls| tls.mode);
     let (is_local, is_safe) = (address.ip().is_loopback(), mode == Some(TlsMode::Require));

@@ -4,7 +4,7 @@
 //! that stay invalid for longer than a replacement takes are reported. A self-signed certificate is renewed before it
 //! expires.
 
-use super::config::{Checked, Tls, TlsMode};
+use super::config::{Settings, Tls, TlsMode};
 use super::error::{NodeError, setting_error};
 use crate::env::{Clock, TaskSet};
 use crate::net::tls::{
@@ -51,7 +51,7 @@ struct SelfSigned {
 impl PortTls {
     /// Loads the TLS configuration of the client port. Returns `None` if TLS is off.
     pub(super) fn load_for_client_port(
-        config: &Checked,
+        config: &Settings,
         data: &Path,
         clock: Arc<dyn Clock>,
     ) -> Result<Option<Self>, NodeError> {
@@ -74,7 +74,7 @@ impl PortTls {
 
     /// Loads the TLS configuration of the peer port. Returns `None` unless the members use a CA.
     pub(super) fn load_for_peer_port(
-        config: &Checked,
+        config: &Settings,
         key: Arc<MemberKey>,
         clock: Arc<dyn Clock>,
     ) -> Result<Option<Self>, NodeError> {
@@ -193,7 +193,7 @@ fn to_file_stamp(file: Metadata) -> FileStamp {
 }
 
 /// Returns the names and addresses at which clients may reach this member.
-fn list_client_hosts(config: &Checked) -> Vec<String> {
+fn list_client_hosts(config: &Settings) -> Vec<String> {
     let advertised = config.advertise_client.split_once("://").map_or("", |(_, rest)| rest);
     let host = advertised.rsplit_once(':').map_or(advertised, |(host, _)| host);
     let listen = config.listen_client.ip();

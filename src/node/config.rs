@@ -1,22 +1,25 @@
 //! A member's settings: one table of keys, four layers and one validation step.
 //!
 //! Precedence: flag > environment (`TENURE_…`) > file (TOML) > default. Each value remembers its source. `Config` holds
-//! the values as text. `Config::check` parses them once into `Checked`, which the rest of the process reads. Unknown
-//! keys are rejected with a suggestion. This module must not know the command-line library, and must not read the
-//! environment or a terminal itself.
+//! the values as text. They are parsed once into `Settings`, which the rest of the process reads. Unknown keys are
+//! rejected with a suggestion. This module must not know the command-line library, and must not read the environment or
+//! a terminal itself.
 
 mod address;
 mod doubts;
 mod etcd;
 mod keys;
 pub mod parse;
+pub(crate) mod settings;
 mod signed;
 #[cfg(test)]
 mod tests;
 mod tls;
 
+pub use crate::compat::node::Checked;
 pub use etcd::etcd_flags;
 pub use keys::{KEYS, KeyDef};
+pub(crate) use settings::Settings;
 pub use signed::{Oidc, OwnTokenFiles};
 pub use tls::{Tls, TlsMode};
 
@@ -24,10 +27,8 @@ use super::audit::Target as AuditTarget;
 use crate::backup::Retention;
 use crate::model::limits;
 use crate::net::Proxies;
-use crate::net::tls::{Naming, ServerFiles};
-use crate::service::Invitation;
+use crate::net::tls::Naming;
 use crate::service::audit::{AuditOptions, AuditedReads};
-use crate::service::auth::PasswordPolicy;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -132,10 +133,7 @@ pub struct Config {
 
 impl Config {
     pub fn from_layers(layers: Layers) -> Result<Self, ConfigError> {
-        let mut settings: BTreeMap<&'static str, Setting> = KEYS
-            .iter()
-            .map(|key| (key.name, Setting { text: key.default.to_owned(), source: Source::Default }))
-            .collect();
+        let mut settings: BTreeMap<&'static str, Setting> = list_defaults().collect();
         let mut problems = Vec::new();
         if let Some(file) = &layers.file {
             match parse_file_settings(file) {
@@ -172,14 +170,6 @@ impl Config {
         Ok(Self { settings, file: layers.file.map(|file| file.path), warnings })
     }
 
-    /// Parses and cross-checks every setting.
-    pub fn check(self) -> Result<Checked, ConfigError> {
-        let mut check = SettingsParser { config: &self, problems: Vec::new() };
-        let checked = check.parse_all();
-        let problems = check.problems;
-        if problems.is_empty() { Ok(checked) } else { Err(ConfigError { problems }) }
-    }
-
     fn list_shown_settings(&self, advertise_client: &str) -> Vec<ShownSetting> {
         KEYS.iter()
             .filter_map(|key| {
@@ -193,6 +183,10 @@ impl Config {
             })
             .collect()
     }
+}
+
+fn list_defaults() -> impl Iterator<Item = (&'static str, Setting)> {
+    KEYS.iter().map(|key| (key.name, Setting { text: key.default.to_owned(), source: Source::Default }))
 }
 
 fn override_settings(
@@ -334,100 +328,6 @@ pub struct Backup {
     pub retention: Retention,
 }
 
-/// Settings that have been parsed and agree with each other.
-#[derive(Debug, Clone)]
-pub struct Checked {
-    pub name: String,
-    pub data_dir: PathBuf,
-    pub listen_client: SocketAddr,
-    /// Additional client addresses.
-    pub listen_client_too: Vec<SocketAddr>,
-    /// Client addresses that each serve a single namespace.
-    pub listen_namespace: Vec<(String, SocketAddr)>,
-    pub namespace_domain: Option<String>,
-    pub streams_max: u32,
-    /// The advertised client URL. Defaults to `listen_client`.
-    pub advertise_client: String,
-    /// Whether `advertise-client` was set explicitly.
-    pub advertise_client_set: bool,
-    /// `None` if the client port does not use TLS.
-    pub tls: Option<Tls>,
-    pub client_naming: Naming,
-    pub proxies: Proxies,
-    /// A separate port for health checks and metrics only.
-    pub listen_metrics: Option<MetricsAddress>,
-    pub listen_peer: SocketAddr,
-    /// Whether `listen-peer` was set explicitly. If so, failing to bind it is fatal.
-    pub listen_peer_set: bool,
-    /// The advertised peer URL. Empty if it is derived from the bound address.
-    pub advertise_peer: String,
-    pub forming: Forming,
-    /// The certificate files of the peer port. `None` if members authenticate each other by their keys alone.
-    pub peer_tls: Option<ServerFiles>,
-    pub join_token: Option<(String, Invitation)>,
-    pub cluster_secret_file: Option<PathBuf>,
-    pub quota_bytes: u64,
-    pub auto_compact: AutoCompact,
-    pub snapshot_bytes: u64,
-    pub value_cache_bytes: u64,
-    pub admission_bytes: u64,
-    pub heartbeat: Duration,
-    pub election_timeout: ElectionTimeout,
-    pub max_request_bytes: usize,
-    /// `None` selects the default, which depends on the disk's size.
-    pub disk_reserve_bytes: Option<u64>,
-    /// How long a disk write may stall before the process exits. `None` means no limit.
-    pub disk_stall_abort: Option<Duration>,
-    pub watch_progress_notify_interval: Duration,
-    pub auth_token_ttl: Duration,
-    pub auth_token: Option<OwnTokenFiles>,
-    pub oidc: Option<Oidc>,
-    pub shutdown_timeout: Duration,
-    pub log_format: LogFormat,
-    /// Directives `[target=]level`, separated by commas.
-    pub log_level: String,
-    pub cors_origin: Vec<String>,
-    pub etcd_metrics: bool,
-    /// Where the audit log goes, and what it records.
-    pub audit: Option<(AuditTarget, AuditOptions)>,
-    pub backup: Option<Backup>,
-    /// Every key with its effective value and source.
-    pub shown: Vec<ShownSetting>,
-    /// The file that was read, if any.
-    pub file: Option<PathBuf>,
-    pub warnings: Vec<String>,
-}
-
-impl Checked {
-    /// The text of a setting. New settings are read from here, because a new field would break programs that build a
-    /// `Checked`.
-    fn setting_text(&self, name: &str) -> &str {
-        self.shown.iter().find(|shown| shown.name == name).map_or("", |shown| &shown.value)
-    }
-
-    pub(super) fn password_policy(&self) -> PasswordPolicy {
-        PasswordPolicy::new(
-            parse::count(self.setting_text("password-min-length")).unwrap_or_default(),
-            parse::duration(self.setting_text("password-retry-delay")).unwrap_or_default(),
-        )
-    }
-
-    /// Replaces client port 0 with the port that was actually bound, also in the default advertised URL.
-    #[must_use]
-    pub fn with_bound_port(mut self, address: SocketAddr) -> Self {
-        let scheme = Tls::url_scheme(self.tls.as_ref());
-        if self.listen_client.port() == 0 && self.advertise_client == format!("{scheme}://{}", self.listen_client) {
-            self.advertise_client = format!("{scheme}://{}", SocketAddr::new(self.listen_client.ip(), address.port()));
-            let shown = self.shown.iter_mut().filter(|shown| shown.name == "advertise-client");
-            shown.for_each(|shown| shown.value.clone_from(&self.advertise_client));
-        }
-        if self.listen_client.port() == 0 {
-            self.listen_client.set_port(address.port());
-        }
-        self
-    }
-}
-
 /// Collects problems while it parses, so that one run reports them all.
 struct SettingsParser<'a> {
     config: &'a Config,
@@ -435,7 +335,7 @@ struct SettingsParser<'a> {
 }
 
 impl SettingsParser<'_> {
-    fn parse_all(&mut self) -> Checked {
+    fn parse_all(&mut self) -> Settings {
         let mut listen = self.parse_setting("listen-client", address::listen_client, Vec::new()).into_iter();
         let listen_client = listen.next().unwrap_or(SocketAddr::from(([127, 0, 0, 1], address::CLIENT_PORT)));
         let tls = self.parse_client_tls();
@@ -452,7 +352,7 @@ impl SettingsParser<'_> {
         );
         let advertise_peer =
             self.parse_advertised_url("advertise-peer", |text| address::peer_url(text, listen_peer.port()));
-        let mut checked = Checked {
+        let mut checked = Settings {
             listen_peer,
             listen_peer_set: self.is_set("listen-peer"),
             forming: self.parse_forming(&name),
@@ -491,6 +391,8 @@ impl SettingsParser<'_> {
             auth_token_ttl: self.parse_auth_token_ttl(),
             auth_token: self.parse_setting("auth-token", signed::parse_auth_token, None),
             oidc: self.parse_oidc(),
+            password_min_length: self.parse_password_min_length(),
+            password_retry_delay: self.parse_password_retry_delay(),
             shutdown_timeout: self.parse_duration("shutdown-timeout", Duration::from_millis(100)),
             log_format: self.parse_setting("log-format", parse::log_format, LogFormat::Auto),
             log_level: self.parse_setting("log-level", parse::log_level, String::new()),
@@ -504,7 +406,6 @@ impl SettingsParser<'_> {
             file: self.config.file.clone(),
             warnings: self.config.warnings.clone(),
         };
-        self.check_password_policy();
         if self.problems.is_empty() {
             self.check_constraints(&checked);
         }
@@ -523,16 +424,22 @@ impl SettingsParser<'_> {
         parsed.map_err(|problem| self.record_if_invalid(name, Err(problem))).ok()
     }
 
-    fn check_password_policy(&mut self) {
-        if self.parse_setting("password-min-length", parse::count, 0) > limits::AUTH_PASSWORD_BYTES_MAX {
-            self.record_if_invalid(
-                "password-min-length",
-                Err(format!("must be at most {}", limits::AUTH_PASSWORD_BYTES_MAX)),
-            );
+    fn parse_password_min_length(&mut self) -> usize {
+        const NAME: &str = "password-min-length";
+        let length = self.parse_setting(NAME, parse::count, 0);
+        if length > limits::AUTH_PASSWORD_BYTES_MAX {
+            self.record_if_invalid(NAME, Err(format!("must be at most {}", limits::AUTH_PASSWORD_BYTES_MAX)));
         }
-        if self.parse_duration("password-retry-delay", Duration::ZERO) > PASSWORD_DELAY_MAX {
-            self.record_if_invalid("password-retry-delay", Err(format!("must be at most {PASSWORD_DELAY_MAX:?}")));
+        length
+    }
+
+    fn parse_password_retry_delay(&mut self) -> Duration {
+        const NAME: &str = "password-retry-delay";
+        let delay = self.parse_duration(NAME, Duration::ZERO);
+        if delay > PASSWORD_DELAY_MAX {
+            self.record_if_invalid(NAME, Err(format!("must be at most {PASSWORD_DELAY_MAX:?}")));
         }
+        delay
     }
 
     fn parse_audit(&mut self) -> Option<(AuditTarget, AuditOptions)> {
@@ -596,7 +503,7 @@ impl SettingsParser<'_> {
     }
 
     /// Checks the constraints between settings. Runs only if each setting is valid by itself.
-    fn check_constraints(&mut self, checked: &Checked) {
+    fn check_constraints(&mut self, checked: &Settings) {
         if checked.tls.is_none() && checked.listen_metrics.is_some_and(|at| at.is_secure) {
             self.record_if_invalid("listen-metrics", Err("https:// needs tls-cert".to_owned()));
         }

@@ -1,7 +1,7 @@
 //! Watches free disk space, so that growth is refused while there is still room to recover: for deletes, compaction and
 //! the log itself.
 
-use super::config::Checked;
+use super::config::Settings;
 use crate::env::TaskSet;
 use crate::model::limits::DISK_RESERVE_BYTES_DEFAULT;
 use crate::service::{DiskSpace, Service};
@@ -38,7 +38,7 @@ pub(super) fn choose_segment_bytes(space: DiskSpace, most: u64) -> u64 {
 }
 
 /// Polls free space until stopped. To avoid flapping, growth is accepted again only at twice the watermark.
-pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, settings: watch::Receiver<Checked>) {
+pub(super) async fn run(service: Service, metrics: Metrics, tasks: TaskSet, settings: watch::Receiver<Settings>) {
     let root = settings.borrow().data_dir.clone();
     let mut ticks = tokio::time::interval(INTERVAL);
     let (mut low, mut used, mut look, mut told) = (false, 0, 0_u32, None);

@@ -3,7 +3,7 @@
 //!
 //! Invariants: this only reads, and it never keeps an existing store from starting.
 
-use super::config::{Checked, Source};
+use super::config::{Settings, Source};
 use super::error::{NodeError, setting_error};
 use super::identity;
 use std::io;
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 const IMPORT_HINT: &str = "copy the keys from the running etcd with `tenure import --from-etcd URL`";
 
 /// Fails if this start would create a store where etcd, given the same flags, would have found its data.
-pub(super) fn refuse_new_store_in_place_of_etcd(config: &Checked) -> Result<(), NodeError> {
+pub(super) fn refuse_new_store_in_place_of_etcd(config: &Settings) -> Result<(), NodeError> {
     let dir = config.data_dir.display();
     match (identity::exists_in(&config.data_dir), holds_etcd_data(&config.data_dir)) {
         (true, true) => {
@@ -36,7 +36,7 @@ pub(super) fn refuse_new_store_in_place_of_etcd(config: &Checked) -> Result<(), 
 }
 
 /// Returns the directory that etcd uses without `--data-dir`, or `None` if that is set.
-fn etcd_default_dir(config: &Checked) -> Option<PathBuf> {
+fn etcd_default_dir(config: &Settings) -> Option<PathBuf> {
     let is_set = |name| config.shown.iter().any(|setting| setting.name == name && setting.source != Source::Default);
     let name = if is_set("name") { config.name.as_str() } else { "default" };
     (!is_set("data-dir")).then(|| format!("{name}.etcd").into())

@@ -53,6 +53,8 @@ mod supervisor;
 mod wiring;
 mod wrong_cluster;
 
+pub use crate::compat::node::run;
+pub(crate) use audit::Target as AuditTarget;
 pub use error::NodeError;
 
 use crate::api;
@@ -62,10 +64,10 @@ use crate::raft::Groups;
 use crate::telemetry::{self, LogControl, Metrics, Registry};
 use banner::print_banner;
 use certificates::PortTls;
-use config::Checked;
+use config::Settings;
 use error::io_error;
 use futures_util::FutureExt;
-use reload::Reread;
+use reload::ReadSettings;
 use start::Node;
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,7 +80,7 @@ const DRAIN_PERCENT: u32 = 60;
 /// How long the audit log may take to write its last lines.
 const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-fn log_format(config: &Checked) -> telemetry::LogFormat {
+fn log_format(config: &Settings) -> telemetry::LogFormat {
     match config.log_format {
         config::LogFormat::Auto => telemetry::LogFormat::Auto,
         config::LogFormat::Text => telemetry::LogFormat::Text,
@@ -90,7 +92,7 @@ fn log_format(config: &Checked) -> telemetry::LogFormat {
 ///
 /// # Errors
 /// If it cannot start. Once it serves, a storage fault ends the process instead.
-pub fn run(config: Checked, reread: Reread) -> Result<(), NodeError> {
+pub(crate) fn run_with_settings(config: Settings, reread: ReadSettings) -> Result<(), NodeError> {
     let logs = telemetry::logs::install(log_format(&config), &config.log_level);
     let logs = logs.map_err(|error| NodeError::Setting(error.to_string()))?;
     for warning in config.warnings.iter().chain(&config.find_likely_mistakes()) {
@@ -113,7 +115,7 @@ pub fn run(config: Checked, reread: Reread) -> Result<(), NodeError> {
 }
 
 /// The results of the stages are dropped in reverse order, so `node` releases the data directory's lock last.
-async fn serve(config: Checked, reread: Reread, logs: LogControl) -> Result<(), NodeError> {
+async fn serve(config: Settings, reread: ReadSettings, logs: LogControl) -> Result<(), NodeError> {
     // From here on SIGHUP does not end the process. It is handled once there is something to reload.
     let hangup = listen_for_signal(SignalKind::hangup())?;
     etcd_dir::refuse_new_store_in_place_of_etcd(&config)?;

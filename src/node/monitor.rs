@@ -1,6 +1,6 @@
 //! The monitoring port. It serves health checks and metrics, and needs no client certificate or user.
 
-use super::config::Checked;
+use super::config::Settings;
 use super::error::{NodeError, io_error};
 use super::ports;
 use crate::api;
@@ -22,7 +22,7 @@ pub(super) struct MetricsPort {
 }
 
 impl MetricsPort {
-    pub(super) async fn bind(config: &Checked) -> Result<Self, NodeError> {
+    pub(super) async fn bind(config: &Settings) -> Result<Self, NodeError> {
         let Some(at) = config.listen_metrics else { return Ok(Self { listener: None, is_secure: false }) };
         let failed = io_error(format!("listen on {} for metrics", at.address), "--listen-metrics");
         let listener = Listener::bind(at.address).await.map_err(failed)?;

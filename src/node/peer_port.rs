@@ -3,7 +3,7 @@
 //! Invariant: a member of a multi-member cluster does not start without its peer port. A single member with no
 //! `listen-peer` setting runs without it if the bind fails.
 
-use super::config::{Checked, Forming};
+use super::config::{Forming, Settings};
 use super::error::{NodeError, io_error};
 use super::open_files;
 use crate::env::TaskSet;
@@ -36,7 +36,7 @@ pub(super) struct RunningPeerPort {
 }
 
 impl PeerPort {
-    pub(super) async fn bind(config: &Checked) -> Result<Self, NodeError> {
+    pub(super) async fn bind(config: &Settings) -> Result<Self, NodeError> {
         let address = config.listen_peer;
         let listener = Listener::bind(address).await;
         let bound = listener.map_err(io_error(format!("listen on {address} for other members"), "--listen-peer"));
@@ -48,7 +48,7 @@ impl PeerPort {
 
     /// Returns the advertised peer URL, or an empty string if the port is not bound. `restored` is the URL that a
     /// restore gave this member.
-    pub(super) fn advertised_url(&self, config: &Checked, restored: Option<&String>) -> String {
+    pub(super) fn advertised_url(&self, config: &Settings, restored: Option<&String>) -> String {
         let own = match &config.forming {
             Forming::Static(members) => members.iter().find(|(name, _)| *name == config.name).map(|(_, url)| url),
             Forming::Alone | Forming::Expect { .. } | Forming::Join(_) => None,

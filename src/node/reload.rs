@@ -3,7 +3,8 @@
 //! Invariants: a file with any error changes nothing. Each change is logged with its old value. A change that needs a
 //! restart is logged but not applied, and `/v1/config` keeps showing the old value.
 
-use super::config::{self, Checked, ConfigError, KEYS, KeyDef, ShownSetting};
+use super::config::{self, ConfigError, KEYS, KeyDef, Settings, ShownSetting};
+pub use crate::compat::node::Reread;
 use crate::raft::DiskStall;
 use crate::service::compactor::AutoCompact;
 use crate::service::{Context, Service};
@@ -18,11 +19,11 @@ use tokio::sync::{Notify, watch};
 const QUOTA_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reads the settings again from the same sources as at startup.
-pub type Reread = Box<dyn Fn() -> Result<Checked, ConfigError> + Send + Sync>;
+pub(crate) type ReadSettings = Box<dyn Fn() -> Result<Settings, ConfigError> + Send + Sync>;
 
 /// The components that a reload updates.
 pub(super) struct Targets {
-    pub(super) settings: watch::Sender<Checked>,
+    pub(super) settings: watch::Sender<Settings>,
     pub(super) auto_compact: watch::Sender<AutoCompact>,
     pub(super) shown: watch::Sender<serde_json::Value>,
     pub(super) logs: LogControl,
@@ -39,7 +40,7 @@ impl fmt::Debug for Targets {
 }
 
 /// Reloads the settings on every SIGHUP until stopped.
-pub(super) async fn reload_on_sighup(mut hangup: Signal, reread: Reread, parts: Targets) {
+pub(super) async fn reload_on_sighup(mut hangup: Signal, reread: ReadSettings, parts: Targets) {
     while hangup.recv().await.is_some() {
         parts.reopen_signals.iter().for_each(|one| one.notify_one());
         match reread() {
@@ -54,7 +55,7 @@ pub(super) async fn reload_on_sighup(mut hangup: Signal, reread: Reread, parts: 
 }
 
 impl Targets {
-    async fn apply_settings(&self, new: Checked) {
+    async fn apply_settings(&self, new: Settings) {
         for warning in &new.warnings {
             tracing::warn!("{warning}");
         }
@@ -88,7 +89,7 @@ impl Targets {
         self.settings.send_replace(now);
     }
 
-    async fn apply_setting(&self, name: &str, now: &mut Checked, new: &Checked) -> Result<(), String> {
+    async fn apply_setting(&self, name: &str, now: &mut Settings, new: &Settings) -> Result<(), String> {
         match name {
             "log-level" => {
                 self.logs.set(&new.log_level).map_err(|error| error.to_string())?;
@@ -120,11 +121,11 @@ impl Targets {
     }
 }
 
-fn find_setting<'a>(settings: &'a Checked, key: &KeyDef) -> Option<&'a ShownSetting> {
+fn find_setting<'a>(settings: &'a Settings, key: &KeyDef) -> Option<&'a ShownSetting> {
     settings.shown.iter().find(|shown| shown.name == key.name)
 }
 
-pub(super) fn to_compaction_policy(settings: &Checked) -> AutoCompact {
+pub(super) fn to_compaction_policy(settings: &Settings) -> AutoCompact {
     match settings.auto_compact {
         config::AutoCompact::Off => AutoCompact::Off,
         config::AutoCompact::Room => AutoCompact::KeepRoom,
@@ -134,6 +135,6 @@ pub(super) fn to_compaction_policy(settings: &Checked) -> AutoCompact {
 }
 
 /// Returns the effective settings and their sources, for display.
-pub(super) fn settings_to_json(settings: &Checked) -> serde_json::Value {
+pub(super) fn settings_to_json(settings: &Settings) -> serde_json::Value {
     serde_json::json!({ "settings": settings.shown })
 }

@@ -4,7 +4,7 @@
 //! deleted unless its replica was removed; a crash during a removal leaves the whole replica or none. It must not know
 //! which replicas the member should have.
 
-use super::config::Checked;
+use super::config::Settings;
 use super::error::{NodeError, io_error};
 use super::identity::{DataDir, Identity, IdentityError};
 use super::privacy::GROUPS_DIR;
@@ -29,7 +29,7 @@ const SEGMENT_BYTES: u64 = 16 << 20;
 
 #[derive(Debug)]
 pub(super) struct ReplicaDirs {
-    pub(super) config: Checked,
+    pub(super) config: Settings,
     pub(super) member: Identity,
     pub(super) clock: Arc<dyn Clock>,
     /// Group 0's transport and disk watchdog. Each replica gets its own, with the same settings.

@@ -4,7 +4,7 @@
 use super::addresses::{self, AdvertisedUrls};
 use super::asker::FormingClient;
 use super::certificates::PortTls;
-use super::config::{Checked, Forming};
+use super::config::{Forming, Settings};
 use super::error::{NodeError, RECOVERY_TIMEOUT, io_error, setting_error};
 use super::forming::{FormedCluster, form_or_join_cluster};
 use super::identity::{DataDir, Identity};
@@ -23,7 +23,7 @@ use crate::machine;
 use crate::model::limits::WAL_SEGMENT_BYTES;
 use crate::net::tls::{MemberKey, MemberTls};
 use crate::net::{Listener, Port};
-use crate::peer::{self, PeerServer, PeerTransport, Settings};
+use crate::peer::{self, PeerServer, PeerTransport, Settings as PeerSettings};
 use crate::raft::{Consensus, DiskStall, Groups, Incarnation, Options, Parts};
 use crate::service::auth::jwt::OwnTokens;
 use crate::service::{Lessor, Watchers};
@@ -37,12 +37,12 @@ pub(super) struct Ports {
     pub(super) peer: PeerPort,
     pub(super) monitor: MetricsPort,
     /// The configuration with the client port's actual address.
-    pub(super) config: Checked,
+    pub(super) config: Settings,
 }
 
 /// Binds all ports. This comes first, because a port in use is the most common mistake and nothing has to be undone
 /// yet.
-pub(super) async fn bind_ports(config: Checked) -> Result<Ports, NodeError> {
+pub(super) async fn bind_ports(config: Settings) -> Result<Ports, NodeError> {
     let address = config.listen_client;
     let mut listener =
         Listener::bind(address).await.map_err(io_error(format!("listen on {address}"), "--listen-client"))?;
@@ -65,7 +65,7 @@ pub(super) async fn bind_ports(config: Checked) -> Result<Ports, NodeError> {
 
 /// What every later stage needs. It holds the lock on the data directory, so it must be dropped after all of them.
 pub(super) struct Node {
-    pub(super) config: Checked,
+    pub(super) config: Settings,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) entropy: Arc<dyn Entropy>,
     pub(super) metrics: Metrics,
@@ -74,7 +74,7 @@ pub(super) struct Node {
     data: Arc<DataDir>,
 }
 
-pub(super) fn open_data_dir(config: Checked, metrics: Metrics) -> Result<Node, NodeError> {
+pub(super) fn open_data_dir(config: Settings, metrics: Metrics) -> Result<Node, NodeError> {
     let data = Arc::new(DataDir::open(&config.data_dir)?);
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     // A disk that stalls a write for longer than two election timeouts is too slow for a leader.
@@ -148,8 +148,11 @@ pub(super) fn open_peer_port(
         None => MemberTls::new(key.clone()).map_err(|error| setting_error(error.to_string()))?,
     };
     let is_by_authority = tls.is_some();
-    let settings =
-        Settings { tls: member_tls.clone(), election_max: config.election_timeout.max, metrics: metrics.peers.clone() };
+    let settings = PeerSettings {
+        tls: member_tls.clone(),
+        election_max: config.election_timeout.max,
+        metrics: metrics.peers.clone(),
+    };
     let secret = config.cluster_secret_file.as_deref().map(Secret::read).transpose()?;
     let asker = FormingClient {
         settings,
@@ -278,7 +281,7 @@ pub(super) async fn start_raft(
     Ok(RunningRaft { consensus, groups, transport, snapshots, lessor, hubs, identity, founds_alone })
 }
 
-pub(super) fn build_machine_options(config: &Checked) -> machine::Options {
+pub(super) fn build_machine_options(config: &Settings) -> machine::Options {
     machine::Options {
         value_cache_bytes: config.value_cache_bytes,
         give_way: yield_if_background,
@@ -286,7 +289,7 @@ pub(super) fn build_machine_options(config: &Checked) -> machine::Options {
     }
 }
 
-pub(super) fn build_raft_options(config: &Checked, identity: &Identity, disk: DiskStall) -> Options {
+pub(super) fn build_raft_options(config: &Settings, identity: &Identity, disk: DiskStall) -> Options {
     Options {
         cluster_id: identity.cluster_id,
         heartbeat: config.heartbeat,

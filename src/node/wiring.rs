@@ -14,6 +14,7 @@ use crate::model::group::{GROUP_0, GroupId};
 use crate::peer::PeerRelay;
 use crate::raft::Consensus;
 use crate::service::audit::Audit;
+use crate::service::auth::PasswordPolicy;
 use crate::service::groups::{ReplicaBackups, Supervisor};
 use crate::service::replicated::{self, Replicated};
 use crate::service::{self, Service, auth, compactor, lessor};
@@ -74,7 +75,7 @@ pub(super) fn start_service(
             },
         },
     );
-    service.passwords().set_policy(config.password_policy());
+    service.passwords().set_policy(PasswordPolicy::new(config.password_min_length, config.password_retry_delay));
     service.ports().set_own_listeners(config.listen_namespace.clone());
     if let Some(reason) = out_of_service {
         service.health().take_out_of_service(reason);

@@ -7,8 +7,9 @@
 use super::questions::Question;
 use super::{Answer, Backups, Context, SnapshotStream, fault_to_failure, mark_outcome_unknown};
 use crate::env::TaskSet;
-use crate::machine::{FEATURE_LEVEL_0_3, LeasePolicy, LeftOut, Machines};
+use crate::machine::{FEATURE_LEVEL_0_3, LeftOut, Machines};
 use crate::model::group::GroupId;
+use crate::model::log::LeasePolicy;
 use crate::model::{Failure, Fault, NamespaceId, Rejection, Revision, Why, codec};
 use crate::storage::snapshot::{RawSnapshot, SnapshotId, SnapshotImport};
 use bytes::Bytes;

@@ -98,7 +98,7 @@ async fn compact_periodically(service: &Service, setting: AutoCompact) {
             let view = service.core.view();
             let (stats, compacted) = (view.stats(), view.compacted_revision());
             let pressed = stats.used_bytes > stats.quota_bytes / 100 * limits::QUOTA_PRESSURE_PERCENT;
-            let own = view.limits().history_ms.map(|ms| AutoCompact::KeepAge(Duration::from_millis(ms)));
+            let own = view.namespace_limits().history_ms.map(|ms| AutoCompact::KeepAge(Duration::from_millis(ms)));
             let target = choose_target(own.unwrap_or(setting), &view, pressed);
             drop(view);
             let Some(target) = target else { continue };

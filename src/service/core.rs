@@ -11,8 +11,9 @@ use super::{Answer, Consistency, Context, Header, ReadOptions, to_millis};
 use crate::env::{Clock, Entropy, TaskSet};
 use crate::machine::{Reader, View};
 use crate::model::group::{GROUP_0, GroupId, GroupTable, ReplicaId};
+use crate::model::log::{Command, Proposal, Reply};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Caller, Command, Failure, Idempotency, NamespaceId, Proposal, Reply, Revision, Why};
+use crate::model::{Caller, Failure, Idempotency, NamespaceId, Revision, Why};
 use crate::net::tls::MemberKey;
 use crate::raft::{Consensus, Progress};
 use crate::storage::mutant::{self, Mutant};
@@ -298,7 +299,7 @@ impl Core {
         };
         // A dry run uses the namespace's own state. Everything else goes into the group's log.
         let command = if context.dry_run.is_some() { command } else { command.in_namespace(self.namespace.id) };
-        crate::machine::validate(&command)?;
+        crate::machine::validate_command(&command)?;
         let idempotency = idempotency.filter(|_| !mutant::is_active(Mutant::RequestIdForgotten));
         let proposal = Proposal { caller: context.caller.clone(), idempotency, command };
         if let Some(dry_run) = &context.dry_run {
@@ -328,7 +329,7 @@ impl Core {
         }
         self.read_barrier(context).await?;
         let view = self.view();
-        let trial = view.dry_run(proposal, self.parts().clock.wall_ms())?;
+        let trial = view.simulate(proposal, self.parts().clock.wall_ms())?;
         dry_run.record_effects(&trial);
         let reply = trial.outcome.result?;
         Ok(Answer { header: self.header_at(view.revision()), body: reply, replayed: trial.outcome.replayed })
@@ -370,7 +371,7 @@ fn reply_revision(reply: &Reply) -> Option<Revision> {
         | Reply::Reverted { revision, .. }
         | Reply::Outcome { revision, .. } => Some(*revision),
         Reply::FeatureLevel { .. }
-        | Reply::Namespace { .. }
+        | Reply::TableChanged { .. }
         | Reply::Limits
         | Reply::Quota { .. }
         | Reply::ValueLimit { .. }

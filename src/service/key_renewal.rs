@@ -5,7 +5,8 @@
 
 use super::{Answer, Context, Kv, ReadOptions, mark_outcome_unknown};
 use crate::machine::View;
-use crate::model::{Failure, KeyValue, LeaseChoice, Op, PutOp, Rejection, Txn};
+use crate::model::log::{Op, Txn};
+use crate::model::{Failure, KeyValue, LeaseChoice, PutOp, Rejection};
 
 impl Kv<'_> {
     /// Gives the key the TTL of `put` without a new revision, if it has the value and content type of `put` already.
@@ -17,7 +18,7 @@ impl Kv<'_> {
     ) -> Result<Option<Answer<KeyValue>>, Failure> {
         let LeaseChoice::Implicit { ttl_ms, .. } = put.lease else { return Ok(None) };
         let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        view.check_access(&context.caller, &Txn { success: vec![Op::Put(put.clone())], ..Txn::default() })?;
+        view.require_access(&context.caller, &Txn { success: vec![Op::Put(put.clone())], ..Txn::default() })?;
         let Some(mut found) = find_unchanged(&view, context, put)? else { return Ok(None) };
         // Only apply can change a TTL, and check fences and guards.
         let needs_log = view.lease(found.lease).is_none_or(|lease| lease.ttl_ms != ttl_ms)

@@ -4,14 +4,15 @@ use super::{Answer, Consistency, Context, HashReply, Kv, ReadOptions, WaitOp};
 use crate::machine::{self, FEATURE_LEVEL_0_3};
 use crate::model::claim::is_valid_name;
 use crate::model::guard::GUARD_PREFIX;
+use crate::model::log::{Command, Op, Reply, Txn};
 use crate::model::{
-    Command, Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp,
-    ListPage, Op, PutOp, RangeOp, RangeReply, Rejection, Reply, Revision, Txn, Why,
+    Failure, Guard, HIDDEN_PREFIX, HistoryOp, HistoryPage, Idempotency, KeyPattern, KeyRange, ListOp, ListPage, PutOp,
+    RangeOp, RangeReply, Rejection, Revision, Why,
 };
 
 impl Kv<'_> {
     /// Runs a transaction. One that writes nothing is answered like a read.
-    pub async fn txn(
+    pub(crate) async fn run_txn(
         self,
         context: &Context,
         txn: Txn,
@@ -39,13 +40,13 @@ impl Kv<'_> {
     }
 
     /// Runs one operation as a transaction without conditions.
-    pub async fn run_op(
+    pub(crate) async fn run_single_op(
         self,
         context: &Context,
         op: Op,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Reply>, Failure> {
-        self.txn(context, Txn { success: vec![op], ..Txn::default() }, idempotency).await
+        self.run_txn(context, Txn { success: vec![op], ..Txn::default() }, idempotency).await
     }
 
     /// Reads a range as etcd does, at the newest or an earlier revision.
@@ -186,13 +187,13 @@ impl Kv<'_> {
     /// Answers a transaction that writes nothing like a read, so that losing a race for a key adds nothing to the log.
     async fn try_txn_as_read(self, context: &Context, command: &Command) -> Result<Option<Answer<Reply>>, Failure> {
         let Command::Txn(txn) = command else { return Ok(None) };
-        if !self.core.view().is_read_only_txn(&context.caller, txn) {
+        if !self.core.view().would_only_read(&context.caller, txn) {
             return Ok(None);
         }
-        machine::validate(command)?;
+        machine::validate_command(command)?;
         context.ensure_command_auditable(command)?;
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        let Some(reply) = view.read_txn(&context.caller, txn)? else { return Ok(None) };
+        let Some(reply) = view.run_read_only_txn(&context.caller, txn)? else { return Ok(None) };
         let reply = Reply::Txn(reply);
         if let Some(trail) = &context.trail {
             trail.record_proposal(command, Some(&reply), Some(header.revision));
@@ -213,7 +214,8 @@ fn can_grow_store(txn: &Txn) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Compare, CompareOp, CompareTarget, LeaseChoice, OpReply, TxnReply};
+    use crate::model::log::{OpReply, TxnReply};
+    use crate::model::{Compare, CompareOp, CompareTarget, LeaseChoice};
     use crate::raft::tests::{LONG, eventually};
     use crate::service::Service;
     use crate::service::tests::{ServiceCluster, anonymous_context};
@@ -275,13 +277,13 @@ mod tests {
         let txn = Txn { compares: vec![is_new], success: vec![late], failure: vec![look] };
         let before = log();
         for id in 1..=3 {
-            let answer = members.services[&id].kv().txn(&anonymous_context(LONG), txn.clone(), None).await.unwrap();
+            let answer = members.services[&id].kv().run_txn(&anonymous_context(LONG), txn.clone(), None).await.unwrap();
             let Reply::Txn(TxnReply { succeeded: false, results, .. }) = answer.body else { panic!("{answer:?}") };
             assert!(matches!(&results[..], [OpReply::Range(found)] if found.kvs.len() == 1), "{results:?}");
         }
         assert_eq!(log(), before);
         let remembered = Idempotency { key: "a".into(), fingerprint: [0; 16] };
-        assert!(members.services[&1].kv().txn(&anonymous_context(LONG), txn, Some(remembered)).await.is_ok());
+        assert!(members.services[&1].kv().run_txn(&anonymous_context(LONG), txn, Some(remembered)).await.is_ok());
         assert!(log() > before, "what is remembered is in the log");
         members.stop().await;
     }

@@ -6,7 +6,7 @@
 
 use super::questions::Question;
 use super::{Context, Service};
-use crate::machine::LeasePolicy;
+use crate::model::log::LeasePolicy;
 use crate::model::{Failure, Fault, Why, codec};
 use crate::raft::LeaderHandler;
 use bytes::Bytes;

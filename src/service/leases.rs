@@ -8,9 +8,9 @@ use super::lessor::{LessorReply, Renewal};
 use super::questions::{Question, Renewed};
 use super::{Answer, Context, Header, Leases, ReadOptions};
 use crate::machine::{LeaseInfo, View};
+use crate::model::log::{Command, Reply};
 use crate::model::{
-    Caller, Command, Failure, Idempotency, KeyRange, LeaseId, LeaseLabel, Outcome, RangeOp, Rejection, Reply, Why,
-    limits,
+    Caller, Failure, Idempotency, KeyRange, LeaseId, LeaseLabel, Outcome, RangeOp, Rejection, Why, limits,
 };
 use crate::storage::mutant::{self, Mutant};
 use bytes::Bytes;
@@ -193,7 +193,7 @@ impl Leases<'_> {
         let view = self.core.view();
         let renew = |(caller, id): &(Caller, LeaseId)| {
             let lease = view.lease(*id)?;
-            view.check_access(caller, &Command::LeaseRenew { id: *id }).ok()?;
+            view.require_access(caller, &Command::LeaseRenew { id: *id }).ok()?;
             let renewed = parts.lessor.renew(self.core.namespace.id, *id, lease.ttl_ms);
             matches!(renewed, LessorReply::Known(Renewal::Renewed)).then_some(lease.ttl_ms)
         };
@@ -225,7 +225,7 @@ impl Leases<'_> {
         let is_behind = reads.is_applying_long_command(namespace);
         let view = self.core.view();
         let Some(lease) = view.lease(id) else { return Err(Rejection::LeaseNotFound(id).into()) };
-        view.check_access(&context.caller, &Command::LeaseRenew { id })?;
+        view.require_access(&context.caller, &Command::LeaseRenew { id })?;
         match self.core.parts().lessor.renew(namespace, id, lease.ttl_ms) {
             // A long command is being applied and may revoke this lease, so the answer waits for it. Each attempt keeps
             // the lease alive.

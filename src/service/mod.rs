@@ -54,6 +54,7 @@ mod watchers;
 pub use self::core::{Member, Parts};
 #[doc(hidden)]
 pub use crate::compat::renamed::service::*;
+pub use crate::compat::service::{NamespaceInfo, NamespaceSettings};
 pub(crate) use crate::machine::{Coverage, NarrowRight, RequiredRights, UserResources};
 pub use crate::machine::{NamedTokenInfo, UserInfo};
 pub(crate) use crate::storage::mutant::GroupMutant;
@@ -68,7 +69,8 @@ pub(crate) use health::{DISK_LOW, SPLIT_RESTORE, WRONG_CLUSTER};
 pub use invitations::Invitation;
 pub use leases::{KeyTtl, LeaseGrant, LeaseList, LeasePage, LeaseState};
 pub use lessor::Lessor;
-pub use namespaces::{NamespaceInfo, NamespaceSettings, NamespaceUsage};
+pub use namespaces::NamespaceUsage;
+pub(crate) use namespaces::{LimitsAndHosts, NamespaceDetails};
 pub use past::{Point, RevertOp, RevertPlan, RevertReply};
 pub use queues::{QueueEntry, QueueObserver, QueueRequest};
 pub use ratelimits::RateState;

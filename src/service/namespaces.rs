@@ -8,10 +8,9 @@ use super::core::Namespace;
 use super::{Answer, Context, Header, NamespaceTable, ReadOptions, Service};
 use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, Stats, View};
 use crate::model::group::{GROUP_0, GroupCommand, GroupId, Placement};
+use crate::model::log::{Command, NamespaceCommand, NamespaceLimits, Reply};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
-use crate::model::{
-    Caller, Command, Failure, NamespaceCommand, NamespaceId, NamespaceLimits, Need, Rejection, Reply, Revision, Why,
-};
+use crate::model::{Caller, Failure, NamespaceId, Need, Rejection, Revision, Why};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,17 +29,17 @@ pub struct NamespaceUsage {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamespaceInfo {
-    pub name: Arc<str>,
-    pub limits: NamespaceLimits,
-    pub hosts: Vec<String>,
-    pub usage: NamespaceUsage,
+pub(crate) struct NamespaceDetails {
+    pub(crate) name: Arc<str>,
+    pub(crate) limits: NamespaceLimits,
+    pub(crate) hosts: Vec<String>,
+    pub(crate) usage: NamespaceUsage,
     /// The namespace was found damaged and is read-only.
-    pub is_stopped: bool,
+    pub(crate) is_stopped: bool,
 }
 
 /// A namespace's limits, and the host names by which clients reach it.
-pub type NamespaceSettings = (NamespaceLimits, Vec<String>);
+pub(crate) type LimitsAndHosts = (NamespaceLimits, Vec<String>);
 
 /// What only the members that hold a namespace know about it.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -63,10 +62,10 @@ impl NamespaceReport {
     }
 }
 
-impl NamespaceInfo {
+impl NamespaceDetails {
     fn new(name: Arc<str>, hosts: Vec<String>, view: &View) -> Self {
         let NamespaceReport { usage, is_stopped } = NamespaceReport::new(view);
-        Self { name, limits: view.limits(), hosts, usage, is_stopped }
+        Self { name, limits: view.namespace_limits(), hosts, usage, is_stopped }
     }
 
     /// Whether a member of the namespace's group has reported its usage. Revisions start at 1.
@@ -142,7 +141,7 @@ impl NamespaceTable<'_> {
     /// The error for an unknown namespace. Callers without the right to administer get that error first, so they cannot
     /// probe which namespaces exist.
     pub(super) fn not_found_error(self, name: &str, caller: &Caller) -> Failure {
-        let allowed = self.core.table_view().check_access(caller, &Need::Administer);
+        let allowed = self.core.table_view().require_access(caller, &Need::Administer);
         allowed.err().unwrap_or_else(|| Rejection::NamespaceNotFound(name.to_owned())).into()
     }
 
@@ -236,7 +235,7 @@ impl NamespaceTable<'_> {
 
     /// The limits of this handle's namespace.
     pub(crate) fn own_limits(self) -> NamespaceLimits {
-        self.core.view().limits()
+        self.core.view().namespace_limits()
     }
 
     /// The usage of this handle's namespace.
@@ -245,17 +244,21 @@ impl NamespaceTable<'_> {
     }
 
     /// Lists all namespaces, `default` first. Requires the right to administer.
-    pub async fn list(self, context: &Context, read: ReadOptions) -> Result<Answer<Vec<NamespaceInfo>>, Failure> {
+    pub(crate) async fn list_details(
+        self,
+        context: &Context,
+        read: ReadOptions,
+    ) -> Result<Answer<Vec<NamespaceDetails>>, Failure> {
         let (header, view) = self.core.read_view(context, read).await?;
-        view.check_access(&context.caller, &Need::Administer)?;
-        let (default, namespaces) = (NamespaceInfo::new(DEFAULT_NAME.into(), Vec::new(), &view), view.namespaces());
+        view.require_access(&context.caller, &Need::Administer)?;
+        let (default, namespaces) = (NamespaceDetails::new(DEFAULT_NAME.into(), Vec::new(), &view), view.namespaces());
         drop(view);
         let others = self.describe_from_table(namespaces).await;
         Ok(Answer::new(header, std::iter::once(default).chain(others).collect()))
     }
 
     /// Describes namespaces of any group, and skips those that have been deleted. This must be a handle on `default`.
-    async fn describe_from_table(self, namespaces: Vec<(Arc<str>, NamespaceId)>) -> Vec<NamespaceInfo> {
+    async fn describe_from_table(self, namespaces: Vec<(Arc<str>, NamespaceId)>) -> Vec<NamespaceDetails> {
         let table = self.core.group_table();
         let ids = || namespaces.iter().map(|(_, id)| *id);
         let groups: BTreeSet<GroupId> = ids().filter_map(|id| Some(table.placements.get(&id)?.group)).collect();
@@ -268,15 +271,15 @@ impl NamespaceTable<'_> {
         let describe = |(name, id)| {
             let hosts = view.hosts_of_namespace(id);
             let Some(Placement { limits, .. }) = table.placements.get(&id).copied() else {
-                return Some(NamespaceInfo::new(name, hosts, &readers.get(id)?.view()));
+                return Some(NamespaceDetails::new(name, hosts, &readers.get(id)?.view()));
             };
             let NamespaceReport { usage, is_stopped } = reports.get(&id).copied().unwrap_or_default();
-            Some(NamespaceInfo { name, limits, hosts, usage, is_stopped })
+            Some(NamespaceDetails { name, limits, hosts, usage, is_stopped })
         };
         namespaces.into_iter().filter_map(describe).collect()
     }
 
-    async fn describe_one_from_table(self, id: NamespaceId, name: &str) -> Result<NamespaceInfo, Rejection> {
+    async fn describe_one_from_table(self, id: NamespaceId, name: &str) -> Result<NamespaceDetails, Rejection> {
         let found = self.describe_from_table(vec![(name.into(), id)]).await.pop();
         found.ok_or_else(|| Rejection::NamespaceNotFound(name.to_owned()))
     }
@@ -285,56 +288,47 @@ impl NamespaceTable<'_> {
     ///
     /// # Errors
     /// `NamespaceNotFound`, or a missing right.
-    pub async fn describe(
+    pub(crate) async fn get_details(
         self,
         context: &Context,
         read: ReadOptions,
         name: &str,
-    ) -> Result<Answer<NamespaceInfo>, Failure> {
+    ) -> Result<Answer<NamespaceDetails>, Failure> {
         let id = self.require_id(name, context).await?;
         if !self.core.is_default() && self.core.namespace.id != id {
             return Err(Rejection::PermissionDenied(Need::Namespace(id)).into());
         }
         if self.core.is_default() && self.core.group_table().group_of_namespace(id) != self.core.group_id() {
-            let check = |view: &View| view.check_access(&context.caller, &Need::Administer);
+            let check = |view: &View| view.require_access(&context.caller, &Need::Administer);
             let header = self.core.read(context, read, check).await?.header;
             return Ok(Answer::new(header, self.describe_one_from_table(id, name).await?));
         }
         let service = self.find(name, context).await?.ok_or_else(|| self.not_found_error(name, &context.caller))?;
         let (header, view) = service.core.read_view(context, read).await?;
         let need = if service.core.is_default() { Need::Administer } else { Need::Grant };
-        view.check_access(&context.caller, &need)?;
+        view.require_access(&context.caller, &need)?;
         // The host names are only in group 0.
         if service.groups().is_ahead_of_table() {
             service.groups().try_catch_up().await;
         }
-        Ok(Answer::new(header, NamespaceInfo::new(name.into(), self.core.table_view().hosts_of_namespace(id), &view)))
+        Ok(Answer::new(
+            header,
+            NamespaceDetails::new(name.into(), self.core.table_view().hosts_of_namespace(id), &view),
+        ))
     }
 
-    /// Creates a namespace. `settings` gets the defaults: the byte quota of `default`, and no other limits.
-    pub async fn create(
-        self,
-        context: &Context,
-        name: &str,
-        settings: impl FnOnce(NamespaceSettings) -> NamespaceSettings,
-    ) -> Result<Answer<NamespaceInfo>, Failure> {
-        Ok(self.create_in_group(context, name, None, settings).await?.0)
-    }
-
-    /// Like `create`, and also returns the namespace's group. Without `group`, the name decides.
-    #[doc(hidden)]
-    pub async fn create_in_group(
+    /// Creates a namespace, and also returns its group. Without `group`, the name decides. `settings` gets the defaults:
+    /// the byte quota of `default`, and no other limits.
+    pub(crate) async fn add(
         self,
         context: &Context,
         name: &str,
         group: Option<GroupId>,
-        settings: impl FnOnce(NamespaceSettings) -> NamespaceSettings,
-    ) -> Result<(Answer<NamespaceInfo>, GroupId), Failure> {
-        self.core.view().check_access(&context.caller, &Need::Administer)?;
+        settings: impl FnOnce(LimitsAndHosts) -> LimitsAndHosts,
+    ) -> Result<(Answer<NamespaceDetails>, GroupId), Failure> {
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
         self.service.settings().ensure_feature_level(context, OWNERS_FEATURE_LEVEL).await?;
-        let bytes = self.core.view().limits().bytes;
-        let limits =
-            NamespaceLimits { bytes, keys: None, leases: None, history_ms: None, requests: None, watches: None };
+        let limits = NamespaceLimits { bytes: self.core.view().namespace_limits().bytes, ..NamespaceLimits::default() };
         let (limits, hosts) = settings((limits, Vec::new()));
         self.service.groups().ensure_name_is_free(name)?;
         let group = group.unwrap_or_else(|| self.service.groups().choose_for_namespace(name));
@@ -342,22 +336,25 @@ impl NamespaceTable<'_> {
             Command::Namespace(NamespaceCommand::Create { name: name.to_owned(), limits, hosts: hosts.clone() })
         } else {
             let placement = Placement { group, limits };
-            GroupCommand::CreateNamespace { name: name.to_owned(), hosts: hosts.clone(), placement }.to_command()?
+            Command::Group(GroupCommand::CreateNamespace { name: name.to_owned(), hosts: hosts.clone(), placement })
         };
         audit_namespace(context, name);
         let header = self.propose_change(context, create, group).await?;
         let usage = NamespaceUsage { revision: 1, ..NamespaceUsage::default() };
-        Ok((Answer::new(header, NamespaceInfo { name: name.into(), limits, hosts, usage, is_stopped: false }), group))
+        Ok((
+            Answer::new(header, NamespaceDetails { name: name.into(), limits, hosts, usage, is_stopped: false }),
+            group,
+        ))
     }
 
     /// Changes a namespace's limits and host names. `settings` gets the current ones.
-    pub async fn update(
+    pub(crate) async fn change_settings(
         self,
         context: &Context,
         name: &str,
-        settings: impl FnOnce(NamespaceSettings) -> NamespaceSettings,
-    ) -> Result<Answer<NamespaceInfo>, Failure> {
-        self.core.view().check_access(&context.caller, &Need::Administer)?;
+        settings: impl FnOnce(LimitsAndHosts) -> LimitsAndHosts,
+    ) -> Result<Answer<NamespaceDetails>, Failure> {
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
         let id = self.require_changeable(name, context).await?;
         // Settings that stay the same must start from their current values.
         self.core.read_barrier(context).await?;
@@ -366,12 +363,12 @@ impl NamespaceTable<'_> {
         audit_namespace(context, name);
         let set = Command::Namespace(NamespaceCommand::Set { id, limits, hosts: hosts.clone() });
         let header = self.propose_change(context, set, self.core.group_table().group_of_namespace(id)).await?;
-        Ok(Answer::new(header, NamespaceInfo { limits, hosts, ..current }))
+        Ok(Answer::new(header, NamespaceDetails { limits, hosts, ..current }))
     }
 
     /// Deletes a namespace and everything in it.
     pub async fn delete(self, context: &Context, name: &str) -> Result<Answer<()>, Failure> {
-        self.core.view().check_access(&context.caller, &Need::Administer)?;
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
         let id = self.require_changeable(name, context).await?;
         audit_namespace(context, name);
         let (delete, group) = (NamespaceCommand::Delete { id }, self.core.group_table().group_of_namespace(id));
@@ -380,15 +377,14 @@ impl NamespaceTable<'_> {
 
     /// Moves a namespace to another group, and returns once that group serves it. The move is undone if the namespace's
     /// requests have to wait for longer than `max_pause`.
-    #[doc(hidden)]
-    pub async fn move_to_group(
+    pub(crate) async fn relocate(
         self,
         context: &Context,
         name: &str,
         group: GroupId,
         max_pause: Duration,
-    ) -> Result<Answer<NamespaceInfo>, Failure> {
-        self.core.view().check_access(&context.caller, &Need::Administer)?;
+    ) -> Result<Answer<NamespaceDetails>, Failure> {
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
         if name == DEFAULT_NAME {
             let problem = "the default namespace is always in group 0".to_owned();
             return Err(Rejection::Invalid { field: "name".to_owned(), problem }.into());
@@ -413,7 +409,7 @@ impl NamespaceTable<'_> {
     /// Changes the table, and waits until the namespace's group has followed.
     async fn propose_change(self, context: &Context, command: Command, group: GroupId) -> Result<Header, Failure> {
         let answer = self.core.propose(context, command, None).await?;
-        if !matches!(answer.body, Reply::Namespace { .. }) {
+        if !matches!(answer.body, Reply::TableChanged { .. }) {
             return Err(Failure::Fault(format!("a change of namespaces was answered with {:?}", answer.body)));
         }
         if group != GROUP_0 {

@@ -3,9 +3,10 @@
 use super::{Answer, CompactTarget, Consistency, Context, Past, ReadOptions, to_millis};
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::failure::TooMany;
+use crate::model::log::{Command, Reply};
 use crate::model::{
-    Changed, ChangesOp, ChangesPage, Command, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency,
-    KeyRange, KeyValue, Rejection, Reply, Revert, Reverted, Revision, limits,
+    Changed, ChangesOp, ChangesPage, DiffOp, DiffPage, Difference, Failure, HistoryItem, Idempotency, KeyRange,
+    KeyValue, Rejection, Revert, Reverted, Revision, limits,
 };
 use std::time::Duration;
 
@@ -249,7 +250,7 @@ impl Past<'_> {
         };
         // Keeping more history than exists is a no-op. Only an explicit revision can be an error.
         if revision <= compacted && !matches!(target, CompactTarget::Revision(_)) {
-            view.check_access(&context.caller, &Command::Compact { revision })?;
+            view.require_access(&context.caller, &Command::Compact { revision })?;
             return Ok(Answer::new(self.core.header_at(current), compacted));
         }
         let answer = self.core.propose(context, Command::Compact { revision }, None).await?;

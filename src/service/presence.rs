@@ -6,8 +6,8 @@
 
 use super::Context;
 use super::core::Core;
-use crate::machine::Outcome;
-use crate::model::{Failure, Need, Proposal, Rejection, Why};
+use crate::model::log::{Outcome, Proposal};
+use crate::model::{Failure, Need, Rejection, RejectionKind, Why};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -59,15 +59,15 @@ impl Core {
     pub(super) async fn propose_when_open(&self, context: &Context, proposal: &Proposal) -> Result<Outcome, Failure> {
         let (consensus, clock) = (&self.parts().consensus, &self.parts().clock);
         if self.is_default() {
-            return consensus.propose(proposal, context.timeout).await;
+            return consensus.submit(proposal, context.timeout).await;
         }
         let deadline = clock.monotonic().saturating_add(context.timeout);
         let left = || deadline.saturating_sub(clock.monotonic());
         loop {
             self.wait_until_open(left()).await?;
-            let outcome = consensus.propose(proposal, left()).await?;
+            let outcome = consensus.submit(proposal, left()).await?;
             let is_closed = match &outcome.result {
-                Err(rejection) if rejection.is_namespace_closed() => true,
+                Err(rejection) if rejection.kind() == Some(RejectionKind::NamespaceClosed) => true,
                 Err(rejection) if self.may_mean_moved(rejection) => false,
                 _ => return Ok(outcome),
             };

@@ -28,7 +28,7 @@ impl QueueOrders {
         revision: Revision,
         read: impl FnOnce(&QueueOrder) -> T,
     ) -> Result<T, Failure> {
-        view.check_access(caller, range)?;
+        view.require_access(caller, range)?;
         let cache = &self.0;
         if view.queue_length(range) < CACHED_LENGTH_MIN {
             cache.lock().remove(&range.start);

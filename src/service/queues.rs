@@ -10,9 +10,10 @@ use super::claims::txns::build_put;
 use super::claims::{ensure_watch_open, txns};
 use super::{Answer, Context, Header, LeaseGrant, Queues, Service, mark_outcome_unknown};
 use crate::machine::{QueueOrder, View};
+use crate::model::log::{Op, OpReply, Reply, Txn};
 use crate::model::{
-    Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, Op, OpReply, RangeOp,
-    Rejection, Reply, Revision, Txn, Why,
+    Caller, Compare, CompareOp, CompareTarget, Failure, KeyRange, KeyValue, LeaseChoice, LeaseId, RangeOp, Rejection,
+    Revision, Why,
 };
 use crate::watch::{Kinds, WatchSpec, Watcher};
 use bytes::Bytes;
@@ -124,7 +125,7 @@ impl Queues<'_> {
             success: vec![build_put(&key, value.clone(), LeaseChoice::Attach(lease))],
             failure: vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(key.clone())))],
         };
-        let Reply::Txn(reply) = self.service.kv().txn(context, txn, None).await?.body else {
+        let Reply::Txn(reply) = self.service.kv().run_txn(context, txn, None).await?.body else {
             return Err(unexpected_reply_error());
         };
         let withdrawal = context.for_follow_up(WITHDRAWAL_TIMEOUT);
@@ -237,7 +238,7 @@ impl Queues<'_> {
     }
 
     async fn run_txn(self, context: &Context, txn: Txn) -> Result<Answer<bool>, Failure> {
-        let Answer { header, body, replayed } = self.service.kv().txn(context, txn, None).await?;
+        let Answer { header, body, replayed } = self.service.kv().run_txn(context, txn, None).await?;
         let Reply::Txn(reply) = body else { return Err(unexpected_reply_error()) };
         Ok(Answer { header, body: reply.succeeded, replayed })
     }
@@ -259,7 +260,7 @@ impl Queues<'_> {
     pub fn observe(self, context: &Context, name: Bytes) -> Result<QueueObserver, Failure> {
         let range = queue_key_range(&name);
         context.audit_read(&range);
-        self.core.view().check_access(&context.caller, &range)?;
+        self.core.view().require_access(&context.caller, &range)?;
         let spec = WatchSpec { targets: vec![range.clone()], after: None, kinds: Kinds::ALL };
         let watcher = self.core.watch_hub()?.watch(spec)?;
         Ok(QueueObserver {

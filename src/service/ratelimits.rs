@@ -3,7 +3,8 @@
 
 use super::{Answer, Context, RateLimits};
 use crate::model::key::RATE_LIMIT_PREFIX;
-use crate::model::{Failure, Idempotency, KeyRange, Op, OpReply, Rate, Reply, TxnReply};
+use crate::model::log::{Op, OpReply, Reply, TxnReply};
+use crate::model::{Failure, Idempotency, KeyRange, Rate};
 use bytes::Bytes;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +32,7 @@ impl RateLimits<'_> {
     ) -> Result<Answer<RateState>, Failure> {
         let lease = self.core.parts().entropy.positive_id();
         let op = Op::RateTake { key: storage_key(key), rate, cost, lease };
-        let Answer { header, body, replayed } = self.service.kv().run_op(context, op, idempotency).await?;
+        let Answer { header, body, replayed } = self.service.kv().run_single_op(context, op, idempotency).await?;
         let unexpected =
             |what: &dyn std::fmt::Debug| Failure::Fault(format!("a rate limit was answered with {what:?}"));
         let Reply::Txn(TxnReply { results, .. }) = &body else { return Err(unexpected(&body)) };
@@ -42,13 +43,13 @@ impl RateLimits<'_> {
     }
 
     /// Refills a rate limit.
-    pub async fn reset(
+    pub(crate) async fn refill(
         self,
         context: &Context,
         key: &[u8],
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<Reply>, Failure> {
         let range = KeyRange::key(storage_key(key));
-        self.service.kv().run_op(context, Op::Delete { range, prev_kv: false }, idempotency).await
+        self.service.kv().run_single_op(context, Op::Delete { range, prev_kv: false }, idempotency).await
     }
 }

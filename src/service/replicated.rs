@@ -4,8 +4,9 @@
 //! Invariant: a feature is never proposed below the level that introduced it.
 
 use super::{ClusterSettings, Context, Service};
-use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
-use crate::model::{Command, Failure, Rejection};
+use crate::machine::{FEATURE_LEVEL_0_3, FEATURE_LEVEL_0_4, FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
+use crate::model::log::Command;
+use crate::model::{Failure, Rejection};
 use std::time::Duration;
 
 /// How often the leader compares the replicated settings with its own.
@@ -16,7 +17,8 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a member may take to report its release.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_millis(500);
 /// Each level with the first release that supports it, newest first.
-const LEVELS: [(u32, [u64; 3]); 2] = [(FEATURE_LEVEL_0_3, [0, 3, 0]), (OWNERS_FEATURE_LEVEL, [0, 2, 0])];
+const LEVELS: [(u32, [u64; 3]); 3] =
+    [(FEATURE_LEVEL_0_4, [0, 4, 0]), (FEATURE_LEVEL_0_3, [0, 3, 0]), (OWNERS_FEATURE_LEVEL, [0, 2, 0])];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replicated {
@@ -87,8 +89,7 @@ impl ClusterSettings<'_> {
                 self.raise_feature_level().await?;
             }
         }
-        let problem = "upgrade all members to this release first".to_owned();
-        Err(Rejection::Invalid { field: "feature_level".to_owned(), problem }.into())
+        Err(Rejection::upgrade_needed().into())
     }
 
     /// Raises the level to the highest that every member supports. Beyond that, a member could not follow the log.

@@ -2,7 +2,8 @@
 
 use crate::env::{Clock, SeededEntropy, SystemClock, TaskSet};
 use crate::machine::{Changes, Readers};
-use crate::model::{Caller, EventPage, Fault, KeyRange, LeaseChoice, NamespaceId, Op, PutOp, Revision};
+use crate::model::log::Op;
+use crate::model::{Caller, EventPage, Fault, KeyRange, LeaseChoice, NamespaceId, PutOp, Revision};
 use crate::net::tls::MemberKey;
 use crate::raft::Publisher;
 use crate::raft::tests::LONG;
@@ -137,7 +138,7 @@ impl ServiceCluster {
             prev_kv: false,
             ignore_value: false,
         };
-        self.services[&id].kv().run_op(&anonymous_context(LONG), Op::Put(put), None).await.unwrap();
+        self.services[&id].kv().run_single_op(&anonymous_context(LONG), Op::Put(put), None).await.unwrap();
     }
 
     pub(super) async fn stop(self) {

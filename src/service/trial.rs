@@ -1,7 +1,8 @@
 //! The result of a dry run: what its writes would have changed.
 
-use crate::machine::DryRunResult;
-use crate::model::{Event, EventKind, Reply, limits};
+use crate::machine::DryRunOutcome;
+use crate::model::log::Reply;
+use crate::model::{Event, EventKind, limits};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
@@ -39,7 +40,7 @@ impl DryRun {
         self.0.lock().take()
     }
 
-    pub(super) fn record_effects(&self, trial: &DryRunResult) {
+    pub(super) fn record_effects(&self, trial: &DryRunOutcome) {
         let mut noted = self.0.lock();
         let tried = noted.get_or_insert_default();
         tried.failed |= matches!(&trial.outcome.result, Ok(Reply::Txn(txn)) if !txn.succeeded);

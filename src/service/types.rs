@@ -3,7 +3,8 @@
 use super::audit::{self, Trail};
 use super::certificates::Certificates;
 use super::trial::DryRun;
-use crate::model::{Caller, Command, Failure, Fault, Fence, KeyRange, KeyValue, Outcome, Revision, RevisionEvents};
+use crate::model::log::Command;
+use crate::model::{Caller, Failure, Fault, Fence, KeyRange, KeyValue, Outcome, Revision, RevisionEvents};
 pub use crate::model::{Delimiter, HistoryItem, HistoryOp, HistoryPage, ListOp, ListPage};
 pub use crate::watch::Kinds;
 use bytes::Bytes;

@@ -76,7 +76,7 @@ impl Watches<'_> {
         let rights = self.service.auth().subscribe_to_rights();
         let view = self.core.view();
         authorize_targets(&view, &context.caller, &request.targets)?;
-        if let Some(limit) = view.limits().watches
+        if let Some(limit) = view.namespace_limits().watches
             && u64::try_from(self.core.parts().hubs.stream_count_in(self.core.namespace.id)).unwrap_or(u64::MAX)
                 >= limit
         {
@@ -186,7 +186,7 @@ impl Watches<'_> {
 }
 
 fn authorize_targets(view: &View, caller: &Caller, targets: &[KeyRange]) -> Result<(), Rejection> {
-    targets.iter().try_for_each(|target| view.check_access(caller, target))
+    targets.iter().try_for_each(|target| view.require_access(caller, target))
 }
 
 /// One caller's watches, served by one task. Their changes are read together while they are caught up. Each watch's own

@@ -24,7 +24,7 @@ async fn wait_for_log(cluster: &Cluster, member: usize, text: &str) {
 
 /// Saves the backup `old`, and then `new`, which has a plain key, a key with a TTL and a held lock.
 async fn save_old_and_new_backups(cluster: &Cluster) {
-    eventually("feature level 4", TIMEOUT, async || cluster.status(0).await["feature_level"] == 4).await;
+    eventually("feature level 4", TIMEOUT, async || cluster.status(0).await["feature_level"].as_u64() >= Some(4)).await;
     run_cli(cluster, 0, &format!("snapshot save {}", path_beside_data_dir(cluster, "old"))).assert_exit_code(0);
     run_cli(cluster, 0, "put color blue").assert_exit_code(0);
     run_cli(cluster, 0, "put event seen --ttl 1h").assert_exit_code(0);

@@ -45,7 +45,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "api",
         ],
     ),
-    ("cli", &["model", "env", "telemetry", "net", "client", "node"]),
+    ("cli", &["model", "env", "telemetry", "net", "client", "node", "internal"]),
     ("main", &["cli"]),
 ];
 
@@ -55,8 +55,8 @@ const PARTS: &[(&str, &[&str])] = &[
     ("raft", &["protocol", "settings", "log", "state", "snapshots", "proposals", "link", "handle", "groups"]),
 ];
 
-/// Files that are exempt from the import rules: the crate roots and the deprecated aliases.
-const UNRANKED_FILES: &[&str] = &["lib", "program", "compat"];
+/// Files that are exempt from the import rules: the crate roots, the released items, and the hidden re-exports.
+const UNRANKED_FILES: &[&str] = &["lib", "program", "compat", "internal"];
 
 /// The path prefixes under which each third-party library may be used.
 const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
@@ -401,7 +401,9 @@ fn check_import_direction(sources: &[Source]) -> Vec<String> {
         let named =
             ["crate", "tenure", "tenure_cli", climb.as_str()].map(|root| find_modules_after_prefix(&source.code, root));
         for (at, target) in named.into_iter().flatten() {
-            let known = MAY_IMPORT.iter().any(|(name, _)| *name == target);
+            // The server's `internal` re-exports from every rank. The client library has its own module of that name.
+            let known =
+                MAY_IMPORT.iter().any(|(name, _)| *name == target) || (target == "internal" && module != "clients");
             // Tests may use clocks and random numbers even where the product code may not.
             let tested = target == "env" && source.non_test_code.as_bytes().get(at) != source.code.as_bytes().get(at);
             if known && target != module && !allowed.contains(&target.as_str()) && !tested {
@@ -805,6 +807,7 @@ fn sources_follow_all_structure_rules() {
         ("metric names follow the convention", check_metric_names),
         ("metrics carry the product's name", check_metric_prefix),
         ("only re-exports name compat", surface::check_compat_is_only_reexported),
+        ("the server uses its private types", surface::check_released_types_are_unused),
     ];
     let sources = load_project_sources();
     let broken: Vec<String> = rules
@@ -856,6 +859,7 @@ mod self_tests {
                 ("src/cli/get.rs", "mod tests { use crate::machine::View; }"),
                 ("src/main.rs", "fn main() { tenure::node::run() }"),
                 ("src/storage/log.rs", "use crate::env::Clock;"),
+                ("src/storage/log.rs", "use crate::internal::Anything;"),
             ],
             &[
                 ("src/machine/kv.rs", "use crate::{model::{Key, raft}, storage};"),
@@ -866,6 +870,7 @@ mod self_tests {
                 ("src/storage/tests/soak.rs", "use crate::env::SystemClock;"),
                 ("src/storage/log.rs", "#[cfg(test)]\nmod tests { use crate::env::SystemClock; }"),
                 ("src/lib.rs", "pub mod raft; use crate::raft::X;"),
+                ("src/cli/get.rs", "use tenure::internal::Anything;"),
             ],
         );
     }

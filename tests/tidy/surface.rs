@@ -37,6 +37,21 @@ const ALLOWED_COMPAT_USES: &[(&str, &str)] = &[
     ("src/service/watchers.rs", "compat::released_watchers_methods"),
 ];
 
+/// The released types in `model` that have a private type of the same name in `model::log`.
+const RELEASED_TYPES: &[&str] = &[
+    "AuthCommand",
+    "Batch",
+    "Command",
+    "NamespaceCommand",
+    "NamespaceLimits",
+    "Op",
+    "OpReply",
+    "Proposal",
+    "Reply",
+    "Txn",
+    "TxnReply",
+];
+
 /// The words that can stand between `pub` and the name of an item.
 const KEYWORDS: &[&str] = &["async", "const", "enum", "fn", "mod", "static", "struct", "trait", "type"];
 
@@ -323,6 +338,23 @@ pub(super) fn check_compat_is_only_reexported(sources: &[Source]) -> Vec<String>
     complaints
 }
 
+pub(super) fn check_released_types_are_unused(sources: &[Source]) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for source in sources.iter().filter(|source| is_server_outside_compat(source)) {
+        let code = &source.non_test_code;
+        for at in find_outside_reexports(code, "model") {
+            for path in expand_path(&code[at..]).into_iter().filter(|path| path.get(1) != Some(&"log")) {
+                let item = path.iter().find(|segment| segment.starts_with(char::is_uppercase));
+                if item.is_some_and(|name| RELEASED_TYPES.contains(name)) || path == ["model", "*"] {
+                    let (line, path) = (line_number_at(code, at), path.join("::"));
+                    complaints.push(format!("{}:{line}: `{path}` is released: use `model::log`", source.path));
+                }
+            }
+        }
+    }
+    complaints
+}
+
 #[test]
 fn public_surface_does_not_grow() {
     let sources = super::load_project_sources();
@@ -435,6 +467,25 @@ mod self_tests {
                 ("src/lib.rs", "mod compat; pub use crate::{\n    compat::A,\n};"),
                 ("src/compat/a.rs", "use crate::compat::A;"),
                 ("src/raft/state/applier.rs", "crate::compat::released_publisher_methods!();"),
+            ],
+        );
+    }
+
+    #[test]
+    fn uses_of_released_types_are_detected() {
+        assert_rule_flags_only_bad_input(
+            check_released_types_are_unused,
+            &[
+                ("src/raft/a.rs", "use crate::{env, model::{log::Op, Batch as Old}};"),
+                ("src/raft/a.rs", "use crate::model::command::Txn;"),
+                ("src/raft/a.rs", "use crate::model::*;"),
+                ("src/raft/a.rs", "fn f() { g(model::Reply::Done) }"),
+            ],
+            &[
+                ("src/raft/a.rs", "use crate::model::{log::{Batch, Op}, PutOp, Need::Txn}; fn f(model: Op) {}"),
+                ("src/raft/a.rs", "pub use crate::model::Batch; #[cfg(test)] use crate::model::Op;"),
+                ("src/compat/a.rs", "use crate::model::Batch;"),
+                ("src/cli/a.rs", "use crate::model::Batch;"),
             ],
         );
     }

@@ -48,7 +48,7 @@ impl Lock for GrpcHandler {
         let answer = self
             .service()
             .kv()
-            .run_op(&context, op, None)
+            .run_single_op(&context, op, None)
             .await
             .map_err(|failure| self.failure_to_unknown_status(&failure))?;
         Ok(Response::new(lock::UnlockResponse { header: Some(header_to_proto(&answer.header)) }))

@@ -10,9 +10,10 @@ use super::errors::{
 use super::pb::etcdserverpb as pb;
 use super::pb::mvccpb;
 use crate::model;
+use crate::model::log::{Op, OpReply, Txn, TxnReply};
 use crate::model::{
-    CompareOp, CompareTarget, KeyRange, KeyValue, LeaseChoice, Op, OpReply, PutOp, RangeOp, RangeReply, RangeSort,
-    Revision, SortOrder, Txn, TxnReply,
+    CompareOp, CompareTarget, KeyRange, KeyValue, LeaseChoice, PutOp, RangeOp, RangeReply, RangeSort, Revision,
+    SortOrder,
 };
 use crate::service::Header;
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! The single mapping from failures to etcd's gRPC codes and messages. The messages must be exact, because clients
 //! identify errors by them. Every match is exhaustive, so a new rejection does not compile without a row.
 
-use crate::model::{AuthRefusal, Failure, Outcome, Rejection, Why};
+use crate::model::{AuthRefusal, Failure, Outcome, Rejection, RejectionKind, Why};
 use hyper::header::HeaderMap;
 use tonic::{Code, Status};
 
@@ -138,7 +138,7 @@ fn rejection_to_status(rejection: &Rejection) -> Status {
         Rejection::ChangeInProgress => UNHEALTHY,
         Rejection::StaleTerm { .. } => NO_LEADER,
         Rejection::IdempotencyTableFull => TOO_MANY_REQUESTS,
-        Rejection::Invalid { problem, .. } if rejection.is_missing_fence() => {
+        Rejection::Invalid { problem, .. } if rejection.kind() == Some(RejectionKind::FenceRequired) => {
             let advice = "write in a transaction that compares the create revision of the holder's key";
             return Status::failed_precondition(format!("etcdserver: {problem}: {advice}"));
         }

@@ -7,7 +7,8 @@ use super::pb::etcdserverpb::kv_server::Kv;
 use super::pieces::{self, ChunkedResponse};
 use super::{GrpcHandler, ResponseStream};
 use crate::model::limits::TXN_OPS_MAX;
-use crate::model::{Op, OpReply, RangeOp, RangeSort, Reply, Revision, SortOrder, TxnReply};
+use crate::model::log::{Op, OpReply, Reply, TxnReply};
+use crate::model::{RangeOp, RangeSort, Revision, SortOrder};
 use crate::service::{Answer, CompactTarget, Consistency, Context, ReadOptions};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -138,7 +139,7 @@ impl GrpcHandler {
         let answer = self
             .service()
             .kv()
-            .txn(&context, txn, None)
+            .run_txn(&context, txn, None)
             .await
             .map_err(|failure| self.audit_failure_to_status(&failure))?;
         let Reply::Txn(reply) = answer.body else { return Err(unexpected_reply_error()) };
@@ -219,7 +220,7 @@ impl GrpcHandler {
         let answer = self
             .service()
             .kv()
-            .run_op(context, op, None)
+            .run_single_op(context, op, None)
             .await
             .map_err(|failure| self.audit_failure_to_status(&failure))?;
         let Answer { header: at, body: Reply::Txn(TxnReply { mut results, .. }), .. } = answer else {

@@ -10,7 +10,8 @@ use crate::api::call::{ALWAYS, Call, NAMESPACE, Outcome, READ, WRITE, parse_read
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
-use crate::model::{KeyRange, KeyValue, LeaseChoice, Op, OpReply, RangeOp, Rejection, Reply, TxnReply};
+use crate::model::log::{Op, OpReply, Reply, TxnReply};
+use crate::model::{KeyRange, KeyValue, LeaseChoice, RangeOp, Rejection};
 use hyper::StatusCode;
 
 const GET: AllowedParams = AllowedParams { allowed: &[READ, KEY_ENCODING, NAMESPACE, ALWAYS] };
@@ -76,7 +77,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
         return Err(Problem::invalid_parameter("min", "`min` is greater than `max`"));
     }
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
-    let answer = call.service.kv().run_op(&context, op, idempotency).await?;
+    let answer = call.service.kv().run_single_op(&context, op, idempotency).await?;
     let mut json = Writer::with_capacity(96 + key.len());
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {

@@ -13,9 +13,9 @@ use crate::api::problem::Problem;
 use crate::api::receive::{BodyReader, too_large_error};
 use crate::api::status::{Applied, Code};
 use crate::model::limits::TXN_OPS_MAX;
+use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{
-    Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, LeaseId, Op, OpReply, PutOp, Rejection, Reply,
-    Revision, Txn, TxnReply,
+    Compare, CompareOp, CompareTarget, Failure, KeyRange, LeaseChoice, LeaseId, PutOp, Rejection, Revision,
 };
 use crate::service::{Context, Header};
 use bytes::{Buf, Bytes, BytesMut};
@@ -211,7 +211,7 @@ impl Import {
         let (lines, puts): (Vec<u64>, Vec<PutOp>) = batch.puts.into_iter().unzip();
         let keys: Vec<Bytes> = puts.iter().map(|put| put.key.clone()).collect();
         let began = call.state.clock.monotonic();
-        let answer = call.service.kv().txn(&self.context, build_batch_txn(self.on_conflict, puts), None).await?;
+        let answer = call.service.kv().run_txn(&self.context, build_batch_txn(self.on_conflict, puts), None).await?;
         reader.extend_deadline(call.state.clock.monotonic().saturating_sub(began));
         let Reply::Txn(reply) = answer.body else { return Err(unexpected_reply_error("another command's reply")) };
         self.progress.header = Some(answer.header);

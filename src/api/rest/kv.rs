@@ -17,9 +17,8 @@ use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::api::status::Code;
 use crate::model::limits::WAIT_MAX_MS;
-use crate::model::{
-    Failure, Fault, KeyRange, KeyValue, LeaseChoice, Op, OpReply, PutOp, RangeOp, Reply, Revision, Txn, TxnReply, Why,
-};
+use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
+use crate::model::{Failure, Fault, KeyRange, KeyValue, LeaseChoice, PutOp, RangeOp, Revision, Why};
 use crate::service::{Answer, Context, Header, ReadOptions, WaitOp};
 use bytes::Bytes;
 use hyper::header::{
@@ -292,7 +291,7 @@ impl ConditionalWrite {
             false => vec![Op::Range(RangeOp::at_latest_revision(KeyRange::key(self.key.clone())))],
         };
         let txn = Txn { compares, success: vec![op], failure };
-        let answer = call.service.kv().txn(&self.context, txn, idempotency).await?;
+        let answer = call.service.kv().run_txn(&self.context, txn, idempotency).await?;
         let Answer { header, body, replayed } = answer;
         let mut answered = match body {
             Reply::Txn(TxnReply { succeeded: true, revision, results, .. }) => {

@@ -13,9 +13,9 @@ use crate::api::json::Writer;
 use crate::api::problem::{Problem, ProblemContext};
 use crate::api::status::Code;
 use crate::model::limits::{DRY_RUN_KEYS_MAX, LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX};
+use crate::model::log::{Op, OpReply, Reply, TxnReply};
 use crate::model::{
-    Caller, Delimiter, Failure, KeyPattern, KeyRange, KeyValue, ListOp, ListPage, Op, OpReply, RangeSort, Reply,
-    Revision, SortOrder, TxnReply, Why,
+    Caller, Delimiter, Failure, KeyPattern, KeyRange, KeyValue, ListOp, ListPage, RangeSort, Revision, SortOrder, Why,
 };
 use crate::service::{Admission, Context, DryRunEffects, DryRunKey, KeyChange, Point, ReadOptions, Service};
 use bytes::Bytes;
@@ -407,7 +407,7 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     }
     let idempotency = idempotency::from_request(call, &query, b"", &context.caller)?;
     let op = Op::Delete { range, prev_kv };
-    let answer = call.service.kv().run_op(&context, op, idempotency).await?;
+    let answer = call.service.kv().run_single_op(&context, op, idempotency).await?;
     let mut json = Writer::with_capacity(64);
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {

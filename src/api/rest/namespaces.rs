@@ -11,9 +11,9 @@ use crate::api::call::{ALWAYS, Call, Outcome, READ, WRITE, parse_read_options};
 use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::status::Code;
-use crate::model::NamespaceLimits;
 use crate::model::group::GroupId;
-use crate::service::{Answer, KnownMember, NamespaceInfo, NamespaceSettings};
+use crate::model::log::NamespaceLimits;
+use crate::service::{Answer, KnownMember, LimitsAndHosts, NamespaceDetails};
 use hyper::StatusCode;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -58,7 +58,7 @@ impl SettingsPatch {
         Ok(Self { bytes, keys, leases, history_ms, requests, watches, hosts })
     }
 
-    fn apply_to(self, settings: NamespaceSettings) -> NamespaceSettings {
+    fn apply_to(self, settings: LimitsAndHosts) -> LimitsAndHosts {
         let (now, hosts) = settings;
         let limits = NamespaceLimits {
             bytes: self.bytes.unwrap_or(now.bytes),
@@ -101,8 +101,8 @@ fn format_duration(ms: u64) -> String {
 }
 
 /// `holders` are the members that answer without relaying. A list leaves them out.
-fn write_namespace(json: &mut Writer, info: &NamespaceInfo, group: GroupId, holders: Option<&[KnownMember]>) {
-    let NamespaceInfo { name, limits, hosts, usage, is_stopped } = info;
+fn write_namespace(json: &mut Writer, info: &NamespaceDetails, group: GroupId, holders: Option<&[KnownMember]>) {
+    let NamespaceDetails { name, limits, hosts, usage, is_stopped } = info;
     let maybe = |json: &mut Writer, name: &str, count: Option<u64>| match count {
         Some(count) => json.write_u64(name, count),
         None => json.write_raw_json(name, b"null"),
@@ -145,7 +145,7 @@ fn write_namespace(json: &mut Writer, info: &NamespaceInfo, group: GroupId, hold
 fn respond_with_namespace(
     call: &mut Call,
     status: StatusCode,
-    answer: Answer<NamespaceInfo>,
+    answer: Answer<NamespaceDetails>,
     group: GroupId,
 ) -> Outcome {
     let holders = call.service.groups().list_holders(group);
@@ -155,7 +155,8 @@ fn respond_with_namespace(
 pub(crate) async fn list_namespaces(call: &mut Call) -> Outcome {
     let query = call.parse_query(&GET_PARAMS)?;
     call.require_acceptable_type(&["application/json"])?;
-    let answer = call.service.namespace_table().list(&call.build_context(&query)?, parse_read_options(&query)?).await?;
+    let answer =
+        call.service.namespace_table().list_details(&call.build_context(&query)?, parse_read_options(&query)?).await?;
     let service = call.service.clone();
     respond_with_list(call, "namespaces", &answer, |json, info| {
         write_namespace(json, info, service.namespace_table().group_of(&info.name), None);
@@ -169,7 +170,7 @@ pub(crate) async fn get(call: &mut Call) -> Outcome {
     let answer = call
         .service
         .namespace_table()
-        .describe(&call.build_context(&query)?, parse_read_options(&query)?, &name)
+        .get_details(&call.build_context(&query)?, parse_read_options(&query)?, &name)
         .await?;
     let group = call.service.namespace_table().group_of(&name);
     respond_with_namespace(call, StatusCode::OK, answer, group)
@@ -183,7 +184,7 @@ pub(crate) async fn add(call: &mut Call) -> Outcome {
     let group = take_group_field(&mut fields)?;
     fields.reject_unknown_fields()?;
     let (answer, group) =
-        call.service.namespace_table().create_in_group(&context, &name, group, |now| wanted.apply_to(now)).await?;
+        call.service.namespace_table().add(&context, &name, group, |now| wanted.apply_to(now)).await?;
     let reply = respond_with_namespace(call, StatusCode::CREATED, answer, group)?;
     Ok(with_location_header(call, reply, "namespaces", &name))
 }
@@ -194,7 +195,7 @@ pub(crate) async fn patch(call: &mut Call) -> Outcome {
     let mut fields = parse_body_fields(&body)?;
     let wanted = SettingsPatch::from_fields(&mut fields)?;
     fields.reject_unknown_fields()?;
-    let answer = call.service.namespace_table().update(&context, &name, |now| wanted.apply_to(now)).await?;
+    let answer = call.service.namespace_table().change_settings(&context, &name, |now| wanted.apply_to(now)).await?;
     let group = call.service.namespace_table().group_of(&name);
     respond_with_namespace(call, StatusCode::OK, answer, group)
 }
@@ -211,7 +212,7 @@ pub(crate) async fn move_to_group(call: &mut Call) -> Outcome {
     }
     fields.reject_unknown_fields()?;
     let group = group.ok_or_else(|| missing_field_error("group"))?;
-    let moved = call.service.namespace_table().move_to_group(&context, &name, group, max_pause).await;
+    let moved = call.service.namespace_table().relocate(&context, &name, group, max_pause).await;
     let answer = moved.map_err(|failure| match Problem::from(failure) {
         problem if problem.code() == Code::ChangeInProgress => problem
             .with_detail("another move is under way".to_owned())
@@ -230,7 +231,7 @@ pub(crate) async fn delete(call: &mut Call) -> Outcome {
     super::idempotency::reject_if_present(call)?;
     let context = call.build_context(&query)?;
     if query.get_string("confirm")? != Some(&*name) {
-        let info = call.service.namespace_table().describe(&context, parse_read_options(&query)?, &name).await?.body;
+        let info = call.service.namespace_table().get_details(&context, parse_read_options(&query)?, &name).await?.body;
         let detail = format!("this permanently deletes the namespace {name} and its {} keys", info.usage.keys);
         let hint = format!("to proceed, add confirm={name} to the query");
         return Err(Problem::new(Code::PreconditionFailed, detail).with_hint(hint));

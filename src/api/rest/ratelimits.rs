@@ -11,8 +11,9 @@ use crate::api::json::Writer;
 use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::api::status::Code;
+use crate::model::Rate;
 use crate::model::limits::LEASE_TTL_MAX_MS;
-use crate::model::{OpReply, Rate, Reply, TxnReply};
+use crate::model::log::{OpReply, Reply, TxnReply};
 use crate::service::RateState;
 use hyper::StatusCode;
 use std::time::Duration;
@@ -125,7 +126,7 @@ pub(crate) async fn reset(call: &mut Call) -> Outcome {
     let key = call.decode_key(&query)?;
     let context = call.build_context(&query)?;
     let idempotency = idempotency::from_request(call, &query, b"", &context.caller)?;
-    let answer = call.service.rate_limit().reset(&context, &key, idempotency).await?;
+    let answer = call.service.rate_limit().refill(&context, &key, idempotency).await?;
     let mut json = Writer::with_capacity(64);
     match answer.body {
         Reply::Txn(TxnReply { revision, results, .. }) => match results.first() {

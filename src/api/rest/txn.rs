@@ -14,9 +14,10 @@ use crate::api::problem::Problem;
 use crate::api::receive;
 use crate::api::status::Code;
 use crate::model::limits::{LIST_PAGE_BYTES_MAX, LIST_PAGE_DEFAULT, LIST_PAGE_MAX, TXN_OPS_MAX};
+use crate::model::log::{Op, OpReply, Reply, Txn, TxnReply};
 use crate::model::{
-    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, KeyRange, KeyValue, LeaseChoice, LeaseId, Op,
-    OpReply, PutOp, RangeOp, RangeSort, Reply, Revision, SortOrder, Txn, TxnReply,
+    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, KeyRange, KeyValue, LeaseChoice, LeaseId, PutOp,
+    RangeOp, RangeSort, Revision, SortOrder,
 };
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -32,7 +33,7 @@ pub(crate) async fn post(call: &mut Call) -> Outcome {
     let body = receive::read_whole_body(call).await?;
     let request = parse_txn_request(&body, &|| call.service.lease().new_id())?;
     let idempotency = idempotency::from_request(call, &query, &body, &context.caller)?;
-    let answer = call.service.kv().txn(&context, request.txn, idempotency).await?;
+    let answer = call.service.kv().run_txn(&context, request.txn, idempotency).await?;
     let (reply, outcome_only) = match answer.body {
         Reply::Txn(reply) => (reply, false),
         Reply::Outcome { succeeded, revision } => {

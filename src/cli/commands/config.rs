@@ -6,6 +6,7 @@ use crate::cli::output::{Mode, Printer};
 use crate::cli::server_flags::ServerFlags;
 use crate::cli::session::{Session, print_note};
 use crate::client::{Method, Request};
+use crate::internal::Settings;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -24,7 +25,7 @@ struct RunningSetting {
 }
 
 pub(in crate::cli) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), CliError> {
-    let checked = ServerFlags::load_config_file(&args.file)?.check()?;
+    let checked = Settings::from_config(&ServerFlags::load_config_file(&args.file)?)?;
     let warnings = [checked.warnings.clone(), checked.find_likely_mistakes()].concat();
     warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
     if args.strict && !warnings.is_empty() {
@@ -37,7 +38,7 @@ pub(in crate::cli) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Resul
 
 pub(in crate::cli) fn show_local(flags: ServerFlags, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
-    let checked = flags.into_config()?.check()?;
+    let checked = Settings::from_config(&flags.into_config()?)?;
     checked.warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
     match mode {
         Mode::Human => {

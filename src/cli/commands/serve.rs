@@ -2,7 +2,7 @@
 
 use crate::cli::exit::CliError;
 use crate::cli::server_flags::ServerFlags;
-use crate::node;
+use crate::internal::{Settings, run_member};
 use rustix::process::getppid;
 
 pub(in crate::cli) fn run(flags: ServerFlags) -> Result<(), CliError> {
@@ -10,9 +10,8 @@ pub(in crate::cli) fn run(flags: ServerFlags) -> Result<(), CliError> {
         exit_with_parent(parent)?;
     }
     disable_huge_pages();
-    let checked = flags.clone().into_config()?.check()?;
-    let reread = Box::new(move || flags.clone().into_config()?.check());
-    node::run(checked, reread).map_err(|error| CliError::other(error.to_string()))
+    let read_settings = move || Settings::from_config(&flags.clone().into_config()?);
+    run_member(read_settings()?, read_settings).map_err(|error| CliError::other(error.to_string()))
 }
 
 /// Disables transparent huge pages. The allocator requests them, but the store's small objects fill them only partly,

@@ -5,27 +5,33 @@ use crate::machine::state::leases::owner_hash;
 use crate::machine::state::numbers::{AUTH_FEATURE_LEVEL, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::machine::stop::MachineError;
 use crate::machine::writer::Machine;
+use crate::model::log::{AuthCommand, Reply};
 use crate::model::reserved::format_deleted_owner;
-use crate::model::{AuthCommand, AuthRefusal, Rejection, Reply};
+use crate::model::{AuthRefusal, Rejection};
 use std::sync::Arc;
+
+fn required_level(command: &AuthCommand) -> u32 {
+    match command {
+        AuthCommand::All { changes } => changes.iter().map(required_level).fold(OWNERS_FEATURE_LEVEL, u32::max),
+        AuthCommand::RecordLogin { .. } | AuthCommand::RequireRevision { .. } => FEATURE_LEVEL_0_3,
+        AuthCommand::KeyCreate { .. } | AuthCommand::KeyDelete { .. } | AuthCommand::TokenEnd { .. } => {
+            OWNERS_FEATURE_LEVEL
+        }
+        _ => AUTH_FEATURE_LEVEL,
+    }
+}
 
 impl Machine {
     pub(super) fn apply_auth_command(&mut self, command: &AuthCommand) -> Result<Reply, MachineError> {
         let numbers = self.root.numbers;
-        let level = match command {
-            AuthCommand::All { .. }
-            | AuthCommand::KeyCreate { .. }
-            | AuthCommand::KeyDelete { .. }
-            | AuthCommand::TokenEnd { .. } => OWNERS_FEATURE_LEVEL,
-            _ => AUTH_FEATURE_LEVEL,
-        };
+        let level = required_level(command);
         if numbers.feature_level < level {
             let problem = format!("users and roles need level {level}, all members of a newer release");
             return Err(Rejection::Invalid { field: "feature_level".into(), problem }.into());
         }
         let root = &mut self.root;
-        if matches!(command, AuthCommand::TokenIssue { .. }) && !root.auth.is_enabled() && !self.is_cluster_auth_enabled
-        {
+        let is_login = matches!(command, AuthCommand::TokenIssue { .. } | AuthCommand::RecordLogin { .. });
+        if is_login && !root.auth.is_enabled() && !self.is_cluster_auth_enabled {
             return Err(Rejection::from(AuthRefusal::NotEnabled).into());
         }
         let before = root.auth.clone();

@@ -4,7 +4,8 @@ use crate::machine::read::authority::{Authorized, AuthorizedOp};
 use crate::machine::read::{ReadSource, iter_live_keys};
 use crate::machine::state::index::{Direction, KeyRecord};
 use crate::machine::stop::MachineError;
-use crate::model::{Compare, CompareOp, CompareTarget, OpReply, Txn, TxnReply};
+use crate::model::log::{OpReply, Txn, TxnReply};
+use crate::model::{Compare, CompareOp, CompareTarget};
 use std::cmp::Ordering;
 
 /// The branch that a transaction takes, and the plans of the transactions nested in that branch.

@@ -13,9 +13,10 @@ use crate::model::group::{
     Placement, ReplicaId, Stage,
 };
 use crate::model::limits::LOST_REVISIONS;
+use crate::model::log::{NamespaceLimits, Reply};
 use crate::model::moves::{Move, MoveId, MoveStage};
 use crate::model::namespace::{check_hosts, check_name};
-use crate::model::{NamespaceId, NamespaceLimits, Rejection, Reply};
+use crate::model::{NamespaceId, Rejection};
 use std::collections::BTreeSet;
 
 fn invalid(field: &str, problem: String) -> Rejection {
@@ -27,9 +28,7 @@ impl Machine {
         let Root { numbers, namespaces, sum, .. } = &mut self.root;
         let id = match command {
             GroupCommand::Follow(update) => return self.follow_cluster(&update),
-            _ if numbers.feature_level < FEATURE_LEVEL_0_3 => {
-                return Err(invalid("feature_level", "upgrade all members to this release first".to_owned()).into());
-            }
+            _ if numbers.feature_level < FEATURE_LEVEL_0_3 => return Err(Rejection::upgrade_needed().into()),
             GroupCommand::Add { members } => namespaces.change_groups(sum, |table| add_group(table, members))?,
             GroupCommand::SetMembers { group, members } => {
                 namespaces.change_groups(sum, |table| set_members(table, group, members))?
@@ -65,9 +64,6 @@ impl Machine {
                 namespaces.find_name(namespace).ok_or_else(|| Rejection::NamespaceNotFound(namespace.to_string()))?;
                 namespaces.change_groups(sum, |table| begin_move(table, namespace, to, max_pause_ms))?
             }
-            GroupCommand::Adopt { .. } | GroupCommand::TakeOver { .. } => {
-                return Err(MachineError::invariant("this command follows a restore"));
-            }
             GroupCommand::Remove { group: id } => {
                 let removed = namespaces.change_groups(sum, |table| remove_group(table, id))?;
                 // The group has not reported how far the deleted namespaces got.
@@ -83,7 +79,7 @@ impl Machine {
                 Ok(id)
             })?,
         };
-        Ok(Reply::Namespace { id })
+        Ok(Reply::TableChanged { id })
     }
 
     fn follow_cluster(&mut self, update: &GroupUpdate) -> Result<Reply, MachineError> {
@@ -218,7 +214,7 @@ fn finish_move(table: &mut GroupTable, id: MoveId) -> Result<MoveId, Rejection> 
         return Err(Rejection::ChangeInProgress);
     };
     // For a namespace that leaves group 0, `Machines` fills in the limits from its store.
-    let limits = table.placements.remove(&namespace).map_or(NamespaceLimits::EMPTY, |placement| placement.limits);
+    let limits = table.placements.remove(&namespace).map_or(NamespaceLimits::default(), |placement| placement.limits);
     if to != GROUP_0 {
         table.placements.insert(namespace, Placement { group: to, limits });
     }

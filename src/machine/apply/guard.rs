@@ -8,9 +8,8 @@ use super::compare::BranchPlan;
 use crate::machine::read::authority::Authorized;
 use crate::machine::read::{ReadSource, View};
 use crate::machine::stop::MachineError;
-use crate::model::{
-    Caller, ClaimName, Command, Compare, CompareOp, CompareTarget, Failure, Fence, KeyRange, Op, PutOp, Txn,
-};
+use crate::model::log::{Command, Op, Txn};
+use crate::model::{Caller, ClaimName, Compare, CompareOp, CompareTarget, Failure, Fence, KeyRange, PutOp};
 
 /// What a command writes, and the compares that are evaluated on the way.
 #[derive(Default)]

@@ -10,9 +10,9 @@ use crate::machine::state::leases::{self, LEASE_BYTES, Lease, label_bytes};
 use crate::machine::stop::MachineError;
 use crate::machine::writer::Machine;
 use crate::model::failure::TooMany;
+use crate::model::log::{OpReply, Reply};
 use crate::model::{
-    DeleteReason, LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, OpReply, Rejection, Reply,
-    RevisionEvents,
+    DeleteReason, LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, Rejection, RevisionEvents,
 };
 use crate::storage::mutant::{self, Mutant};
 use bytes::Bytes;

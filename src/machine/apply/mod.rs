@@ -20,7 +20,7 @@ mod validate;
 mod work;
 mod write;
 
-pub use validate::validate;
+pub(crate) use validate::validate_command;
 
 use crate::machine::read::ReadSource;
 use crate::machine::read::authority::{Authorized, Authorizer};
@@ -30,33 +30,22 @@ use crate::machine::state::numbers::{FEATURE_LEVEL_MAX, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::{Limits, QuotaRejection, Root};
 use crate::machine::stop::MachineError;
 use crate::machine::writer::{LeaseChange, Machine};
-use crate::model::group::GroupCommand;
-use crate::model::{
-    Batch, Command, Fault, LogPosition, NamespaceCommand, NamespaceLimits, Proposal, Rejection, Reply, Revision,
-    RevisionEvents,
-};
-use serde::{Deserialize, Serialize};
+use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Outcome, Proposal, Reply};
+use crate::model::{Fault, LogPosition, Rejection, Revision, RevisionEvents};
 use validate::reject_cluster_command;
 use work::OpenTxn;
 
 /// The result of applying a batch.
 #[derive(Debug)]
-pub struct Applied {
+pub(crate) struct AppliedBatch {
     /// One outcome per proposal, in order.
-    pub outcomes: Vec<Outcome>,
+    pub(crate) outcomes: Vec<Outcome>,
     /// The events of the revisions that the batch created, in ascending order.
-    pub events: Vec<RevisionEvents>,
+    pub(crate) events: Vec<RevisionEvents>,
     /// The batch's lease changes, in order.
-    pub leases: Vec<LeaseChange>,
+    pub(crate) leases: Vec<LeaseChange>,
     /// The store's revision after the batch.
-    pub revision: Revision,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Outcome {
-    pub result: Result<Reply, Rejection>,
-    /// Whether this is the stored outcome of an earlier request with the same idempotency key.
-    pub replayed: bool,
+    pub(crate) revision: Revision,
 }
 
 impl Machine {
@@ -64,7 +53,7 @@ impl Machine {
     ///
     /// # Errors
     /// Only faults. A rejected proposal is reported in its outcome.
-    pub fn apply(&mut self, at: LogPosition, batch: &Batch) -> Result<Applied, Fault> {
+    pub(crate) fn apply_batch(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedBatch, Fault> {
         self.begin_entry(at, batch);
         let mut events = Vec::new();
         let mut outcomes = Vec::with_capacity(batch.proposals.len());
@@ -72,7 +61,7 @@ impl Machine {
             outcomes.push(self.apply_proposal(None, proposal, &mut events)?);
         }
         let leases = self.finish_entry(at)?;
-        Ok(Applied { outcomes, events, leases, revision: self.root.numbers.revision })
+        Ok(AppliedBatch { outcomes, events, leases, revision: self.root.numbers.revision })
     }
 
     /// Starts a log entry by advancing log time and the term. Call it before the first proposal.
@@ -103,7 +92,7 @@ impl Machine {
         let command = match (scope, command) {
             (None, _) => tables.authorize(caller, command),
             (Some(_), command) => {
-                let command = if let Command::In { command, .. } = command { command } else { command };
+                let command = command.without_namespace();
                 tables.authorize(caller, command).and_then(|allowed| reject_cluster_command(command).map(|()| allowed))
             }
         };
@@ -147,7 +136,7 @@ impl Machine {
         command: Authorized<&Command>,
         events: &mut Vec<RevisionEvents>,
     ) -> Result<Reply, MachineError> {
-        validate(command.get())?;
+        validate_command(command.get())?;
         let source =
             ReadSource { root: &self.root, pending: &self.pending_records, newest: self.root.numbers.revision };
         let command = source.check_fencing(command)?;
@@ -175,12 +164,10 @@ impl Machine {
         match command.get() {
             Command::Txn(_) | Command::Fenced { .. } => Err(MachineError::invariant("not a command of its own")),
             Command::In { .. } => Err(MachineError::invariant("a command of another namespace")),
-            Command::Namespace(command) => match GroupCommand::from_command(command)? {
-                Some(command) => self.apply_group_command(command),
-                None => self.apply_namespace_command(command),
-            },
+            Command::Namespace(command) => self.apply_namespace_command(command),
+            Command::Group(command) => self.apply_group_command(command.clone()),
             Command::SetLimits(limits) => Ok(self.set_limits(*limits)),
-            Command::Restore { .. } => Err(MachineError::invariant("a restore stands alone in its entry")),
+            Command::Restore(_) => Err(MachineError::invariant("a restore stands alone in its entry")),
             Command::LeaseRevoke { id, reason } => self.revoke_lease(*id, *reason, events),
             Command::LeaseGrant { id, ttl_ms } => self.grant_lease(*id, *ttl_ms, None),
             Command::LeaseGrantLabelled { id, ttl_ms, label } => self.grant_lease(*id, *ttl_ms, Some(label)),
@@ -240,7 +227,7 @@ impl Machine {
                 *id
             }
         };
-        Ok(Reply::Namespace { id })
+        Ok(Reply::TableChanged { id })
     }
 
     pub(in crate::machine) fn set_limits(

@@ -9,7 +9,8 @@ use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
 use crate::machine::stop::MachineError;
 use crate::model::key::REVISION_KEY;
 use crate::model::limits::REVISION_JUMP_MAX;
-use crate::model::{DeleteReason, KeyValue, LeaseChoice, Op, OpReply, PutOp, Rejection};
+use crate::model::log::{Op, OpReply};
+use crate::model::{DeleteReason, KeyValue, LeaseChoice, PutOp, Rejection};
 use bytes::Bytes;
 use std::sync::Arc;
 

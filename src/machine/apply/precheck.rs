@@ -7,7 +7,8 @@
 use super::compare::BranchPlan;
 use super::work::OpenTxn;
 use crate::machine::read::authority::{Authorized, AuthorizedOp};
-use crate::model::{LeaseChoice, LeaseId, Op, PutOp, Rejection, Txn};
+use crate::model::log::{Op, Txn};
+use crate::model::{LeaseChoice, LeaseId, PutOp, Rejection};
 use std::collections::BTreeSet;
 
 impl OpenTxn<'_> {

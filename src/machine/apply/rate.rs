@@ -10,7 +10,8 @@ use super::work::OpenTxn;
 use super::write::KeyWrite;
 use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
 use crate::machine::stop::MachineError;
-use crate::model::{LeaseChoice, LeaseId, OpReply, Rate, limits};
+use crate::model::log::OpReply;
+use crate::model::{LeaseChoice, LeaseId, Rate, limits};
 use bytes::Bytes;
 
 const NS_PER_MS: u64 = 1_000_000;

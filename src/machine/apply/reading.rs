@@ -8,12 +8,12 @@ use super::work::set_reply_revision;
 use crate::machine::read::View;
 use crate::machine::read::authority::{Authorized, AuthorizedOp};
 use crate::machine::stop::MachineError;
-use crate::model::{Caller, Failure, Op, OpReply, Txn, TxnReply};
+use crate::model::log::{Op, OpReply, Txn, TxnReply};
+use crate::model::{Caller, Failure};
 
 impl View {
     /// Checks whether a transaction is authorised and would only read.
-    #[must_use]
-    pub fn is_read_only_txn(&self, caller: &Caller, txn: &Txn) -> bool {
+    pub(crate) fn would_only_read(&self, caller: &Caller, txn: &Txn) -> bool {
         let always_writes =
             txn.compares.is_empty() && !txn.success.iter().all(|op| matches!(op, Op::Range(_) | Op::Txn(_)));
         if always_writes {
@@ -27,7 +27,7 @@ impl View {
     ///
     /// # Errors
     /// As `range`.
-    pub fn read_txn(&self, caller: &Caller, txn: &Txn) -> Result<Option<TxnReply>, Failure> {
+    pub(crate) fn run_read_only_txn(&self, caller: &Caller, txn: &Txn) -> Result<Option<TxnReply>, Failure> {
         let Ok(txn) = self.authorize(caller, txn) else { return Ok(None) };
         let source = self.read_source();
         let plan = source.plan_branches(txn)?;

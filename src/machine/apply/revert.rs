@@ -5,7 +5,8 @@ use super::write::KeyWrite;
 use crate::machine::state::index::{Direction, KeyRecord};
 use crate::machine::stop::MachineError;
 use crate::machine::writer::Machine;
-use crate::model::{DeleteReason, LeaseChoice, Rejection, Reply, Revert, RevisionEvents};
+use crate::model::log::Reply;
+use crate::model::{DeleteReason, LeaseChoice, Rejection, Revert, RevisionEvents};
 use std::sync::Arc;
 
 impl Machine {

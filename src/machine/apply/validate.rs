@@ -1,11 +1,9 @@
 //! Validation that does not depend on the state. It runs before a command is proposed, and again in apply.
 
 use crate::model::failure::TooMany;
-use crate::model::namespace::{DEFAULT_ID, check_hosts, check_name};
-use crate::model::{
-    AuthCommand, AuthRefusal, Command, Fence, KeyRange, LeaseChoice, LeaseId, LeaseLabel, NamespaceCommand, Op,
-    Rejection, Revert, Txn, limits,
-};
+use crate::model::log::{AuthCommand, Command, NamespaceCommand, Op, Txn};
+use crate::model::namespace::{check_hosts, check_name};
+use crate::model::{AuthRefusal, Fence, KeyRange, LeaseChoice, LeaseId, LeaseLabel, Rejection, Revert, limits};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -17,7 +15,7 @@ const LEASE_TTL_CEILING_MS: u64 = 9_000_000_000_000;
 ///
 /// # Errors
 /// The rejection that apply would give.
-pub fn validate(command: &Command) -> Result<(), Rejection> {
+pub(crate) fn validate_command(command: &Command) -> Result<(), Rejection> {
     match command {
         Command::Txn(txn) => {
             validate_txn_size(txn, limits::TXN_OPS_MAX, 1)?;
@@ -45,21 +43,20 @@ pub fn validate(command: &Command) -> Result<(), Rejection> {
         Command::Revert(wanted) => validate_revert(wanted),
         Command::Fenced { fences, command } => validate_fenced_command(fences, command),
         Command::Auth(command) => validate_auth_command(command),
-        Command::In { command, .. } => reject_cluster_command(command).and_then(|()| validate(command)),
+        Command::In { command, .. } => reject_cluster_command(command).and_then(|()| validate_command(command)),
         Command::Namespace(NamespaceCommand::Create { name, hosts, .. }) => {
             check_name(name)?;
             check_hosts(hosts)
         }
-        // This is a `GroupCommand`, which apply checks.
-        Command::Namespace(NamespaceCommand::Set { id: DEFAULT_ID, .. }) => Ok(()),
         Command::Namespace(NamespaceCommand::Set { hosts, .. }) => check_hosts(hosts),
         Command::Namespace(NamespaceCommand::Delete { .. })
+        | Command::Group(_)
         | Command::SetLimits(_)
         | Command::LeaseRevoke { .. }
         | Command::LeaseRenew { .. }
         | Command::Compact { .. }
         | Command::RaiseFeatureLevel { .. }
-        | Command::Restore { .. }
+        | Command::Restore(_)
         | Command::SetQuota { .. }
         | Command::SetValueLimit { .. } => Ok(()),
     }
@@ -71,8 +68,9 @@ pub(super) fn reject_cluster_command(command: &Command) -> Result<(), Rejection>
     match asked {
         Command::In { .. }
         | Command::Namespace(_)
+        | Command::Group(_)
         | Command::SetLimits(_)
-        | Command::Restore { .. }
+        | Command::Restore(_)
         | Command::RaiseFeatureLevel { .. }
         | Command::SetQuota { .. }
         | Command::SetValueLimit { .. } => {
@@ -88,7 +86,8 @@ fn validate_auth_command(command: &AuthCommand) -> Result<(), Rejection> {
     match command {
         AuthCommand::UserAdd { name, .. }
         | AuthCommand::UserDelete { name }
-        | AuthCommand::UserPassword { name, .. } => user(name),
+        | AuthCommand::UserPassword { name, .. }
+        | AuthCommand::RecordLogin { user: name } => user(name),
         AuthCommand::UserGrant { user: name, role: granted }
         | AuthCommand::UserRevoke { user: name, role: granted } => {
             user(name)?;
@@ -122,14 +121,22 @@ fn validate_auth_command(command: &AuthCommand) -> Result<(), Rejection> {
                 Ok(())
             }
         }
-        AuthCommand::KeyDelete { .. } | AuthCommand::TokenEnd { .. } => Ok(()),
+        AuthCommand::KeyDelete { .. } | AuthCommand::TokenEnd { .. } | AuthCommand::RequireRevision { .. } => Ok(()),
         AuthCommand::All { changes } => {
             if changes.len() > limits::AUTH_CHANGES_MAX {
                 return Err(invalid_field_error("changes", format!("more than {} at once", limits::AUTH_CHANGES_MAX)));
             }
             let alone = |change: &&AuthCommand| {
-                use AuthCommand::{All, TokenEnd, TokenIssue, TokensExpire, TokensRenew};
-                matches!(change, All { .. } | TokenEnd { .. } | TokenIssue { .. } | TokensRenew { .. } | TokensExpire)
+                use AuthCommand::{All, RecordLogin, TokenEnd, TokenIssue, TokensExpire, TokensRenew};
+                matches!(
+                    change,
+                    All { .. }
+                        | RecordLogin { .. }
+                        | TokenEnd { .. }
+                        | TokenIssue { .. }
+                        | TokensRenew { .. }
+                        | TokensExpire
+                )
             };
             match changes.iter().find(alone) {
                 Some(_) => {
@@ -175,11 +182,13 @@ fn validate_fenced_command(fences: &[Fence], command: &Command) -> Result<(), Re
         ));
     }
     // Fences cannot nest, so the recursion ends here.
-    if matches!(command, Command::Fenced { .. } | Command::Restore { .. } | Command::In { .. } | Command::Namespace(_))
-    {
+    if matches!(
+        command,
+        Command::Fenced { .. } | Command::Restore(_) | Command::In { .. } | Command::Namespace(_) | Command::Group(_)
+    ) {
         return Err(invalid_field_error("fence", "fences do not nest, and a restore has none"));
     }
-    validate(command)
+    validate_command(command)
 }
 
 /// Checks a transaction's size and depth. As in etcd, a nested transaction may use what its parents left of the limit.

@@ -1,36 +1,19 @@
 //! Restores a backup into running stores: into all of them, or into one namespace.
 
 use super::entry::rejected_outcome;
-use super::{AppliedEntry, Changes, Machines, default_detached_error, find_adoption};
-use crate::machine::apply::Outcome;
+use super::{Changes, EntryResult, Machines, default_detached_error};
 use crate::machine::image::Image;
 use crate::machine::image::restore::RestoredMachines;
 use crate::machine::read::Reader;
-use crate::machine::renew::{LeasePolicy, LeftOut};
+use crate::machine::renew::LeftOut;
 use crate::machine::state::root::{Limits, Root};
 use crate::machine::writer::{Machine, Options};
-use crate::model::group::{GroupCommand, GroupId};
+use crate::model::log::{Batch, LeasePolicy, Outcome, Reply, RestoreKind};
 use crate::model::moves::MoveId;
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Rejection, Reply, limits};
+use crate::model::{Fault, LogPosition, NamespaceId, Rejection, limits};
 use bytes::Bytes;
 use std::sync::Arc;
-
-/// Returns the group command at the end of a log entry with several commands. It says what kind of restore the entry is.
-pub(super) fn find_closing_group_command(batch: &Batch) -> Option<GroupCommand> {
-    let [_, .., last] = &batch.proposals[..] else { return None };
-    let Command::Namespace(command) = &last.command else { return None };
-    GroupCommand::from_command(command).ok()?
-}
-
-/// Returns the lost group from which a log entry takes over a namespace. Such an entry is a restore that ends with
-/// `TakeOver`.
-pub(crate) fn find_takeover(batch: &Batch) -> Option<GroupId> {
-    match find_closing_group_command(batch)? {
-        GroupCommand::TakeOver { from } => Some(from),
-        _ => None,
-    }
-}
 
 fn missing_namespace_error(name: &str) -> Rejection {
     Rejection::BadSnapshot(format!("it is of a whole cluster, and has no namespace {name}"))
@@ -77,21 +60,21 @@ impl Machines {
         only: Option<NamespaceId>,
         at: LogPosition,
         batch: &Batch,
-    ) -> Result<Option<AppliedEntry>, Fault> {
+    ) -> Result<Option<EntryResult>, Fault> {
         let Some(outcome) = self.precheck_restore(only, batch) else { return Ok(None) };
         self.skip_entry(at, batch)?;
-        Ok(Some(AppliedEntry { outcomes: vec![outcome], ..AppliedEntry::default() }))
+        Ok(Some(EntryResult { outcomes: vec![outcome], ..EntryResult::default() }))
     }
 
     fn precheck_restore(&self, only: Option<NamespaceId>, batch: &Batch) -> Option<Outcome> {
         let table = self.cluster.namespaces.groups();
         let busy = || rejected_outcome(Rejection::ChangeInProgress);
         let Some(namespace) = only else { return table.current_move.is_some().then(busy) };
-        if let Some(from) = find_takeover(batch) {
+        if let RestoreKind::Takeover(from) = batch.restore_kind() {
             let is_moving = table.current_move.is_some_and(|current| current.namespace == namespace);
             return (is_moving || table.placements.get(&namespace).is_none_or(|at| at.group != from)).then(busy);
         }
-        if let Some(id) = find_adoption(batch) {
+        if let RestoreKind::Adoption(id) = batch.restore_kind() {
             return self.precheck_adoption(id, namespace);
         }
         match self.get(namespace) {
@@ -100,7 +83,7 @@ impl Machines {
         }
     }
 
-    /// Applies a log entry that restores a backup, with `Machine::replace_with_backup`. No namespace may be detached.
+    /// Applies a log entry that restores a backup, with `Machine::continue_from_backup`. No namespace may be detached.
     ///
     /// With `only`, that namespace gets the backup's only store, or the store of the same name. Without it, all
     /// namespaces are replaced, and those that the backup lacks are deleted. Either way, a namespace that exists keeps
@@ -108,27 +91,30 @@ impl Machines {
     /// adopts a moving namespace adds the backup's only store as it is.
     ///
     /// # Errors
-    /// As `Machine::replace_with_backup`.
-    pub fn apply_restore(
+    /// As `Machine::continue_from_backup`.
+    pub(crate) fn restore_backup(
         &mut self,
         only: Option<NamespaceId>,
         mut backup: Self,
         at: LogPosition,
         batch: &Batch,
-    ) -> Result<AppliedEntry, Fault> {
+    ) -> Result<EntryResult, Fault> {
         if let Some(applied) = self.try_apply_restore_without_file(only, at, batch)? {
             return Ok(applied);
         }
-        let mut applied = AppliedEntry::default();
+        let (mut applied, is_takeover) =
+            (EntryResult::default(), matches!(batch.restore_kind(), RestoreKind::Takeover(_)));
         let replacements = match only {
             None => {
                 if let Err(rejection) = backup.check_replaces_table(&self.cluster.namespaces) {
                     self.skip_entry(at, batch)?;
-                    return Ok(AppliedEntry { outcomes: vec![rejected_outcome(rejection)], ..applied });
+                    return Ok(EntryResult { outcomes: vec![rejected_outcome(rejection)], ..applied });
                 }
                 self.map_backup_namespaces(&mut backup)?
             }
-            Some(id) if find_adoption(batch).is_some() => return self.adopt_copy(id, backup, at, batch),
+            Some(id) if matches!(batch.restore_kind(), RestoreKind::Adoption(_)) => {
+                return self.adopt_copy(id, backup, at, batch);
+            }
             Some(id) => {
                 self.skip_entry(at, batch)?;
                 let name = self.cluster.namespaces.find_name(id);
@@ -136,11 +122,11 @@ impl Machines {
                 let machine = match name.and_then(|name| backup.into_store(name)) {
                     Ok(machine) => machine,
                     Err(rejection) => {
-                        return Ok(AppliedEntry { outcomes: vec![rejected_outcome(rejection)], ..applied });
+                        return Ok(EntryResult { outcomes: vec![rejected_outcome(rejection)], ..applied });
                     }
                 };
                 applied.retired.extend(self.get(id).map(|former| (id, Machine::from_root(former.root.clone()))));
-                if find_takeover(batch).is_some() {
+                if is_takeover {
                     self.take_over_namespace(id, &machine)?;
                 }
                 vec![(id, machine)]
@@ -156,7 +142,7 @@ impl Machines {
             }
         }
         self.publish_readers();
-        if find_takeover(batch).is_some() {
+        if is_takeover {
             self.update_store(DEFAULT_ID, |default| default.publish());
         }
         let revision = applied.changes.first().and_then(|first| first.replaced_at).unwrap_or_default();
@@ -218,7 +204,7 @@ impl Machines {
     ) -> Result<Changes, Fault> {
         let limits = self.get(namespace).unwrap_or(&backup).root.limits_with_quota();
         let mut machine = self.remove_store(namespace).map_or_else(|| self.create_store(), Ok)?;
-        let applied = machine.replace_with_backup(backup, at, batch)?;
+        let applied = machine.continue_from_backup(backup, at, batch)?;
         // `default` is where the cluster's settings come from.
         if namespace != DEFAULT_ID {
             machine.copy_cluster_settings(&self.cluster);

@@ -6,9 +6,9 @@
 
 use super::entry::modifies_cluster_state;
 use super::{Changes, Machines, Readers};
-use crate::machine::apply::Outcome;
 use crate::machine::writer::Machine;
-use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId};
+use crate::model::log::{Batch, Command, Outcome};
+use crate::model::{Fault, LogPosition, NamespaceId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -27,17 +27,16 @@ pub struct DetachedEntry {
 
 /// The store after its entry was applied.
 #[derive(Debug)]
-pub struct DetachedResult {
-    machine: Machine,
-    pub outcomes: Vec<Outcome>,
+pub(crate) struct FinishedEntry {
+    pub(crate) machine: Machine,
+    pub(crate) outcomes: Vec<Outcome>,
     /// What the entry changed.
-    pub told: Changes,
+    pub(crate) told: Changes,
 }
 
 impl Readers {
     /// Whether this command would hold up other namespaces.
-    #[must_use]
-    pub fn is_slow_command(&self, command: &Command) -> bool {
+    pub(crate) fn is_long_command(&self, command: &Command) -> bool {
         let is_large = |id| {
             self.get(id).is_some_and(|reader| reader.view().root.estimate_command_keys(command) >= SLOW_COMMAND_KEYS)
         };
@@ -46,10 +45,12 @@ impl Readers {
 }
 
 /// Whether this entry must wait until the namespace `away` is reattached.
-#[must_use]
-pub fn affects_namespace(batch: &Batch, away: NamespaceId) -> bool {
+pub(crate) fn must_wait_for(batch: &Batch, away: NamespaceId) -> bool {
     batch.proposals.iter().any(|proposal| match &proposal.command {
-        Command::Namespace(_) | Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. } => true,
+        Command::Namespace(_)
+        | Command::Group(_)
+        | Command::RaiseFeatureLevel { .. }
+        | Command::SetValueLimit { .. } => true,
         command => command.namespace() == away,
     })
 }
@@ -59,8 +60,8 @@ impl Machines {
     /// other namespaces.
     ///
     /// # Errors
-    /// As `apply_entry`.
-    pub fn detach(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<DetachedEntry>, Fault> {
+    /// As `apply_batch`.
+    pub(crate) fn detach_store(&mut self, at: LogPosition, batch: &Batch) -> Result<Option<DetachedEntry>, Fault> {
         let [proposal] = &*batch.proposals else { return Ok(None) };
         let namespace = proposal.command.namespace();
         if modifies_cluster_state(&proposal.command)
@@ -75,10 +76,10 @@ impl Machines {
         Ok(Some(DetachedEntry { namespace, machines: alone, at, batch: batch.clone() }))
     }
 
-    /// Reattaches the store that `detach` took out.
+    /// Reattaches the store that `detach_store` took out.
     ///
     /// The state is then the same as if the entry had been applied in log order.
-    pub fn reattach(&mut self, DetachedResult { machine, told, .. }: DetachedResult) -> Changes {
+    pub(crate) fn reattach_store(&mut self, FinishedEntry { machine, told, .. }: FinishedEntry) -> Changes {
         self.insert_store(told.namespace, machine);
         self.copy_progress_to_default();
         told
@@ -92,13 +93,13 @@ impl DetachedEntry {
     }
 
     /// # Errors
-    /// As `Machines::apply_entry`.
-    pub fn apply(self) -> Result<DetachedResult, Fault> {
+    /// As `Machines::apply_batch`.
+    pub(crate) fn run(self) -> Result<FinishedEntry, Fault> {
         let Self { namespace, machines: mut alone, at, batch } = self;
         let mut applied = alone.apply_to_stores(at, &batch)?;
         let machine =
             alone.remove_store(namespace).ok_or_else(|| Fault::Invariant("a store was lost while away".into()))?;
         let told = applied.changes.pop().unwrap_or_else(|| Changes::empty(namespace));
-        Ok(DetachedResult { machine, outcomes: applied.outcomes, told })
+        Ok(FinishedEntry { machine, outcomes: applied.outcomes, told })
     }
 }

@@ -4,16 +4,13 @@
 //! member only if it is a disk error, or if it occurs in `default`, whose store records the cluster's state.
 
 use super::{Machines, TermStart};
-use crate::machine::apply::Outcome;
 use crate::machine::state::cluster::NamespaceScope;
 use crate::machine::state::root::Root;
 use crate::machine::writer::{LeaseChange, Machine, require_increasing_index};
 use crate::model::group::{GroupCommand, GroupTable};
+use crate::model::log::{Batch, Command, NamespaceCommand, Outcome, Proposal, Reply};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{
-    Batch, Command, Fault, LogPosition, NamespaceCommand, NamespaceId, Proposal, Rejection, Reply, Revision,
-    RevisionEvents,
-};
+use crate::model::{Fault, LogPosition, NamespaceId, Rejection, Revision, RevisionEvents};
 use crate::storage::mutant::{self, GroupMutant, Mutant};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -37,13 +34,13 @@ impl Changes {
 
 /// The result of one log entry.
 #[derive(Debug, Default)]
-pub struct AppliedEntry {
+pub(crate) struct EntryResult {
     /// One outcome per proposal, in order.
-    pub outcomes: Vec<Outcome>,
+    pub(crate) outcomes: Vec<Outcome>,
     /// The changes in each namespace that the entry touched, ordered by id.
-    pub changes: Vec<Changes>,
+    pub(crate) changes: Vec<Changes>,
     /// Stores that were deleted or replaced. Dropping a large one takes a while, so that is left to the caller.
-    pub retired: Vec<(NamespaceId, Machine)>,
+    pub(crate) retired: Vec<(NamespaceId, Machine)>,
     pub(in crate::machine) has_changed_accounts: bool,
 }
 
@@ -97,7 +94,7 @@ pub(super) fn rejected_outcome(rejection: Rejection) -> Outcome {
 pub(super) fn modifies_cluster_state(command: &Command) -> bool {
     match command {
         Command::Fenced { command, .. } => modifies_cluster_state(command),
-        Command::Auth(_) | Command::Namespace(_) => true,
+        Command::Auth(_) | Command::Namespace(_) | Command::Group(_) => true,
         Command::RaiseFeatureLevel { .. } | Command::SetValueLimit { .. } => true,
         _ => false,
     }
@@ -108,7 +105,7 @@ impl Machines {
     ///
     /// # Errors
     /// Only faults. A rejected proposal is reported in its outcome.
-    pub fn apply_entry(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedEntry, Fault> {
+    pub(crate) fn apply_batch(&mut self, at: LogPosition, batch: &Batch) -> Result<EntryResult, Fault> {
         let applied = self.apply_to_stores(at, batch)?;
         self.publish_cluster_state();
         // Streams check their rights again when the count moves, so every namespace must see the change by then.
@@ -135,7 +132,7 @@ impl Machines {
 
     /// Advances log time and position past this entry without applying its proposals.
     pub(super) fn skip_entry(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
-        self.apply_entry(at, &Batch { proposals: Vec::new(), ..*batch }).map(drop)
+        self.apply_batch(at, &Batch { proposals: Vec::new(), ..*batch }).map(drop)
     }
 
     /// Writes the cluster's log time, position and membership to `default`, unless it is detached.
@@ -156,7 +153,7 @@ impl Machines {
         self.publish_cluster_state();
     }
 
-    pub(super) fn apply_to_stores(&mut self, at: LogPosition, batch: &Batch) -> Result<AppliedEntry, Fault> {
+    pub(super) fn apply_to_stores(&mut self, at: LogPosition, batch: &Batch) -> Result<EntryResult, Fault> {
         let mut entry = Entry { at, batch, touched: BTreeMap::new(), retired: Vec::new(), stopped: Vec::new() };
         match self.stores.get_mut(&DEFAULT_ID) {
             Some(default) => drop(entry.begin_in_namespace(DEFAULT_ID, &mut default.machine)),
@@ -183,7 +180,7 @@ impl Machines {
                 *outcome = rejected_outcome(Rejection::NamespaceStopped);
             }
         }
-        Ok(AppliedEntry { outcomes, changes, retired: entry.retired, has_changed_accounts })
+        Ok(EntryResult { outcomes, changes, retired: entry.retired, has_changed_accounts })
     }
 
     fn advance_without_default(&mut self, at: LogPosition, batch: &Batch) -> Result<(), Fault> {
@@ -246,12 +243,10 @@ impl Machines {
         entry: &mut Entry<'_>,
     ) -> Result<(), Fault> {
         match (command, reply) {
-            (Command::Namespace(command), _) if let Some(command) = GroupCommand::from_command(command)? => {
-                if let GroupCommand::Follow(update) = command {
-                    self.update_hosted_stores(&update, &mut entry.retired)?;
-                }
+            (Command::Group(GroupCommand::Follow(update)), _) => {
+                self.update_hosted_stores(update, &mut entry.retired)?
             }
-            (Command::Namespace(NamespaceCommand::Create { limits, .. }), Reply::Namespace { id }) => {
+            (Command::Namespace(NamespaceCommand::Create { limits, .. }), Reply::TableChanged { id }) => {
                 self.add_empty_store(*id, *limits)?;
             }
             (Command::Namespace(NamespaceCommand::Set { id, limits, .. }), _) => self.set_store_limits(*id, *limits),

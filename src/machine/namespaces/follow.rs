@@ -21,7 +21,7 @@ impl Readers {
         let deleted = own.root.namespaces.iter().filter(|(_, id)| wanted.groups().group_of_namespace(*id) != group);
         let hosted = wanted.groups().list_namespaces_in(group).filter_map(|(id, limits)| {
             let is_current = own.root.namespaces.is_hosted(id)
-                && self.get(id).is_some_and(|reader| reader.view().limits() == limits);
+                && self.get(id).is_some_and(|reader| reader.view().namespace_limits() == limits);
             (!is_current).then_some(HostedNamespace { id, name: wanted.find_name(id)?.to_string(), limits })
         });
         Some(GroupUpdate {

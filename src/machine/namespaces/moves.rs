@@ -4,24 +4,15 @@
 //! closed from its adoption. Only the entry that shows the group the decision opens or drops either. This module must
 //! not know who proposes these entries.
 
-use super::backup::find_closing_group_command;
 use super::entry::{Entry, rejected_outcome};
-use super::{AppliedEntry, Machines, default_detached_error};
-use crate::machine::apply::Outcome;
+use super::{EntryResult, Machines, default_detached_error};
 use crate::machine::writer::{LeaseChange, Machine};
-use crate::model::group::{GROUP_0, GroupCommand, GroupTable};
+use crate::model::group::{GROUP_0, GroupTable};
+use crate::model::log::{Batch, Outcome, Reply};
 use crate::model::moves::{Move, MoveId};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Batch, Fault, LogPosition, NamespaceId, Rejection, Reply};
+use crate::model::{Fault, LogPosition, NamespaceId, Rejection};
 use crate::storage::mutant::GroupMutant;
-
-/// Returns the move for which a log entry adopts a copy. Such an entry is a restore, followed by `Adopt`.
-pub(crate) fn find_adoption(batch: &Batch) -> Option<MoveId> {
-    match find_closing_group_command(batch)? {
-        GroupCommand::Adopt { id } if batch.proposals.len() == 2 => Some(id),
-        _ => None,
-    }
-}
 
 fn adopted_outcome(copy: &Machine) -> Outcome {
     Outcome { result: Ok(Reply::Restored { revision: copy.root.numbers.revision }), replayed: false }
@@ -45,7 +36,7 @@ impl Machines {
         mut image: Self,
         at: LogPosition,
         batch: &Batch,
-    ) -> Result<AppliedEntry, Fault> {
+    ) -> Result<EntryResult, Fault> {
         let mut copy = image.remove_store(DEFAULT_ID).ok_or_else(default_detached_error)?;
         // Its position was one in the source's log.
         copy.root.applied = Some(at);
@@ -55,7 +46,7 @@ impl Machines {
         self.readers.insert(namespace, copy.reader());
         self.insert_store(namespace, copy);
         self.skip_entry(at, batch)?;
-        Ok(AppliedEntry { outcomes, ..AppliedEntry::default() })
+        Ok(EntryResult { outcomes, ..EntryResult::default() })
     }
 
     /// Brings the stores in line with the table's move, which a command may have changed since `before`.

@@ -4,14 +4,15 @@
 //! Invariant: `UserRights` decides every answer about a right, as it does for real requests. Nothing here checks that
 //! the caller may ask: `service` must do that first.
 
-use super::authority::{AccessLevel, Request, RequiredRights};
+use super::authority::{AccessLevel, NeedsRights, RequiredRights};
 use super::rights::UserRights;
 use super::{NamedTokenInfo, View};
 use crate::machine::state::auth::{AuthState, User};
 use crate::model::auth::ON_CALL;
+use crate::model::log::AuthCommand;
 use crate::model::reserved::{SEPARATOR, format_deleted_owner};
 use crate::model::rule::{Action, CLAIM_KINDS, Rule, Target, list_rules};
-use crate::model::{Access, AuthCommand, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, Need, ROOT, TokenHash};
+use crate::model::{Access, BuiltinRole, Caller, ClaimName, KeyRange, LeaseId, Need, ROOT, TokenHash};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -96,7 +97,7 @@ impl View {
         }
     }
 
-    fn is_allowed_by_role(&self, user: &str, role: &str, request: &dyn Request) -> bool {
+    fn is_allowed_by_role(&self, user: &str, role: &str, request: &dyn NeedsRights) -> bool {
         let rights = UserRights {
             root: &self.root,
             name: user.into(),
@@ -106,7 +107,7 @@ impl View {
     }
 
     /// Finds a role of the caller that allows a request by itself.
-    pub(crate) fn find_allowing_role(&self, caller: &Caller, request: &dyn Request) -> Option<String> {
+    pub(crate) fn find_allowing_role(&self, caller: &Caller, request: &dyn NeedsRights) -> Option<String> {
         let name = caller.name()?;
         let roles = match caller {
             Caller::External { roles, .. } if self.scope.is_none() => roles.clone(),

@@ -9,11 +9,12 @@ use crate::machine::state::auth::{AuthState, User};
 use crate::machine::state::cluster::{ClusterState, NamespaceScope};
 use crate::machine::state::numbers::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::machine::state::root::Root;
+use crate::model::log::{AuthCommand, Command, Op, Txn};
 use crate::model::namespace::{DEFAULT_ID, DEFAULT_NAME};
 use crate::model::reserved::{SEPARATOR, qualify_name};
 use crate::model::{
-    Account, AuthCommand, AuthRefusal, Caller, Command, Compare, CompareTarget, Fence, KeyRange, LeaseChoice,
-    NamespaceId, Need, Op, RangeOp, Rejection, Txn,
+    Account, AuthRefusal, Caller, Compare, CompareTarget, Fence, KeyRange, LeaseChoice, NamespaceId, Need, RangeOp,
+    Rejection,
 };
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -75,7 +76,7 @@ pub(crate) enum AuthorizedOp<'a> {
 }
 
 /// A request that can list all the rights that it needs.
-pub trait Request {
+pub(crate) trait NeedsRights {
     fn needs(&self, need: &mut dyn FnMut(Need));
 
     /// A narrower right that is also enough for this request.
@@ -109,7 +110,7 @@ impl RequiredRights {
     }
 }
 
-impl Request for RequiredRights {
+impl NeedsRights for RequiredRights {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         self.needs.iter().cloned().for_each(need);
     }
@@ -128,7 +129,7 @@ pub(super) enum AccessLevel<'a> {
 
 impl AccessLevel<'_> {
     /// Returns the first right that a request needs and the caller lacks.
-    pub(super) fn find_missing_right<T: Request + ?Sized>(&self, request: &T) -> Option<Need> {
+    pub(super) fn find_missing_right<T: NeedsRights + ?Sized>(&self, request: &T) -> Option<Need> {
         let rights = match self {
             Self::Everything => return None,
             Self::Nothing => None,
@@ -208,7 +209,7 @@ impl<'a> Authorizer<'a> {
     ///
     /// # Errors
     /// `Auth` if the caller is anonymous or no longer valid; `PermissionDenied` with the first missing right.
-    pub(crate) fn authorize<'r, T: Request + ?Sized>(
+    pub(crate) fn authorize<'r, T: NeedsRights + ?Sized>(
         self,
         caller: &Caller,
         request: &'r T,
@@ -283,7 +284,7 @@ impl<'a> Authorizer<'a> {
     }
 }
 
-impl Request for Command {
+impl NeedsRights for Command {
     fn narrow_right(&self) -> Option<NarrowRight<'_>> {
         match self {
             Self::Fenced { command, .. } => command.narrow_right(),
@@ -305,9 +306,10 @@ impl Request for Command {
             | Self::SetQuota { .. }
             | Self::SetValueLimit { .. }
             | Self::SetLimits(_)
-            | Self::Namespace(_) => need(Need::Administer),
+            | Self::Namespace(_)
+            | Self::Group(_) => need(Need::Administer),
             Self::In { namespace, .. } => need(Need::Namespace(*namespace)),
-            Self::Restore { .. } => need(Need::Administer),
+            Self::Restore(_) => need(Need::Administer),
             Self::Auth(command) => command.needs(need),
             Self::LeaseExpire { .. } | Self::LeaseCheckpoint { .. } => need(Need::Administer),
             Self::LeaseGrant { .. } | Self::LeaseGrantLabelled { .. } => need(Need::Grant),
@@ -332,7 +334,7 @@ impl Request for Command {
     }
 }
 
-impl Request for Txn {
+impl NeedsRights for Txn {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         self.needs_except(&|_, _| false, need);
     }
@@ -356,7 +358,7 @@ impl Request for Txn {
     }
 }
 
-impl Request for Op {
+impl NeedsRights for Op {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         match self {
             Self::Put(put) => list_write_needs(KeyRange::key(put.key.clone()), put.prev_kv, put.lease, need),
@@ -378,52 +380,52 @@ impl Request for Op {
     }
 }
 
-impl Request for RangeOp {
+impl NeedsRights for RangeOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(self.range.clone()));
     }
 }
 
 /// Members issue and renew tokens on behalf of a client that has presented a password or a token.
-impl Request for AuthCommand {
+impl NeedsRights for AuthCommand {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Administer);
     }
 }
 
 /// Requests that are not key operations name the right that they need directly.
-impl Request for Need {
+impl NeedsRights for Need {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(self.clone());
     }
 }
 
 /// A bare range needs only read access.
-impl Request for KeyRange {
+impl NeedsRights for KeyRange {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(self.clone()));
     }
 }
 
-impl Request for crate::model::ListOp {
+impl NeedsRights for crate::model::ListOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(self.range.clone()));
     }
 }
 
-impl Request for crate::model::ChangesOp {
+impl NeedsRights for crate::model::ChangesOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(self.range.clone()));
     }
 }
 
-impl Request for crate::model::DiffOp {
+impl NeedsRights for crate::model::DiffOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(self.range.clone()));
     }
 }
 
-impl Request for crate::model::HistoryOp {
+impl NeedsRights for crate::model::HistoryOp {
     fn needs(&self, need: &mut dyn FnMut(Need)) {
         need(Need::Read(KeyRange::key(self.key.clone())));
     }

@@ -2,7 +2,8 @@
 
 use super::range::count_live_keys;
 use crate::machine::state::root::Root;
-use crate::model::{Command, KeyRange, LeaseId, Op, RangeOp, Txn};
+use crate::model::log::{Command, Op, Txn};
+use crate::model::{KeyRange, LeaseId, RangeOp};
 
 /// Counting a lease's keys stops at this number.
 const LEASE_KEYS_MAX: usize = 1 << 14;

@@ -19,8 +19,9 @@ mod view;
 mod when;
 
 pub(crate) use accounts::{AccountChange, Coverage, RoleCoverage, UserResources};
+pub use authority::Authorized;
+pub(crate) use authority::NeedsRights;
 pub(crate) use authority::RequiredRights;
-pub use authority::{Authorized, Request};
 pub(crate) use events::build_event;
 pub(crate) use queue::{QueueOrder, QueuedKey};
 pub(crate) use range::{LiveKey, iter_live_keys};

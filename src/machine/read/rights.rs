@@ -10,9 +10,9 @@ use crate::machine::state::numbers::FEATURE_LEVEL_0_3;
 use crate::machine::state::root::Root;
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::key::REVISION_KEY;
+use crate::model::log::Op;
 use crate::model::{
-    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, HIDDEN_PREFIX, KeyRange, LeaseChoice, LeaseId, Need, Op,
-    PutOp,
+    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, HIDDEN_PREFIX, KeyRange, LeaseChoice, LeaseId, Need, PutOp,
 };
 use bytes::Bytes;
 use std::borrow::Cow;

@@ -3,7 +3,7 @@
 //! Invariants: a view never changes and never blocks apply. While it is held, nothing that it can read is removed from
 //! the store, so hold it for one reply, not for a stream. Every read of keys is authorised here.
 
-use super::authority::{Authorized, Authorizer, Request};
+use super::authority::{Authorized, Authorizer, NeedsRights};
 use super::{ReadSource, current_key_value, record_to_key_value};
 use crate::machine::state::auth::{NamedToken, User};
 use crate::machine::state::cluster::{ClusterState, NamespaceScope};
@@ -12,14 +12,15 @@ use crate::machine::state::numbers::OWNERS_FEATURE_LEVEL;
 use crate::machine::state::root::{PublishedRoot, Root};
 use crate::model::event::PrevRef;
 use crate::model::group::GroupTable;
+use crate::model::log::NamespaceLimits;
 use crate::model::moves::MoveStage;
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::reserved::Author;
 use crate::model::{
     Access, AuthRefusal, BuiltinRole, Caller, ChangesOp, ChangesPage, DiffOp, DiffPage, EventPage, Failure, Fault,
     HistoryOp, HistoryPage, KeyPattern, KeyRange, KeyValue, LeaseId, LeaseLabel, ListOp, ListPage, LogPosition,
-    NamedTokenId, NamespaceId, NamespaceLimits, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection,
-    Revision, TokenHash,
+    NamedTokenId, NamespaceId, Need, PasswordHash, Permission, ROOT, RangeOp, RangeReply, Rejection, Revision,
+    TokenHash,
 };
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -174,7 +175,7 @@ impl View {
         Authorizer::new(&self.root, self.scope.as_ref())
     }
 
-    pub(in crate::machine) fn authorize<'a, T: Request>(
+    pub(in crate::machine) fn authorize<'a, T: NeedsRights>(
         &self,
         caller: &Caller,
         request: &'a T,
@@ -270,8 +271,7 @@ impl View {
     }
 
     /// Returns this namespace's limits, including its quota.
-    #[must_use]
-    pub fn limits(&self) -> NamespaceLimits {
+    pub(crate) fn namespace_limits(&self) -> NamespaceLimits {
         self.root.limits_with_quota()
     }
 
@@ -307,7 +307,7 @@ impl View {
     ///
     /// # Errors
     /// `PermissionDenied`, or `Auth` if the caller is not authenticated.
-    pub fn check_access(&self, caller: &Caller, request: &dyn Request) -> Result<(), Rejection> {
+    pub(crate) fn require_access(&self, caller: &Caller, request: &dyn NeedsRights) -> Result<(), Rejection> {
         self.authorizer().authorize(caller, request).map(drop)
     }
 
@@ -452,7 +452,7 @@ impl View {
     /// Checks whether a caller may see that this lease exists, and its name.
     #[must_use]
     pub fn can_see_lease(&self, caller: &Caller, id: LeaseId) -> bool {
-        self.check_access(caller, &Need::Session(id)).is_ok()
+        self.require_access(caller, &Need::Session(id)).is_ok()
     }
 
     /// Returns the user that the lease was granted to, if any.
@@ -478,7 +478,7 @@ impl View {
     #[must_use]
     pub fn lease_keys(&self, caller: &Caller, id: LeaseId, limit: usize) -> Vec<Bytes> {
         let keys = self.root.attached.keys(id);
-        keys.filter(|key| self.check_access(caller, &KeyRange::key((*key).clone())).is_ok())
+        keys.filter(|key| self.require_access(caller, &KeyRange::key((*key).clone())).is_ok())
             .take(limit)
             .cloned()
             .collect()
@@ -510,7 +510,7 @@ impl View {
     /// # Errors
     /// As `check_access`.
     pub fn list_named_tokens(&self, caller: &Caller) -> Result<Vec<NamedTokenInfo>, Rejection> {
-        self.check_access(caller, &Need::Administer)?;
+        self.require_access(caller, &Need::Administer)?;
         Ok(self.root.auth.named_tokens().map(|(id, key)| NamedTokenInfo::new(id, key)).collect())
     }
 
@@ -541,7 +541,7 @@ impl View {
     /// # Errors
     /// As `check_access`; `UserNotFound`.
     pub fn user_roles(&self, caller: &Caller, name: &str) -> Result<Vec<String>, Rejection> {
-        self.check_access(caller, &Need::User(name.to_owned()))?;
+        self.require_access(caller, &Need::User(name.to_owned()))?;
         let user = self.root.auth.user(name).ok_or_else(|| AuthRefusal::UserNotFound(name.to_owned()))?;
         Ok(user.roles.iter().map(|role| role.to_string()).collect())
     }
@@ -549,7 +549,7 @@ impl View {
     /// # Errors
     /// As `check_access`.
     pub fn users(&self, caller: &Caller) -> Result<Vec<String>, Rejection> {
-        self.check_access(caller, &Need::Administer)?;
+        self.require_access(caller, &Need::Administer)?;
         Ok(self.root.auth.user_names().map(|name| name.to_string()).collect())
     }
 
@@ -559,7 +559,7 @@ impl View {
     /// Those of `check_access`, and `RoleNotFound` if no role of this name was added. That is also the error for
     /// `root`, which users can be granted without adding it.
     pub fn role_permissions(&self, caller: &Caller, name: &str) -> Result<Option<Vec<Permission>>, Rejection> {
-        self.check_access(caller, &Need::Role(name.to_owned()))?;
+        self.require_access(caller, &Need::Role(name.to_owned()))?;
         match (self.root.auth.role(name), self.builtin_role(name)) {
             (Some(role), _) => Ok((name != ROOT).then(|| role.permissions.clone())),
             (None, Some(BuiltinRole::Reader)) => {
@@ -574,7 +574,7 @@ impl View {
     /// # Errors
     /// As `check_access`.
     pub fn roles(&self, caller: &Caller) -> Result<Vec<String>, Rejection> {
-        self.check_access(caller, &Need::Administer)?;
+        self.require_access(caller, &Need::Administer)?;
         Ok(self.root.auth.role_names().map(|name| name.to_string()).collect())
     }
 

@@ -9,7 +9,8 @@
 //! batched.
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
-use crate::model::{Caller, Fault, Idempotency, Rejection, Reply, Revision, codec, limits};
+use crate::model::log::Reply;
+use crate::model::{Caller, Fault, Idempotency, Rejection, Revision, codec, limits};
 use crate::storage::mutant::{self, Mutant};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};

@@ -6,7 +6,8 @@
 
 use super::hash::{HashSum, ItemHasher, ItemKind};
 use crate::model::group::{GroupTable, GroupUpdate, HostedNamespace, Placement};
-use crate::model::{NamespaceId, NamespaceLimits, Rejection, Revision, codec, failure::TooMany, limits};
+use crate::model::log::NamespaceLimits;
+use crate::model::{NamespaceId, Rejection, Revision, codec, failure::TooMany, limits};
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -8,10 +8,11 @@ use crate::machine::read::{ReadSource, iter_live_keys};
 use crate::machine::state::hash::{self, HashSum};
 use crate::machine::state::index::Direction;
 use crate::machine::state::{leases, root};
-use crate::machine::{LeaseInfo, Machine, Options, View, validate};
+use crate::machine::{LeaseInfo, Machine, Options, View, validate_command};
+use crate::model::log::{Batch, Command, Proposal, Reply};
 use crate::model::{
-    Batch, Caller, Command, Delimiter, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, LogPosition,
-    Proposal, RangeSort, Rejection, Reply, RevisionEvents, SortOrder,
+    Caller, Delimiter, Failure, HistoryItem, HistoryOp, KeyRange, KeyValue, ListOp, LogPosition, RangeSort, Rejection,
+    RevisionEvents, SortOrder,
 };
 use crate::test_settings::short_or_long;
 use bytes::Bytes;
@@ -124,14 +125,14 @@ fn apply_and_compare_batch(rig: &mut Rig, model: &mut Model, proposals: &[Propos
 
 /// Runs the first proposal on a view, without the log, if it is a read-only transaction.
 fn run_first_proposal_as_read(view: &View, proposals: &[Proposal]) -> Option<Result<Reply, Rejection>> {
-    let valid = proposals.first().filter(|proposal| validate(&proposal.command).is_ok());
+    let valid = proposals.first().filter(|proposal| validate_command(&proposal.command).is_ok());
     let Some(Proposal { caller, idempotency: None, command: Command::Txn(txn) }) = valid else { return None };
-    let read = match view.read_txn(caller, txn) {
+    let read = match view.run_read_only_txn(caller, txn) {
         Ok(reply) => reply.map(|reply| Ok(Reply::Txn(reply))),
         Err(Failure::Rejected(rejection)) => Some(Err(rejection)),
         Err(other) => panic!("{other:?}"),
     };
-    assert_eq!(read.is_some(), view.is_read_only_txn(caller, txn));
+    assert_eq!(read.is_some(), view.would_only_read(caller, txn));
     read
 }
 
@@ -376,7 +377,7 @@ fn apply_log(
     options: &Options,
     dice: &mut TestRng,
     disturbed: bool,
-) -> (Vec<crate::machine::Outcome>, Machine) {
+) -> (Vec<crate::model::log::Outcome>, Machine) {
     let mut machine = Machine::new(super::support::new_block_store(), options);
     let mut outcomes = Vec::new();
     let mut index = 0;
@@ -386,7 +387,7 @@ fn apply_log(
             let proposals = chunk.iter().map(|(_, proposal)| proposal.clone()).collect();
             let batch = Batch { proposed_at_ms: chunk[0].0, wall_ms: index, proposals };
             let at = LogPosition { term: 1 + chunk[0].0 / 50_000 % 2, node: 1, index };
-            outcomes.extend(machine.apply(at, &batch).unwrap().outcomes);
+            outcomes.extend(machine.apply_batch(at, &batch).unwrap().outcomes);
             if disturbed && dice.one_in(20) {
                 machine = restore_machine(options, image_blocks(&machine)).unwrap();
             }

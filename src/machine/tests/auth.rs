@@ -1,11 +1,11 @@
 //! Tests users, roles and tokens in the machine: etcd's rules, random commands against a naive model, and images.
 
 use super::support::{Rig, put_op, put_op_with_lease, restore_machine};
-use crate::machine::{AUTH_FEATURE_LEVEL, OWNERS_FEATURE_LEVEL, Request, View};
+use crate::machine::{AUTH_FEATURE_LEVEL, NeedsRights, OWNERS_FEATURE_LEVEL, View};
+use crate::model::log::{AuthCommand, Batch, Command, Op, Proposal, Reply, Txn};
 use crate::model::{
-    Access, AuthCommand, AuthRefusal, Batch, Caller, Command, Compare, CompareOp, CompareTarget, KeyRange, LeaseChoice,
-    LogPosition, Need, Op, PasswordHash, Permission, Proposal, PutOp, RangeOp, Rejection, Reply, TokenHash, Txn,
-    limits,
+    Access, AuthRefusal, Caller, Compare, CompareOp, CompareTarget, KeyRange, LeaseChoice, LogPosition, Need,
+    PasswordHash, Permission, PutOp, RangeOp, Rejection, TokenHash, limits,
 };
 use crate::test_settings::short_or_long;
 use proptest::prelude::*;
@@ -143,7 +143,7 @@ fn grouped_auth_changes_are_atomic() {
     assert_eq!(current_view(&rig).user_roles(&Caller::System, "bob").unwrap(), ["app"]);
     for alone in [AuthCommand::TokensExpire, both("app"), AuthCommand::TokenEnd { hash: token_hash(1) }] {
         let nested = Command::Auth(AuthCommand::All { changes: vec![alone] });
-        assert!(crate::machine::validate(&nested).is_err());
+        assert!(crate::machine::validate_command(&nested).is_err());
     }
 }
 
@@ -181,13 +181,13 @@ fn user_defined_role_shadows_the_builtin_role_of_its_name() {
     apply_as(&mut rig, &Caller::System, Command::RaiseFeatureLevel { level: OWNERS_FEATURE_LEVEL }).unwrap();
     change_auth(&mut rig, grant_role("ann", "reader")).unwrap();
     let all = Need::Read(KeyRange::all());
-    assert!(current_view(&rig).check_access(&user_caller("ann"), &all).is_err(), "theirs allows nothing");
+    assert!(current_view(&rig).require_access(&user_caller("ann"), &all).is_err(), "theirs allows nothing");
     change_auth(&mut rig, AuthCommand::RoleDelete { name: "reader".into() }).unwrap();
-    assert!(current_view(&rig).check_access(&user_caller("ann"), &all).is_err(), "it is gone from its users");
+    assert!(current_view(&rig).require_access(&user_caller("ann"), &all).is_err(), "it is gone from its users");
     change_auth(&mut rig, grant_role("ann", "reader")).unwrap();
-    current_view(&rig).check_access(&user_caller("ann"), &all).unwrap();
+    current_view(&rig).require_access(&user_caller("ann"), &all).unwrap();
     for need in [Need::Operate, Need::Backup, Need::Administer, Need::Write(KeyRange::key("x"))] {
-        assert!(current_view(&rig).check_access(&user_caller("ann"), &need).is_err(), "{need:?}");
+        assert!(current_view(&rig).require_access(&user_caller("ann"), &need).is_err(), "{need:?}");
     }
     assert_eq!(rig.restore_copy().machine.state_hash(), rig.machine.state_hash());
     let made = change_auth(&mut rig, AuthCommand::RoleAdd { name: "reader".into() });
@@ -247,7 +247,7 @@ fn anonymous_and_stale_callers_cannot_run_even_an_empty_txn() {
     assert!(apply_as(&mut rig, &early, nothing()).is_ok());
     change_auth(&mut rig, AuthCommand::UserPassword { name: "ann".into(), password: password_hash("new") }).unwrap();
     assert_eq!(apply_as(&mut rig, &early, nothing()), Err(AuthRefusal::OldRevision.into()));
-    assert_eq!(current_view(&rig).check_access(&early, &KeyRange::key("r")), Err(AuthRefusal::OldRevision.into()));
+    assert_eq!(current_view(&rig).require_access(&early, &KeyRange::key("r")), Err(AuthRefusal::OldRevision.into()));
     let again = Caller::User { name: "ann".into(), auth_revision: current_view(&rig).auth_status().1 };
     change_auth(&mut rig, AuthCommand::UserDelete { name: "ann".into() }).unwrap();
     change_auth(&mut rig, add_user("ann")).unwrap();
@@ -348,7 +348,7 @@ fn using_a_lease_requires_write_access_to_its_keys() {
     for command in [revoke(1), attach("b", 1), Command::LeaseRenew { id: 1 }] {
         assert_eq!(missing_right(&apply_as(&mut rig, &ann, command)), Some(&Need::Lease(1)));
     }
-    assert!(current_view(&rig).check_access(&ann, &Need::LeaseKeys(1)).is_err());
+    assert!(current_view(&rig).require_access(&ann, &Need::LeaseKeys(1)).is_err());
     assert!(current_view(&rig).lease_keys(&ann, 1, 9).is_empty());
     apply_as(&mut rig, &ann, revoke(2)).unwrap();
     apply_as(&mut rig, &root, revoke(1)).unwrap();
@@ -465,11 +465,11 @@ fn restoring_a_backup_keeps_its_users_and_ends_all_sessions() {
     let at = LogPosition { term: 1, node: 1, index: rig.index };
     let batch = Batch { proposed_at_ms: rig.now_ms, wall_ms: 0, proposals: Vec::new() };
     let copy = restore_machine(&backup.options, backup.image_blocks()).unwrap();
-    rig.machine.replace_with_backup(copy, at, &batch).unwrap();
+    rig.machine.continue_from_backup(copy, at, &batch).unwrap();
     let view = current_view(&rig);
     assert!(view.auth_status().0 && view.token(&token_hash(1)).is_none());
-    assert_eq!(view.check_access(&before, &KeyRange::key("r")), Err(AuthRefusal::OldRevision.into()));
-    assert!(view.check_access(&user_caller("ann"), &KeyRange::key("r")).is_ok());
+    assert_eq!(view.require_access(&before, &KeyRange::key("r")), Err(AuthRefusal::OldRevision.into()));
+    assert!(view.require_access(&user_caller("ann"), &KeyRange::key("r")).is_ok());
     let again = restore_machine(&rig.options, rig.image_blocks()).unwrap();
     assert_eq!(again.state_hash(), rig.machine.state_hash());
 }
@@ -580,7 +580,7 @@ proptest! {
                 for (writes, need) in
                     [(false, Need::Read(KeyRange::key(key))), (true, Need::Write(KeyRange::key(key)))]
                 {
-                    let found = view.check_access(&user_caller(name), &need).is_ok();
+                    let found = view.require_access(&user_caller(name), &need).is_ok();
                     prop_assert_eq!(found, naive.allows(name, key, writes), "{} {} {}", name, key, writes);
                 }
             }

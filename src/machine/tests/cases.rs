@@ -3,9 +3,10 @@
 use super::support::*;
 use crate::machine::{self, Machine};
 use crate::model::CompareOp::{Equal, Greater, Less, NotEqual};
+use crate::model::log::{Command, Op, OpReply, Reply};
 use crate::model::{
-    Caller, Command, Compare, CompareTarget, DeleteReason, EventKind, KeyRange, LeaseChoice, LeaseRemaining,
-    LeaseStart, Op, OpReply, RangeOp, RangeSort, Rejection, Reply, SortOrder,
+    Caller, Compare, CompareTarget, DeleteReason, EventKind, KeyRange, LeaseChoice, LeaseRemaining, LeaseStart,
+    RangeOp, RangeSort, Rejection, SortOrder,
 };
 
 fn reply_keys(reply: &crate::model::RangeReply) -> Vec<&str> {

@@ -6,11 +6,9 @@
 
 use super::generate::TestRng;
 use super::support::{anonymous_proposal, get_op, image_blocks};
-use crate::machine::{Machine, Options};
-use crate::model::{
-    Batch, Caller, Command, Fault, KeyRange, LeaseChoice, LogPosition, Op, PutOp, RangeOp, Revert, Reverted, Txn,
-    codec, limits,
-};
+use crate::machine::{FEATURE_LEVEL_MAX, Machine, Options};
+use crate::model::log::{Batch, Command, Op, Txn};
+use crate::model::{Caller, Fault, KeyRange, LeaseChoice, LogPosition, PutOp, RangeOp, Revert, Reverted, limits};
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::sled::SledEngine;
 use bytes::Bytes;
@@ -79,7 +77,7 @@ fn encode_put_batches_of_size(size: u64, keys: impl Iterator<Item = u64>, fill: 
                 anonymous_proposal(Command::Txn(Txn { success: vec![put], ..Txn::default() }))
             })
             .collect();
-        Some(codec::encode(&Batch { proposed_at_ms: 1, wall_ms: 1, proposals }).unwrap())
+        Some(Batch { proposed_at_ms: 1, wall_ms: 1, proposals }.encode(FEATURE_LEVEL_MAX).unwrap())
     })
 }
 
@@ -94,10 +92,10 @@ impl Loader {
         (self.apply_ns, self.puts) = (0, 0);
         for bytes in batches {
             self.index += 1;
-            let batch: Batch = codec::decode("batch", &bytes).unwrap();
+            let batch: Batch = Batch::decode(&bytes).unwrap();
             self.puts += batch.proposals.len() as u128;
             let start = CpuInstant::now();
-            machine.apply(LogPosition { term: 1, node: 1, index: self.index }, &batch).unwrap();
+            machine.apply_batch(LogPosition { term: 1, node: 1, index: self.index }, &batch).unwrap();
             self.apply_ns += start.elapsed().as_nanos();
         }
         println!("{what}: {} ns per put", self.apply_ns / self.puts);
@@ -148,7 +146,7 @@ fn of_a_million_keys() {
     let revision = machine.reader().view().revision();
     let batch =
         Batch { proposed_at_ms: 2, wall_ms: 2, proposals: vec![anonymous_proposal(Command::Compact { revision })] };
-    machine.apply(LogPosition { term: 1, node: 1, index: loader.index + 1 }, &batch).unwrap();
+    machine.apply_batch(LogPosition { term: 1, node: 1, index: loader.index + 1 }, &batch).unwrap();
     let (mut steps, mut longest) = (0, 0);
     loop {
         let step = CpuInstant::now();
@@ -199,12 +197,12 @@ fn of_a_large_revert() {
             let revert = Revert { range: KeyRange::prefix("app/"), seen, leased: false, changes };
             let batch =
                 Batch { proposed_at_ms: 1, wall_ms: 1, proposals: vec![anonymous_proposal(Command::Revert(revert))] };
-            let bytes = codec::encode(&batch).unwrap();
+            let bytes = batch.encode(FEATURE_LEVEL_MAX).unwrap();
             loader.index += 1;
             let start = CpuInstant::now();
-            let batch: Batch = codec::decode("batch", &bytes).unwrap();
+            let batch: Batch = Batch::decode(&bytes).unwrap();
             let decoded = start.elapsed();
-            let applied = machine.apply(LogPosition { term: 1, node: 1, index: loader.index }, &batch).unwrap();
+            let applied = machine.apply_batch(LogPosition { term: 1, node: 1, index: loader.index }, &batch).unwrap();
             println!(
                 "revert of {keys}: {} us, of which {} to decode",
                 start.elapsed().as_micros(),
@@ -237,7 +235,7 @@ fn of_a_million_leases() {
         loader.index += 1;
         let start = CpuInstant::now();
         let batch = Batch { proposed_at_ms: 1, wall_ms: 1, proposals };
-        let applied = machine.apply(LogPosition { term: 1, node: 1, index: loader.index }, &batch).unwrap();
+        let applied = machine.apply_batch(LogPosition { term: 1, node: 1, index: loader.index }, &batch).unwrap();
         ns += start.elapsed().as_nanos();
         assert!(applied.outcomes.iter().all(|outcome| outcome.result.is_ok()));
     }

@@ -1,9 +1,9 @@
 //! Generates random proposals over a few keys, so that they collide.
 
+use crate::model::log::{Command, Op, Proposal, Txn};
 use crate::model::{
-    Caller, ClaimKind, ClaimName, Command, Compare, CompareOp, CompareTarget, DeleteReason, Fence, Idempotency,
-    KeyRange, LeaseChoice, LeaseLabel, LeaseRemaining, LeaseStart, Op, Proposal, PutOp, RangeOp, RangeSort, Rate,
-    Revision, SortOrder, Txn,
+    Caller, ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, DeleteReason, Fence, Idempotency, KeyRange,
+    LeaseChoice, LeaseLabel, LeaseRemaining, LeaseStart, PutOp, RangeOp, RangeSort, Rate, Revision, SortOrder,
 };
 use bytes::Bytes;
 

@@ -4,9 +4,8 @@ use super::namespaces::{LIMITS, image_blocks, put_in_namespace, restore_machines
 use super::support::new_block_store;
 use crate::machine::{Machines, Options};
 use crate::model::group::{GroupCommand, GroupMembership, GroupTable, Placement, ReplicaId, Stage};
-use crate::model::{
-    AuthCommand, Batch, Caller, Command, LogPosition, NamespaceCommand, NamespaceLimits, Proposal, Rejection, Reply,
-};
+use crate::model::log::{AuthCommand, Batch, Command, NamespaceCommand, NamespaceLimits, Proposal, Reply};
+use crate::model::{Caller, LogPosition, Rejection};
 use bytes::Bytes;
 
 /// The state that one group's log produces.
@@ -35,7 +34,7 @@ impl Log {
     pub(super) fn propose(&mut self, proposal: Proposal) -> Result<Reply, Rejection> {
         let (at, batch) =
             (self.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: vec![proposal] });
-        let result = self.machines.apply_entry(at, &batch).unwrap().outcomes.remove(0).result;
+        let result = self.machines.apply_batch(at, &batch).unwrap().outcomes.remove(0).result;
         assert_eq!(self.take_backup().state_hash(), self.machines.state_hash());
         result
     }
@@ -45,7 +44,7 @@ impl Log {
     }
 
     pub(super) fn change(&mut self, command: GroupCommand) -> Result<u64, Rejection> {
-        let Reply::Namespace { id } = self.apply(command.to_command().unwrap())? else { panic!("no id") };
+        let Reply::TableChanged { id } = self.apply(Command::Group(command))? else { panic!("no id") };
         Ok(id)
     }
 
@@ -80,7 +79,7 @@ impl Log {
 
     pub(super) fn plan_update(&self, group: u64, cluster: &Self) -> Option<Command> {
         let update = self.machines.readers().plan_group_update(group, &cluster.machines.reader().view())?;
-        Some(GroupCommand::Follow(update).to_command().unwrap())
+        Some(Command::Group(GroupCommand::Follow(update)))
     }
 
     pub(super) fn follow(&mut self, group: u64, cluster: &mut Self) {
@@ -240,7 +239,7 @@ fn restore_onto_a_running_cluster_keeps_its_groups() {
     for backup in [without_groups, with_namespace] {
         let (at, batch) = (cluster.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: Vec::new() });
         let rights_version = cluster.table().rights_version;
-        cluster.machines.apply_restore(None, backup, at, &batch).unwrap();
+        cluster.machines.restore_backup(None, backup, at, &batch).unwrap();
         assert_eq!((cluster.table().groups.len(), cluster.machines.reader().view().namespaces()), (groups, Vec::new()));
         assert!(cluster.table().groups.values().all(|group| group.version > rights_version));
         assert_eq!(cluster.take_backup().state_hash(), cluster.machines.state_hash());

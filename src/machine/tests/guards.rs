@@ -6,9 +6,10 @@ use super::auth::{
 use super::support::{Rig, add_op, anonymous_proposal, build_compare, build_txn, delete_op, put_op, put_op_with_lease};
 use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
 use crate::model::key::HIDDEN_END;
+use crate::model::log::{Command, Op};
 use crate::model::{
-    Access, Caller, ClaimKind, ClaimName, Command, Compare, CompareOp, CompareTarget, Fence, Guard, HIDDEN_PREFIX,
-    KeyRange, LeaseChoice, Op, PutOp, Rate, Rejection, Revert, Reverted, Revision,
+    Access, Caller, ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, Guard, HIDDEN_PREFIX, KeyRange,
+    LeaseChoice, PutOp, Rate, Rejection, RejectionKind, Revert, Reverted, Revision,
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -57,6 +58,10 @@ fn guarded_commands(seen: Revision) -> Vec<Command> {
     ]
 }
 
+fn is_missing_fence(rejection: &Rejection) -> bool {
+    rejection.kind() == Some(RejectionKind::FenceRequired)
+}
+
 #[test]
 fn write_without_the_fence_changes_nothing_and_succeeds_with_it() {
     let (_, Fence { token, .. }) = new_guarded_rig(FEATURE_LEVEL_0_3);
@@ -65,7 +70,7 @@ fn write_without_the_fence_changes_nothing_and_succeeds_with_it() {
         let before = rig.machine.state_hash();
         let applied = rig.apply(vec![anonymous_proposal(command.clone())]);
         let result = &applied.outcomes[0].result;
-        assert!(result.as_ref().is_err_and(Rejection::is_missing_fence), "{command:?}: {result:?}");
+        assert!(result.as_ref().is_err_and(is_missing_fence), "{command:?}: {result:?}");
         assert!(applied.events.is_empty() && applied.leases.is_empty(), "{command:?}");
         assert_eq!(rig.machine.state_hash(), before, "{command:?}");
         let result = rig.apply_command(Command::Fenced { fences: vec![fence], command: Box::new(command.clone()) });
@@ -92,7 +97,7 @@ fn only_a_compare_that_names_the_holders_token_counts_as_a_fence() {
     for (compare, is_fence) in table {
         // Both branches write, so the outcome of the compare does not matter.
         let txn = build_txn(vec![compare.clone()], vec![put_op("app/y", "1")], vec![put_op("app/y", "2")]);
-        let result = rig.apply_txn(txn).map(drop).map_err(|rejection| rejection.is_missing_fence());
+        let result = rig.apply_txn(txn).map(drop).map_err(|rejection| is_missing_fence(&rejection));
         assert_eq!(result, if is_fence { Ok(()) } else { Err(true) }, "{compare:?}");
     }
 }
@@ -108,7 +113,7 @@ fn guards_have_no_effect_below_level_4() {
     assert!(!current_view(&rig).is_guarded(&"app/x".into()).unwrap());
     rig.apply_command(Command::RaiseFeatureLevel { level: FEATURE_LEVEL_0_3 }).unwrap();
     for mut rig in [rig.restore_copy(), rig] {
-        assert!(rig.apply_ops(vec![put_op("app/x", "2")]).unwrap_err().is_missing_fence());
+        assert!(is_missing_fence(&rig.apply_ops(vec![put_op("app/x", "2")]).unwrap_err()));
     }
 }
 

@@ -20,6 +20,7 @@ mod owners;
 mod past;
 mod queues;
 mod rates;
+mod released;
 mod renew;
 mod support;
 mod upkeep;

@@ -1,12 +1,13 @@
 //! A naive model of the machine: it keeps every revision's whole state in maps, regardless of cost. It shares only the
-//! data types, `validate` and the components of the quota with the machine.
+//! data types, `validate_command` and the components of the quota with the machine.
 
-use crate::machine::validate;
+use crate::machine::validate_command;
 use crate::model::failure::Holder;
+use crate::model::log::{Command, Op, OpReply, Proposal, Reply, Txn, TxnReply};
 use crate::model::{
-    Caller, Command, Compare, CompareOp, CompareTarget, DeleteReason, EventKind, Fence, HistoryItem, KeyRange,
-    KeyValue, LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, Op, OpReply, Proposal, RangeOp, RangeReply,
-    RangeSort, Rejection, Reply, Revision, SortOrder, Stamp, Txn, TxnReply, codec, limits,
+    Caller, Compare, CompareOp, CompareTarget, DeleteReason, EventKind, Fence, HistoryItem, KeyRange, KeyValue,
+    LeaseChoice, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, RangeOp, RangeReply, RangeSort, Rejection, Revision,
+    SortOrder, Stamp, codec, limits,
 };
 use bytes::Bytes;
 use std::cmp::Ordering;
@@ -218,7 +219,7 @@ impl Model {
     }
 
     fn execute(&mut self, command: &Command) -> Result<Reply, Rejection> {
-        validate(command)?;
+        validate_command(command)?;
         match command {
             Command::Txn(txn) => {
                 let before = self.state.keys.clone();
@@ -296,10 +297,11 @@ impl Model {
                 }
                 Ok(Reply::Compact { compacted_revision: *revision, revision: current })
             }
-            Command::Restore { .. }
+            Command::Restore(_)
             | Command::Revert(_)
             | Command::In { .. }
             | Command::Namespace(_)
+            | Command::Group(_)
             | Command::SetLimits(_) => unreachable!("they are not generated"),
             Command::SetQuota { bytes } => {
                 self.quota = *bytes;

@@ -4,10 +4,9 @@ use super::groups::Log;
 use super::namespaces::{LIMITS, put_in_namespace, system_proposal};
 use crate::machine::{LeaseChange, Machines, Options, View};
 use crate::model::group::{GroupCommand, GroupId};
+use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Proposal, Reply, Restore, RestoreKind};
 use crate::model::moves::MoveId;
-use crate::model::{
-    Batch, Command, Idempotency, NamespaceCommand, NamespaceId, NamespaceLimits, Proposal, Rejection, Reply,
-};
+use crate::model::{Idempotency, NamespaceId, Rejection};
 use bytes::Bytes;
 
 const ALL_ROUTES: [(GroupId, GroupId); 3] = [(0, 1), (1, 0), (1, 2)];
@@ -26,7 +25,7 @@ impl Cluster {
         first.add_formed_group();
         let namespace = if group == 0 {
             let create = NamespaceCommand::Create { name: "a".to_owned(), limits: LIMITS, hosts: Vec::new() };
-            let Ok(Reply::Namespace { id }) = first.apply(Command::Namespace(create)) else { panic!("not created") };
+            let Ok(Reply::TableChanged { id }) = first.apply(Command::Namespace(create)) else { panic!("not created") };
             id
         } else {
             first.create_namespace("a", group).unwrap()
@@ -88,20 +87,21 @@ impl Cluster {
         blocks
     }
 
-    fn restore(&mut self, group: GroupId, option: Option<Command>, image: &[Bytes]) -> Result<Reply, Rejection> {
+    fn restore(&mut self, group: GroupId, kind: RestoreKind, image: &[Bytes]) -> Result<Reply, Rejection> {
         let namespace = self.namespace;
-        let (log, restore) = (self.log(group), Command::Restore { digest: [0; 32] }.in_namespace(namespace));
+        let (log, restore) =
+            (self.log(group), Command::Restore(Restore { kind, ..Restore::default() }).in_namespace(namespace));
         let blocks = image.iter().cloned().map(Ok);
         let copy = Machines::restore_with_shared_storage(&log.machines.reader(), &Options::default(), blocks).unwrap();
-        let proposals = [restore].into_iter().chain(option).map(system_proposal).collect();
+        let proposals = vec![system_proposal(restore)];
         let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals });
-        let result = log.machines.apply_restore(Some(namespace), copy, at, &batch).unwrap().outcomes.remove(0).result;
+        let result = log.machines.restore_backup(Some(namespace), copy, at, &batch).unwrap().outcomes.remove(0).result;
         assert_eq!(log.take_backup().state_hash(), log.machines.state_hash());
         result
     }
 
     fn adopt(&mut self, to: GroupId, id: MoveId, image: &[Bytes]) -> Result<Reply, Rejection> {
-        self.restore(to, Some(GroupCommand::Adopt { id }.to_command().unwrap()), image)
+        self.restore(to, RestoreKind::Adoption(id), image)
     }
 
     /// Takes every step before the decision.
@@ -132,13 +132,13 @@ fn at_most_one_group_takes_writes_after_each_step() {
             assert_eq!(cluster.adopt(to, id, &image), Ok(Reply::Restored { revision }));
             assert!(cluster.list_writable().is_empty());
         }
-        assert!(cluster.restore(from, None, &image).unwrap_err().is_namespace_closed());
+        assert_eq!(cluster.restore(from, RestoreKind::Backup, &image), Err(Rejection::namespace_closed()));
         cluster.log(0).change(GroupCommand::FinishMove { id }).unwrap();
         cluster.follow(to);
         assert_eq!(cluster.list_writable(), [to]);
         cluster.follow(from);
         assert_eq!(cluster.view(to).unwrap().revision(), revision + 1);
-        assert!(cluster.view(from).is_none() && cluster.restore(from, None, &image).is_err());
+        assert!(cluster.view(from).is_none() && cluster.restore(from, RestoreKind::Backup, &image).is_err());
         assert_eq!(cluster.log(0).change(GroupCommand::UndoMove { id }), Err(Rejection::ChangeInProgress));
     }
 }
@@ -185,7 +185,7 @@ fn limits_that_change_during_a_move_arrive_with_it() {
         let set = NamespaceCommand::Set { id: cluster.namespace, limits: OWN_LIMITS, hosts: Vec::new() };
         cluster.log(0).apply(Command::Namespace(set)).unwrap();
         cluster.decide_and_follow(GroupCommand::FinishMove { id });
-        assert_eq!(cluster.view(to).unwrap().limits(), OWN_LIMITS, "from {from} to {to}");
+        assert_eq!(cluster.view(to).unwrap().namespace_limits(), OWN_LIMITS, "from {from} to {to}");
     }
 }
 
@@ -211,9 +211,9 @@ fn idempotency_keys_move_and_leases_stop_while_closed() {
     };
     let granted = cluster.log(0).propose(grant.clone());
     let mut apply = |command: GroupCommand| {
-        let (log, proposals) = (cluster.log(0), vec![system_proposal(command.to_command().unwrap())]);
+        let (log, proposals) = (cluster.log(0), vec![system_proposal(Command::Group(command))]);
         let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals });
-        let changes = log.machines.apply_entry(at, &batch).unwrap().changes;
+        let changes = log.machines.apply_batch(at, &batch).unwrap().changes;
         (log.table().current_move, changes.into_iter().flat_map(|changes| changes.leases).collect::<Vec<_>>())
     };
     let id = apply(GroupCommand::BeginMove { namespace, to: 1, max_pause_ms: 1 }).0.unwrap().id;
@@ -235,7 +235,7 @@ fn backup_from_the_middle_of_a_move_opens_its_store_and_is_not_restored_during_o
         founded.start_new_history(0, cluster.log(0).next_position(), Bytes::new()).unwrap();
         let log = cluster.log(0);
         let (at, batch) = (log.next_position(), Batch { proposed_at_ms: 1_000, wall_ms: 0, proposals: Vec::new() });
-        let refused = log.machines.apply_restore(None, restored, at, &batch).unwrap().outcomes.remove(0).result;
+        let refused = log.machines.restore_backup(None, restored, at, &batch).unwrap().outcomes.remove(0).result;
         assert_eq!(refused, Err(Rejection::ChangeInProgress));
         let closed: Vec<_> = founded.readers().all().values().skip(1).map(|store| store.view().is_closed()).collect();
         assert_eq!(closed, [false]);

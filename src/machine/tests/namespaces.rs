@@ -4,13 +4,10 @@ use super::generate::{TestRng, random_next_time_ms, random_proposal};
 use super::support::{
     Rig, assert_verify_agrees_with_restore, new_block_store, put_op, single_key_range, write_snapshot_file,
 };
-use crate::machine::apply::Outcome;
-use crate::machine::{AppliedEntry, DetachedEntry, LeaseChange, Machine, Machines, Options, affects_namespace};
+use crate::machine::{DetachedEntry, EntryResult, LeaseChange, Machine, Machines, Options, must_wait_for};
 use crate::model::failure::TooMany;
-use crate::model::{
-    Batch, Caller, Command, Fault, LogPosition, NamespaceCommand, NamespaceId, NamespaceLimits, Op, Proposal, RangeOp,
-    Rejection, Reply, RevisionEvents, Txn,
-};
+use crate::model::log::{Batch, Command, NamespaceCommand, NamespaceLimits, Op, Outcome, Proposal, Reply, Txn};
+use crate::model::{Caller, Fault, LogPosition, NamespaceId, RangeOp, Rejection, RevisionEvents};
 use crate::test_settings::short_or_long;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -91,7 +88,7 @@ impl Fixture {
         machine
     }
 
-    fn apply_and_compare(&mut self, proposals: Vec<Proposal>) -> AppliedEntry {
+    fn apply_and_compare(&mut self, proposals: Vec<Proposal>) -> EntryResult {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
         let now_ms = self.now_ms;
@@ -114,7 +111,7 @@ impl Fixture {
         };
         let same = |machine: &mut Machine, given: Vec<(usize, Proposal)>| {
             let (positions, proposals): (Vec<usize>, Vec<Proposal>) = given.into_iter().unzip();
-            let applied = machine.apply(at, &batch(proposals)).unwrap();
+            let applied = machine.apply_batch(at, &batch(proposals)).unwrap();
             for (position, outcome) in positions.into_iter().zip(&applied.outcomes) {
                 assert_eq!(&outcomes[position], outcome, "VIOLATION: it was answered otherwise than alone");
             }
@@ -130,13 +127,13 @@ impl Fixture {
         all
     }
 
-    /// Applies an entry. At even indexes, an entry for a single namespace goes through `detach`.
-    fn apply_inline_or_detached(&mut self, at: LogPosition, batch: &Batch) -> AppliedEntry {
-        let away = if at.index.is_multiple_of(2) { self.all.detach(at, batch).unwrap() } else { None };
-        let Some(away) = away else { return self.all.apply_entry(at, batch).unwrap() };
-        let mut back = away.apply().unwrap();
+    /// Applies an entry. At even indexes, an entry for a single namespace goes through `detach_store`.
+    fn apply_inline_or_detached(&mut self, at: LogPosition, batch: &Batch) -> EntryResult {
+        let away = if at.index.is_multiple_of(2) { self.all.detach_store(at, batch).unwrap() } else { None };
+        let Some(away) = away else { return self.all.apply_batch(at, batch).unwrap() };
+        let mut back = away.run().unwrap();
         let outcomes = std::mem::take(&mut back.outcomes);
-        AppliedEntry { outcomes, changes: vec![self.all.reattach(back)], ..AppliedEntry::default() }
+        EntryResult { outcomes, changes: vec![self.all.reattach_store(back)], ..EntryResult::default() }
     }
 
     /// Applies proposals without the reference machines.
@@ -144,7 +141,7 @@ impl Fixture {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
         let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: 0, proposals };
-        self.all.apply_entry(at, &batch).unwrap().outcomes
+        self.all.apply_batch(at, &batch).unwrap().outcomes
     }
 
     fn create_namespace(&mut self, name: &str) -> NamespaceId {
@@ -155,7 +152,7 @@ impl Fixture {
     fn apply_namespace_command(&mut self, command: NamespaceCommand) -> Result<NamespaceId, Rejection> {
         let outcome =
             self.apply_and_compare(vec![system_proposal(Command::Namespace(command.clone()))]).outcomes.remove(0);
-        let Reply::Namespace { id } = outcome.result? else { panic!("another reply") };
+        let Reply::TableChanged { id } = outcome.result? else { panic!("another reply") };
         match command {
             NamespaceCommand::Create { name, limits, .. } => {
                 drop(self.references.insert(id, (name, self.new_reference_machine(limits))))
@@ -182,7 +179,7 @@ impl Fixture {
             let (view, alone) = (self.all.readers().get(*id).unwrap().view(), machine.reader().view());
             assert_eq!(self.all.reader().view().find_namespace_id(name), Some(*id));
             assert_eq!(view.state_hash(), alone.state_hash(), "VIOLATION: {name} is not what it would be alone");
-            assert_eq!((view.revision(), view.limits()), (alone.revision(), alone.limits()));
+            assert_eq!((view.revision(), view.namespace_limits()), (alone.revision(), alone.namespace_limits()));
             let everything = RangeOp::at_latest_revision(crate::model::KeyRange::all());
             let read = |view: &crate::machine::View| view.range(&Caller::Anonymous, &everything).unwrap();
             assert_eq!(read(&view), read(&alone));
@@ -208,7 +205,7 @@ impl Fixture {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
         let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: 0, proposals: Vec::new() };
-        self.all.apply_restore(None, restore_machines(&self.options, &backup.all).unwrap(), at, &batch).unwrap();
+        self.all.restore_backup(None, restore_machines(&self.options, &backup.all).unwrap(), at, &batch).unwrap();
         let load = |blocks: &[Bytes]| super::support::restore_machine(&self.options, blocks.to_vec()).unwrap();
         let mut former: BTreeMap<String, Machine> = std::mem::take(&mut self.references).into_values().collect();
         let names = self.all.reader().view().namespaces();
@@ -220,13 +217,13 @@ impl Fixture {
                 .get(&*name)
                 .map_or_else(|| loaded.root.limits_with_quota(), |known| known.root.limits_with_quota());
             let mut machine = former.remove(&*name).unwrap_or_else(|| self.new_reference_machine(limits));
-            machine.replace_with_backup(loaded, at, &batch).unwrap();
+            machine.continue_from_backup(loaded, at, &batch).unwrap();
             machine.set_limits(limits);
             machine.publish();
             self.references.insert(id, (name.to_string(), machine));
         }
         let table = self.all.get(0).unwrap().root.namespaces.clone();
-        self.default.replace_with_backup(load(&backup.default), at, &batch).unwrap();
+        self.default.continue_from_backup(load(&backup.default), at, &batch).unwrap();
         // Namespace ids are the one thing that a standalone machine cannot know.
         let root = &mut self.default.root;
         root.sum.remove(root.namespaces.hash());
@@ -242,7 +239,7 @@ pub(super) fn system_proposal(command: Command) -> Proposal {
 
 /// Checks that a command is valid inside a namespace, where cluster-wide commands are refused.
 fn is_allowed_in_namespace(command: &Command) -> bool {
-    crate::machine::validate(&command.clone().in_namespace(1)) == crate::machine::validate(command)
+    crate::machine::validate_command(&command.clone().in_namespace(1)) == crate::machine::validate_command(command)
 }
 
 #[test]
@@ -330,17 +327,17 @@ fn detaching_a_namespace_for_several_entries_changes_no_result() {
             let Proposal { caller, idempotency, command } = random_proposal(&mut dice, 9);
             let proposals = vec![Proposal { caller, idempotency, command: command.in_namespace(dice.below(4)) }];
             let batch = Batch { proposed_at_ms: now_ms, wall_ms: 0, proposals };
-            if let Some((away, expected)) = away.take_if(|(away, _)| affects_namespace(&batch, away.namespace())) {
-                let back = away.apply().unwrap();
+            if let Some((away, expected)) = away.take_if(|(away, _)| must_wait_for(&batch, away.namespace())) {
+                let back = away.run().unwrap();
                 assert_eq!(back.outcomes, expected);
-                apart.all.reattach(back);
+                apart.all.reattach_store(back);
                 assert_eq!(apart.all.state_hash(), inline.all.state_hash());
                 assert_eq!(image_blocks(&apart.all), image_blocks(&inline.all));
             }
-            let expected = inline.all.apply_entry(at, &batch).unwrap().outcomes;
-            match away.is_none().then(|| apart.all.detach(at, &batch).unwrap()).flatten() {
+            let expected = inline.all.apply_batch(at, &batch).unwrap().outcomes;
+            match away.is_none().then(|| apart.all.detach_store(at, &batch).unwrap()).flatten() {
                 Some(detached) => away = Some((detached, expected)),
-                None => assert_eq!(apart.all.apply_entry(at, &batch).unwrap().outcomes, expected),
+                None => assert_eq!(apart.all.apply_batch(at, &batch).unwrap().outcomes, expected),
             }
             assert_eq!((apart.all.applied(), apart.all.membership()), (Some(at), inline.all.membership()));
         }
@@ -434,7 +431,7 @@ fn host_name_belongs_to_at_most_one_namespace() {
 /// Checks which restricted and root callers may write in each namespace.
 #[test]
 fn users_are_per_namespace_and_cluster_root_can_access_all() {
-    use crate::model::AuthCommand::{Disable, Enable, UserAdd, UserGrant};
+    use crate::model::log::AuthCommand::{Disable, Enable, UserAdd, UserGrant};
     let mut world = Fixture::new(Options::default());
     let [a, b] = ["a", "b"].map(|name| world.create_namespace(name));
     let auth = |command| system_proposal(Command::Auth(command));
@@ -487,7 +484,7 @@ fn namespaces_are_rejected_below_their_feature_level() {
     let mut machines = Machines::new(new_block_store(), &Options::default());
     let create = NamespaceCommand::Create { name: "a".into(), limits: LIMITS, hosts: Vec::new() };
     let batch = Batch { proposed_at_ms: 0, wall_ms: 0, proposals: vec![system_proposal(Command::Namespace(create))] };
-    let applied = machines.apply_entry(LogPosition { term: 1, node: 1, index: 1 }, &batch).unwrap();
+    let applied = machines.apply_batch(LogPosition { term: 1, node: 1, index: 1 }, &batch).unwrap();
     assert!(matches!(applied.outcomes[0].result, Err(Rejection::Invalid { .. })));
     assert_eq!(machines.readers().ids(), [0]);
 }
@@ -500,7 +497,7 @@ fn image_and_hash_without_namespaces_match_a_standalone_machine() {
         let proposals = vec![put_in_namespace(0, &["a", "b"])];
         rig.apply(proposals.clone());
         let batch = Batch { proposed_at_ms: rig.now_ms, wall_ms: 0, proposals };
-        machines.apply_entry(LogPosition { term: 1, node: 1, index }, &batch).unwrap();
+        machines.apply_batch(LogPosition { term: 1, node: 1, index }, &batch).unwrap();
     }
     assert_eq!(machines.state_hash(), rig.machine.state_hash());
     assert_eq!(image_blocks(&machines), rig.image_blocks());
@@ -561,7 +558,7 @@ fn fault_makes_only_its_own_namespace_read_only() {
         Machines::restore_with_shared_storage(&world.all.reader(), &world.options, backup.into_iter().map(Ok)).unwrap();
     let at = LogPosition { term: 1, node: 1, index: world.index + 1 };
     let batch = Batch { proposed_at_ms: world.now_ms, wall_ms: 0, proposals: Vec::new() };
-    world.all.apply_restore(Some(a), loaded, at, &batch).unwrap();
+    world.all.restore_backup(Some(a), loaded, at, &batch).unwrap();
     world.index += 1;
     assert_eq!((view(&world).is_stopped(), view(&world).stats().keys), (false, 1));
     assert_eq!(results(world.apply_without_references(vec![put_in_namespace(a, &["z"])])), [true]);

@@ -7,10 +7,11 @@ use super::auth::{
 };
 use super::support::{Rig, delete_op, put_op, put_op_with_lease};
 use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
+use crate::model::log::{AuthCommand, Command, Op};
 use crate::model::rule::{Action, Target};
 use crate::model::{
-    Access, AuthCommand, Caller, Command, DeleteReason, HistoryItem, HistoryOp, KeyRange, LeaseChoice, LeaseId,
-    LeaseLabel, Need, Op, Rejection, Stamp, limits,
+    Access, Caller, DeleteReason, HistoryItem, HistoryOp, KeyRange, LeaseChoice, LeaseId, LeaseLabel, Need, Rejection,
+    Stamp, limits,
 };
 
 /// Sets up two users: ann may write under `w` and `b`, and eve under `e` and `b`.
@@ -230,14 +231,15 @@ fn level_4_auth_rules_apply_only_from_that_level() {
         apply_as(&mut rig, &eve, grant_lease(1)).unwrap();
         let permission = Action::Take.to_permissions(&Target::Keys(KeyRange::prefix("q/"))).remove(0);
         change_auth(&mut rig, AuthCommand::RoleGrant { role: "eve".into(), permission }).unwrap();
-        assert_eq!(current_view(&rig).check_access(&eve, &KeyRange::prefix("q/")).is_ok(), is_level_4);
+        assert_eq!(current_view(&rig).require_access(&eve, &KeyRange::prefix("q/")).is_ok(), is_level_4);
         assert_eq!(change_auth(&mut rig, grant_role("eve", "on-call")).is_ok(), is_level_4);
-        assert_eq!(change_auth(&mut rig, AuthCommand::record_login("eve".into())).is_ok(), is_level_4);
-        let guard = AuthCommand::new_revision_guard(current_view(&rig).auth_status().1);
-        assert_eq!(change_auth(&mut rig, guard.clone()).is_ok(), is_level_4);
+        let login = Command::Auth(AuthCommand::RecordLogin { user: "eve".into() });
+        assert_eq!(apply_as(&mut rig, &Caller::System, login).is_ok(), is_level_4);
+        let guard = Command::Auth(AuthCommand::RequireRevision { revision: current_view(&rig).auth_status().1 });
+        assert_eq!(apply_as(&mut rig, &Caller::System, guard.clone()).is_ok(), is_level_4);
         change_auth(&mut rig, AuthCommand::UserDelete { name: "eve".into() }).unwrap();
-        assert!(change_auth(&mut rig, guard).is_err());
+        assert!(apply_as(&mut rig, &Caller::System, guard).is_err());
         change_auth(&mut rig, add_user("eve")).unwrap();
-        assert_eq!(current_view(&rig).check_access(&user_caller("eve"), &Need::Lease(1)).is_err(), is_level_4);
+        assert_eq!(current_view(&rig).require_access(&user_caller("eve"), &Need::Lease(1)).is_err(), is_level_4);
     }
 }

@@ -4,9 +4,9 @@
 use super::generate::TestRng;
 use super::support::{Rig, anonymous_proposal, put_op, put_op_with_lease};
 use crate::machine::OWNERS_FEATURE_LEVEL;
+use crate::model::log::{Command, Op, Reply, TxnReply};
 use crate::model::{
-    Caller, ChangesOp, Command, DeleteReason, DiffOp, HistoryItem, KeyRange, LeaseChoice, Op, Rejection, Reply, Revert,
-    Reverted, Revision, TxnReply,
+    Caller, ChangesOp, DeleteReason, DiffOp, HistoryItem, KeyRange, LeaseChoice, Rejection, Revert, Reverted, Revision,
 };
 use crate::test_settings::size_for_run;
 use bytes::Bytes;
@@ -104,7 +104,7 @@ impl Scenario {
             70..80 => drop(self.apply(single_op_txn(Op::Delete { range: KeyRange::key(key), prev_kv: false }))),
             80..90 if key != other => {
                 let ops = vec![put_op(&key, &value), put_op(&other, "both")];
-                self.apply(Command::Txn(crate::model::Txn { success: ops, ..Default::default() })).unwrap();
+                self.apply(Command::Txn(crate::model::log::Txn { success: ops, ..Default::default() })).unwrap();
             }
             90 => {
                 let id = self.dice.next() as i64 & i64::MAX;
@@ -218,7 +218,7 @@ impl Scenario {
 }
 
 fn single_op_txn(op: Op) -> Command {
-    Command::Txn(crate::model::Txn { success: vec![op], ..Default::default() })
+    Command::Txn(crate::model::log::Txn { success: vec![op], ..Default::default() })
 }
 
 #[test]
@@ -310,13 +310,13 @@ fn dry_run_does_not_change_the_state() {
     let view = rig.machine.reader().view();
     let (hash, held) = (rig.machine.state_hash(), view.stats().cached_value_bytes);
     let txn = vec![put_op("a", "2"), put_op("b", "3")];
-    let command = Command::Txn(crate::model::Txn { success: txn, ..Default::default() });
-    let trial = view.dry_run(&anonymous_proposal(command.clone()), 0).unwrap();
+    let command = Command::Txn(crate::model::log::Txn { success: txn, ..Default::default() });
+    let trial = view.simulate(&anonymous_proposal(command.clone()), 0).unwrap();
     assert_eq!(trial.events[0].events.len(), 2);
     let view = rig.machine.reader().view();
     assert_eq!((rig.machine.state_hash(), view.stats().cached_value_bytes), (hash, held));
     assert_eq!(trial.outcome.result, rig.apply_command(command), "it says what would happen");
-    assert!(view.dry_run(&anonymous_proposal(Command::Compact { revision: 9 }), 0).unwrap().outcome.result.is_err());
+    assert!(view.simulate(&anonymous_proposal(Command::Compact { revision: 9 }), 0).unwrap().outcome.result.is_err());
 }
 
 /// With this many keys, small pages come from the stored history and one large page comes from the index.

@@ -3,7 +3,8 @@
 use super::support::{Rig, put_op, single_key_range};
 use crate::machine::QueueOrder;
 use crate::model::claim::parse_permits;
-use crate::model::{Command, KeyRange, RangeOp, RangeSort, Revision};
+use crate::model::log::Command;
+use crate::model::{KeyRange, RangeOp, RangeSort, Revision};
 use proptest::prelude::*;
 
 fn assert_order_at(rig: &Rig, order: &mut QueueOrder, revision: Revision) {

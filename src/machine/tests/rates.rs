@@ -2,7 +2,8 @@
 
 use super::support::Rig;
 use crate::machine::{FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL};
-use crate::model::{Caller, Command, Op, OpReply, Rate};
+use crate::model::log::{Command, Op, OpReply};
+use crate::model::{Caller, Rate};
 use proptest::prelude::*;
 
 const TEN_AN_HOUR: Rate = Rate { interval_ns: 360_000_000_000, burst: 10 };

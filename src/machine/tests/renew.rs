@@ -1,11 +1,10 @@
 //! Tests what a restored state keeps and drops when it starts a new history.
 
 use super::support::*;
-use crate::machine::LeasePolicy;
 use crate::model::key::REVISION_KEY;
+use crate::model::log::{Command, LeasePolicy, Txn};
 use crate::model::{
-    Caller, Command, Failure, KeyRange, LeaseChoice, LeaseRemaining, LeaseStart, LogPosition, RangeOp, Rejection,
-    Revision, Txn,
+    Caller, Failure, KeyRange, LeaseChoice, LeaseRemaining, LeaseStart, LogPosition, RangeOp, Rejection, Revision,
 };
 use bytes::Bytes;
 

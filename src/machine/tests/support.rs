@@ -1,11 +1,11 @@
 //! Test support: a machine on an in-memory engine, and helpers that build requests.
 
 use crate::machine::image::restore::RestoredMachines;
-use crate::machine::{Applied, Machine, Options, Outcome, TrimStep};
-use crate::machine::{Machines, Spill, Verified};
+use crate::machine::{AppliedBatch, Machine, Machines, Options, Spill, TrimStep, Verified};
+use crate::model::log::{Batch, Command, Op, Outcome, Proposal, Reply, Txn, TxnReply};
 use crate::model::{
-    Batch, Caller, Command, Compare, CompareOp, CompareTarget, Fault, Idempotency, KeyRange, LeaseChoice, LogPosition,
-    Op, Proposal, PutOp, RangeOp, Rejection, Reply, Revision, Txn, TxnReply,
+    Caller, Compare, CompareOp, CompareTarget, Fault, Idempotency, KeyRange, LeaseChoice, LogPosition, PutOp, RangeOp,
+    Rejection, Revision,
 };
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::memory::MemoryEngine;
@@ -39,11 +39,11 @@ impl Rig {
         Self { machine: Machine::new(new_block_store(), &options), term: 1, index: 0, now_ms: 1_000_000, options }
     }
 
-    pub(super) fn apply(&mut self, proposals: Vec<Proposal>) -> Applied {
+    pub(super) fn apply(&mut self, proposals: Vec<Proposal>) -> AppliedBatch {
         self.index += 1;
         let at = LogPosition { term: self.term, node: 1, index: self.index };
         let batch = Batch { proposed_at_ms: self.now_ms, wall_ms: 0, proposals };
-        self.machine.apply(at, &batch).unwrap()
+        self.machine.apply_batch(at, &batch).unwrap()
     }
 
     pub(super) fn apply_for_outcome(&mut self, command: Command) -> Outcome {

@@ -2,7 +2,8 @@
 
 use super::support::*;
 use crate::machine::TrimStep;
-use crate::model::{Caller, Command, DeleteReason, EventKind, KeyRange, LeaseChoice, RangeOp, Rejection, Reply, Txn};
+use crate::model::log::{Command, Reply, Txn};
+use crate::model::{Caller, DeleteReason, EventKind, KeyRange, LeaseChoice, RangeOp, Rejection};
 
 #[test]
 fn previous_values_are_cached_after_the_first_request() {
@@ -283,13 +284,13 @@ fn image_blocks_trimming_until_it_is_dropped() {
 fn an_unknown_feature_level_is_a_fault() {
     let mut rig = Rig::new();
     assert_eq!(rig.apply_command(Command::RaiseFeatureLevel { level: 1 }), Ok(Reply::FeatureLevel { level: 1 }));
-    let batch = crate::model::Batch {
+    let batch = crate::model::log::Batch {
         proposed_at_ms: 0,
         wall_ms: 0,
         proposals: vec![anonymous_proposal(Command::RaiseFeatureLevel { level: 99 })],
     };
     let at = crate::model::LogPosition { term: 1, node: 1, index: 100 };
-    assert!(rig.machine.apply(at, &batch).is_err());
+    assert!(rig.machine.apply_batch(at, &batch).is_err());
 }
 
 #[test]

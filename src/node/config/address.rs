@@ -4,7 +4,7 @@
 //! stops a member or changes the membership. If nobody can connect to such a URL, it gets a warning. This module must
 //! not know where a setting comes from.
 
-use super::{Checked, Forming, MetricsAddress};
+use super::{Forming, MetricsAddress, Settings};
 use std::net::{SocketAddr, ToSocketAddrs};
 use tenure_dial::Address;
 
@@ -104,7 +104,7 @@ fn final_port(url: &str) -> Option<u16> {
 }
 
 /// Returns a warning for each URL that is accepted only because earlier releases accepted it.
-pub(super) fn find_unusable_urls(checked: &Checked) -> Vec<String> {
+pub(super) fn find_unusable_urls(checked: &Settings) -> Vec<String> {
     let mut urls = vec![("advertise-client", &checked.advertise_client), ("advertise-peer", &checked.advertise_peer)];
     match &checked.forming {
         Forming::Alone => {}

@@ -2,10 +2,14 @@
 //!
 //! These are only warnings, because a settings file may be checked on another host than the one that runs it.
 
-use super::{Checked, KEYS};
+use super::{KEYS, Settings};
 use std::path::Path;
 
-impl Checked {
+impl Settings {
+    fn setting_text(&self, name: &str) -> &str {
+        self.shown.iter().find(|shown| shown.name == name).map_or("", |shown| &shown.value)
+    }
+
     /// Describes each doubtful setting. This looks at the files of this host.
     #[must_use]
     pub fn find_likely_mistakes(&self) -> Vec<String> {

@@ -11,15 +11,15 @@ fn build_layers(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>
     Layers { flags: to_string_map(flags), env: to_string_map(env), file }
 }
 
-fn check_config(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>) -> Result<Checked, ConfigError> {
-    Config::from_layers(build_layers(flags, env, file))?.check()
+fn check_config(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>) -> Result<Settings, ConfigError> {
+    Settings::from_config(&Config::from_layers(build_layers(flags, env, file))?)
 }
 
 fn collect_problems(flags: &[(&str, &str)], env: &[(&str, &str)], file: Option<&str>) -> Vec<String> {
     check_config(flags, env, file).map(|checked| format!("{checked:?}")).unwrap_err().problems
 }
 
-fn value_and_source(checked: &Checked, key: &str) -> (String, Source) {
+fn value_and_source(checked: &Settings, key: &str) -> (String, Source) {
     let shown = checked.shown.iter().find(|shown| shown.name == key).unwrap();
     (shown.value.clone(), shown.source)
 }

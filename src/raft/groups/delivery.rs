@@ -89,8 +89,8 @@ impl Delivery {
     /// Returns the replica's id if it has stored and loaded the image.
     async fn stage_on(&self, peer: &Peer, image: &SnapshotHandle) -> Option<MemberId> {
         let snapshot = Snapshot { meta: Meta::default(), snapshot: image.clone() };
-        let (purpose, timeout) =
-            (Purpose::StageMoving(self.current.namespace), Duration::from_millis(self.current.max_pause_ms));
+        let purpose = Purpose::Stage { namespace: self.current.namespace, is_move: true };
+        let timeout = Duration::from_millis(self.current.max_pause_ms);
         let sent = offer::send_snapshot(&*self.transport, peer.clone(), purpose, snapshot, timeout).await;
         let error = match sent {
             Ok(Ok(())) => return Some(peer.id),

@@ -3,7 +3,7 @@
 //! Invariant: an image stays for as long as its move is under way here, because an entry that adopts it may still
 //! arrive. Later, such an entry is rejected without the file. This module must not know where the image came from.
 
-use crate::model::group::GroupCommand;
+use crate::model::log::{Restore, RestoreKind};
 use crate::model::moves::MoveId;
 use crate::model::{Failure, Fault, Why};
 use crate::raft::handle::restore::{Restores, SWEEP_EVERY};
@@ -22,8 +22,8 @@ impl Restores {
         if !self.replica.snapshots.load_staged_backup(&self.replica.link.applier, image).await? {
             return Err(Failure::not_proposed(Why::NotStaged));
         }
-        let adopt = GroupCommand::Adopt { id }.to_command()?;
-        self.propose_restore(image, vec![adopt], self.replica.clock().wall_ms()).await.map(drop)
+        let adopt = Restore { digest: image.digest, kind: RestoreKind::Adoption(id), ..Restore::default() };
+        self.propose_restore(image.namespace, adopt, self.replica.clock().wall_ms()).await.map(drop)
     }
 
     /// Runs until stopped. It looks for images whenever the table of groups has changed, or the log has been purged.

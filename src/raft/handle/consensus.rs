@@ -5,9 +5,10 @@
 //! of the log. Invariant: nothing is proposed or read through this handle until that is done.
 
 use crate::env::{Clock, TaskSet};
-use crate::machine::{self, Machines, Outcome, Reader, Readers};
+use crate::machine::{self, Machines, Reader, Readers};
+use crate::model::log::{Outcome, Proposal};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Failure, Fault, NamespaceId, Proposal};
+use crate::model::{Failure, Fault, NamespaceId};
 use crate::raft::handle::integrity::Integrity;
 use crate::raft::handle::leadership::{self, Leadership};
 use crate::raft::handle::membership::Membership;
@@ -256,10 +257,10 @@ impl Consensus {
     ///
     /// # Errors
     /// `NotProposed` only if Raft has not appended it and never will.
-    pub async fn propose(&self, proposal: &Proposal, timeout: Duration) -> Result<Outcome, Failure> {
+    pub(crate) async fn submit(&self, proposal: &Proposal, timeout: Duration) -> Result<Outcome, Failure> {
         let timeout = self.wait_until_caught_up(timeout).await;
         self.0.replica.ensure_writable()?;
-        self.0.replica.batcher.propose(proposal, timeout).await
+        self.0.replica.batcher.propose(proposal, self.0.replica.link.applier.feature_level(), timeout).await
     }
 
     /// Calls `read_barrier_in` for the `default` namespace.

@@ -4,7 +4,6 @@
 //! only if it is complete, matches its digest, belongs to this cluster, and is consistent with the vote it came with
 //! and with what is committed here (openraft panics otherwise).
 
-use crate::model::namespace::DEFAULT_ID;
 use crate::model::{Failure, Outcome, Why, codec};
 use crate::raft::handle::consensus::Consensus;
 use crate::raft::handle::export::answer_export;
@@ -13,6 +12,7 @@ use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Change, Head, Purpose};
 use crate::raft::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
 use crate::raft::protocol::types::{MemberId, Types};
+use crate::raft::protocol::wire::{self, Portable};
 use crate::raft::snapshots::spool::Spool;
 use crate::raft::snapshots::stored::SnapshotHandle;
 use crate::raft::state::restored::RestoreTarget;
@@ -51,13 +51,17 @@ impl Responder<'_> {
             return Err(to_transport_error("this member shuts down"));
         }
         match call {
-            Call::Vote(vote) => encode_response(&replica.link.raft.vote(vote).await.map_err(to_transport_error)?),
+            Call::Vote(vote) => {
+                encode_response(&replica.link.raft.vote(vote).await.map_err(to_transport_error)?.to_wire())
+            }
             Call::PreVote(vote) => {
-                encode_response(&replica.link.raft.pre_vote(vote).await.map_err(to_transport_error)?)
+                encode_response(&replica.link.raft.pre_vote(vote).await.map_err(to_transport_error)?.to_wire())
             }
             Call::TransferLeader(transfer) => {
                 consensus.leader().record_transfer_offer();
-                encode_response(&replica.link.raft.handle_transfer_leader(transfer).await.map_err(to_transport_error)?)
+                encode_response(
+                    &replica.link.raft.handle_transfer_leader(transfer).await.map_err(to_transport_error)?.to_wire(),
+                )
             }
             Call::Heartbeat(beat) => {
                 let response = replica.link.raft.append_entries(beat).await.map_err(to_transport_error)?;
@@ -66,7 +70,7 @@ impl Responder<'_> {
                     AppendEntriesResponse::Conflict => replica.rolled_back.cancel(),
                     _ => replica.link.leader_contact.record(),
                 }
-                encode_response(&response)
+                encode_response(&response.to_wire())
             }
             Call::Propose(batch) => encode_response(&match replica.ensure_writable() {
                 Ok(()) => replica.batcher.propose_while_leading(batch, consensus.leader().watch_term()).await,
@@ -141,7 +145,7 @@ impl Responder<'_> {
         // A request that cannot be decoded ends the stream, as a broken connection would.
         let receiver = self.0.clone();
         let requests = requests
-            .map(|request| codec::decode::<AppendEntriesRequest<Types>>("peer's append", &request))
+            .map(|request| wire::decode::<AppendEntriesRequest<Types>>("peer's append", &request))
             .take_while(move |request| std::future::ready(request.is_ok() && receiver.replica().takes_part_in_raft()))
             .filter_map(|request| std::future::ready(request.ok()));
         let consensus = self.0.clone();
@@ -151,7 +155,7 @@ impl Responder<'_> {
             if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
                 consensus.replica().link.leader_contact.record();
             }
-            encode_response(&answer)
+            encode_response(&answer.to_wire())
         });
         answers.boxed()
     }
@@ -189,7 +193,7 @@ impl Responder<'_> {
             Purpose::Repair if self.0.replica().link.agreement.divergence_status() != DivergenceStatus::Outvoted => {
                 return Err(to_transport_error("the state of this member is not to be rebuilt"));
             }
-            Purpose::Repair | Purpose::Stage | Purpose::StageIn(_) | Purpose::StageMoving(_) | Purpose::Export(_) => {}
+            Purpose::Repair | Purpose::Stage { .. } | Purpose::Export(_) => {}
         }
         self.0.replica().snapshots.open_spool(head).await.map_err(to_transport_error)
     }
@@ -214,19 +218,18 @@ impl Responder<'_> {
                     .install_full_snapshot(vote, snapshot)
                     .await
                     .map_err(to_transport_error)?;
-                encode_response(&response)
+                encode_response(&response.to_wire())
             }
             Purpose::Repair => {
                 encode_response(&self.0.integrity().install_repair_snapshot(import).await.map_err(to_transport_error)?)
             }
-            Purpose::StageMoving(namespace) => {
+            Purpose::Stage { namespace, is_move: true } => {
                 encode_response(&self.0.restores().stage_and_load(*import, namespace).await)
             }
-            Purpose::Export(_) => Err(to_transport_error("an export sends no snapshot")),
-            Purpose::Stage | Purpose::StageIn(_) => {
-                let namespace = head.purpose.staged_namespace().unwrap_or(DEFAULT_ID);
+            Purpose::Stage { namespace, is_move: false } => {
                 encode_response(&self.0.restores().stage_locally(*import, namespace).await)
             }
+            Purpose::Export(_) => Err(to_transport_error("an export sends no snapshot")),
         }
     }
 }

@@ -7,12 +7,11 @@
 //! Invariants: a backup is activated only if a majority of the voters has loaded it and none has rejected it; a staged
 //! file stays until its entry is purged here and applied by every member.
 
-use crate::machine::{FEATURE_LEVEL_0_3, LeasePolicy, Machines};
-use crate::model::group::{GroupCommand, GroupId};
+use crate::machine::{FEATURE_LEVEL_0_3, Machines};
+use crate::model::group::GroupId;
+use crate::model::log::{Batch, Command, LeasePolicy, Proposal, Reply, Restore, RestoreKind};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{
-    Batch, Caller, Command, Failure, Fault, NamespaceId, Outcome, Proposal, Rejection, Reply, Revision, Why, codec,
-};
+use crate::model::{Caller, Failure, Fault, NamespaceId, Outcome, Rejection, Revision, Why};
 use crate::raft::handle::leadership::Leadership;
 use crate::raft::handle::replica::Replica;
 use crate::raft::handle::roster::Roster;
@@ -124,7 +123,7 @@ impl Restores {
     /// # Errors
     /// `NotStaged` if too many voters lack the backup.
     pub fn ensure_enough_staged(&self, missing_voters: &[String]) -> Result<(), Failure> {
-        let can_catch_up = self.replica.link.applier.default_reader().view().feature_level() >= FEATURE_LEVEL_0_3;
+        let can_catch_up = self.replica.link.applier.feature_level() >= FEATURE_LEVEL_0_3;
         let spare = if can_catch_up { self.roster.voters().len().saturating_sub(1) / 2 } else { 0 };
         if missing_voters.len() > spare { Err(Failure::not_proposed(Why::NotStaged)) } else { Ok(()) }
     }
@@ -175,7 +174,7 @@ impl Restores {
         bytes: u64,
         namespace: NamespaceId,
     ) -> Result<(), Failure> {
-        let purpose = if namespace == DEFAULT_ID { Purpose::Stage } else { Purpose::StageIn(namespace) };
+        let purpose = Purpose::Stage { namespace, is_move: false };
         let stored = SnapshotHandle::Staged { digest, bytes, snapshots: self.replica.snapshots.clone() };
         let snapshot = Snapshot { meta: Meta::default(), snapshot: stored };
         let sent = offer::send_snapshot::<Result<(), Failure>>(
@@ -261,27 +260,25 @@ impl Restores {
         lost_group: Option<GroupId>,
         wall_ms: u64,
     ) -> Result<Revision, Failure> {
-        let mut options = Vec::from_iter((policy == LeasePolicy::Keep).then_some(LeasePolicy::KEEP_COMMAND));
-        options.extend(lost_group.map(|from| GroupCommand::TakeOver { from }.to_command()).transpose()?);
-        self.propose_restore(RestoreTarget { namespace, digest }, options, wall_ms).await
+        let kind = lost_group.map_or(RestoreKind::Backup, RestoreKind::Takeover);
+        self.propose_restore(namespace, Restore { digest, leases: policy, kind }, wall_ms).await
     }
 
-    /// Writes the entry that activates a staged file. `options` are the commands that modify the restore.
+    /// Writes the entry that activates a staged file.
     pub(super) async fn propose_restore(
         &self,
-        RestoreTarget { namespace, digest }: RestoreTarget,
-        options: Vec<Command>,
+        namespace: NamespaceId,
+        restore: Restore,
         wall_ms: u64,
     ) -> Result<Revision, Failure> {
         self.replica.ensure_writable()?;
-        let commands = [Command::Restore { digest }.in_namespace(namespace)].into_iter().chain(options);
-        let proposals =
-            commands.map(|command| Proposal { caller: Caller::System, idempotency: None, command }).collect();
+        let command = Command::Restore(restore).in_namespace(namespace);
+        let proposals = vec![Proposal { caller: Caller::System, idempotency: None, command }];
         let (leading, applied_ms) =
             (*self.leadership.watch_term().borrow(), self.replica.link.applier.progress().now_ms);
         let proposed_at_ms =
             leading.map_or(applied_ms, |term| self.replica.batcher.log_time(term, applied_ms, wall_ms));
-        let bytes = codec::encode(&Batch { proposed_at_ms, wall_ms, proposals })?;
+        let bytes = Batch { proposed_at_ms, wall_ms, proposals }.encode(self.replica.link.applier.feature_level())?;
         // It bypasses the batcher, so that nothing else is in its entry.
         let write = self.replica.link.raft.client_write(LogBatch { bytes: bytes.into() });
         let unknown = |why| Failure::Unavailable { why, outcome: Outcome::Unknown };

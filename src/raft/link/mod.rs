@@ -10,7 +10,8 @@ pub(super) mod stall;
 pub(super) mod transfer;
 
 use crate::env::Clock;
-use crate::model::{Command, Failure, Outcome, Why, codec};
+use crate::model::log::Command;
+use crate::model::{Failure, Outcome, Why, codec};
 use crate::raft::link::agreement::Agreement;
 use crate::raft::link::commit_notices::CommitNotices;
 use crate::raft::link::network::ServerMetrics;
@@ -189,7 +190,7 @@ impl batcher::Log for Link {
     }
 
     fn is_long_command(&self, command: &Command) -> bool {
-        self.applier.readers().is_slow_command(command)
+        self.applier.readers().is_long_command(command)
     }
 
     async fn fetch_median_wall_ms(&self, own_ms: u64) -> Option<u64> {

@@ -1,6 +1,6 @@
 //! openraft's network, implemented over a `Transport` that carries opaque bytes.
 //!
-//! openraft's messages are encoded here and nowhere else, so a transport need not understand them. Invariants: an
+//! openraft's messages are encoded with `protocol::wire`, so a transport need not understand them. Invariants: an
 //! unreachable peer never counts as granting a vote (openraft's default for pre-vote would count it); the appends of
 //! one stream are answered in order, and the responses end when the stream does; no append carries a commit index from
 //! a later term than its vote; a member that has lost entries that it acknowledged counts as unreachable.
@@ -12,6 +12,7 @@ use crate::raft::log::store::LogStore;
 use crate::raft::protocol::message::{Call, Purpose};
 use crate::raft::protocol::transport::{Lane, Peer, Transport, TransportError};
 use crate::raft::protocol::types::{LogId, Member, MemberId, Types, Vote};
+use crate::raft::protocol::wire::{self, Portable};
 use crate::raft::snapshots::stored::SnapshotHandle;
 #[cfg(debug_assertions)]
 use crate::storage::mutant::{self, Mutant};
@@ -32,7 +33,6 @@ use openraft::raft::{
 };
 use openraft::type_config::TypeConfigExt;
 use openraft::{Instant, OptionalSend};
-use serde::de::DeserializeOwned;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -134,10 +134,10 @@ impl Client {
         Peer { id: self.id, member: self.address_book.find_member(self.id).unwrap_or_else(|| self.member.clone()) }
     }
 
-    async fn call<T: DeserializeOwned>(&self, call: &Call, timeout: Duration) -> Result<T, RPCError<Types>> {
+    async fn call<T: Portable>(&self, call: &Call, timeout: Duration) -> Result<T, RPCError<Types>> {
         let request = codec::encode(call).map_err(map_codec_error)?;
         let answer = self.transport.call(self.peer(), Lane::Control, request.into(), timeout);
-        codec::decode("peer's answer", &answer.await.map_err(map_transport_error)?).map_err(map_codec_error)
+        wire::decode("peer's answer", &answer.await.map_err(map_transport_error)?).map_err(map_codec_error)
     }
 
     /// Sends a heartbeat as a single call, because openraft would otherwise open a new stream for each one.
@@ -259,7 +259,7 @@ impl NetStreamAppend<Types> for Client {
             std::future::ready(!is_gap)
         });
         // A request that cannot be encoded ends the request stream, and so the response stream too.
-        let requests = self.commit_notices.coalesce(input).map(|request| codec::encode(&request).map(Bytes::from));
+        let requests = self.commit_notices.coalesce(input).map(|request| wire::encode(&request).map(Bytes::from));
         let requests = requests.take_while(|request| std::future::ready(request.is_ok()));
         let requests = requests.filter_map(|request| std::future::ready(request.ok())).boxed();
         let answers = self.transport.stream(self.peer(), Lane::Append, requests, option.soft_ttl());
@@ -275,7 +275,7 @@ impl NetStreamAppend<Types> for Client {
                 }
             };
             let answers = answers.map(move |answer| {
-                let result = codec::decode("peer's answer", &answer.map_err(map_transport_error)?);
+                let result = wire::decode("peer's answer", &answer.map_err(map_transport_error)?);
                 check_append_result(acknowledged, result.map_err(map_codec_error)?)
             });
             #[cfg(debug_assertions)]
@@ -355,7 +355,8 @@ impl NetSnapshot<Types> for Client {
                     "the log was too long for the snapshot there was".into(),
                 )));
             }
-            offer.send_remaining().await.map_err(map_transport_error)
+            let response = offer.send_remaining().await.map_err(map_transport_error)?;
+            SnapshotResponse::from_wire(response).map_err(map_codec_error)
         };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),

@@ -9,6 +9,7 @@ use crate::model::{Fault, LogPosition, codec};
 use crate::raft::log::flushed::FlushTracker;
 use crate::raft::protocol::entry::{self, Entry};
 use crate::raft::protocol::types::{LogId, Types, Vote, to_log_id, to_position};
+use crate::raft::protocol::wire;
 use crate::storage::wal::{CompletionCallback, Recovered, Wal, WalEntry};
 use openraft::alias::EntryOf;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -47,7 +48,7 @@ impl LogStore {
     /// A fault if the recovered log cannot be read or is inconsistent.
     pub(crate) fn new(wal: Wal, recovered: &Recovered) -> Result<Self, Fault> {
         let vote = match &recovered.vote {
-            Some(bytes) => Some(codec::decode("vote", bytes)?),
+            Some(bytes) => Some(wire::decode("vote", bytes)?),
             None => None,
         };
         let committed = decode_position(recovered.committed.as_deref())?;
@@ -216,7 +217,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let bytes = codec::encode(vote).map_err(to_io_error)?;
+        let bytes = wire::encode(vote).map_err(to_io_error)?;
         let (done, wait) = new_flush_waiter();
         self.wal.save_vote(bytes.into(), done);
         wait.await?;

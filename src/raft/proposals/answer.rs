@@ -4,7 +4,7 @@
 //! always reported as "not proposed", and a later timeout never is. Invariants: the result is delivered exactly once;
 //! dropping one half never leaves the other without a result; a caller that goes away cancels nothing.
 
-use crate::machine;
+use crate::model::log;
 use crate::model::{Failure, Outcome, Why};
 use parking_lot::Mutex;
 use std::future::Future;
@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-pub(crate) type ProposalResult = Result<machine::Outcome, Failure>;
+pub(crate) type ProposalResult = Result<log::Outcome, Failure>;
 
 #[derive(Debug)]
 enum State {

@@ -9,7 +9,8 @@
 //! nothing it has proposed.
 
 use crate::env::{Clock, TaskSet};
-use crate::model::{Command, Failure, Fault, Outcome, Proposal, Why, codec, limits};
+use crate::model::log::{Command, Proposal, join_proposals};
+use crate::model::{Failure, Fault, Outcome, Why, limits};
 use crate::raft::proposals::answer::{ProposalResult, ResultReceiver, result_channel};
 use crate::raft::proposals::fair_queue::QueuedProposal;
 use crate::raft::proposals::log_clock::LogClock;
@@ -127,8 +128,8 @@ impl Batcher {
     }
 
     /// Queues a proposal and waits up to `timeout` for its outcome.
-    pub(crate) async fn propose(&self, proposal: &Proposal, timeout: Duration) -> ProposalResult {
-        let mut waiting = self.enqueue(codec::encode(proposal)?.into(), timeout, &proposal.command, false)?;
+    pub(crate) async fn propose(&self, proposal: &Proposal, feature_level: u32, timeout: Duration) -> ProposalResult {
+        let mut waiting = self.enqueue(proposal.encode(feature_level)?.into(), timeout, &proposal.command, false)?;
         let pending = PendingGuard::new(&self.metrics);
         let answer = match tokio::time::timeout(timeout, &mut waiting).await {
             Ok(answer) => answer,
@@ -164,7 +165,7 @@ impl Batcher {
     pub(crate) async fn propose_forwarded(&self, batch: Vec<Forwarded>) -> Vec<ProposalResult> {
         let queued = batch.into_iter().map(|item| {
             // Decode the peer's bytes first. Once they are in the log, an entry that cannot be applied is a fault.
-            let proposal = codec::decode::<Proposal>("forwarded proposal", &item.encoded)?;
+            let proposal = Proposal::decode(&item.encoded)?;
             self.enqueue(item.encoded, Duration::from_millis(item.remaining_ms), &proposal.command, true)
         });
         let queued: Vec<Result<ResultReceiver, Failure>> = queued.collect();
@@ -285,7 +286,7 @@ impl<L: Log> Worker<L> {
             return;
         }
         let at = self.log_clock.lock().next_timestamp(term, applied_ms, now, target_ms);
-        let bytes = match encode_batch(at, wall_ms, &live) {
+        let bytes = match join_proposals(at, wall_ms, live.iter().map(|item| &*item.encoded)) {
             Ok(bytes) => bytes,
             Err(fault) => return fail_all(live, &Failure::from(fault)),
         };
@@ -393,18 +394,6 @@ fn deliver_forwarded_results(
         }
     }
     queue_for_retry(back, flight, attempt, refuse);
-}
-
-/// Builds the same bytes as `codec::encode` does for a `Batch` of these proposals. This works because postcard encodes
-/// a struct as its fields in order, and a sequence as its length followed by its elements.
-fn encode_batch(proposed_at_ms: u64, wall_ms: u64, items: &[QueuedProposal]) -> Result<Vec<u8>, Fault> {
-    let mut bytes = codec::encode(&(proposed_at_ms, wall_ms, items.len()))?;
-    bytes.reserve_exact(items.iter().map(|item| item.encoded.len()).sum());
-    for item in items {
-        // Skip the version byte, which the batch has only once.
-        bytes.extend_from_slice(item.encoded.get(1..).unwrap_or_default());
-    }
-    Ok(bytes)
 }
 
 fn deliver_write_result(

@@ -20,7 +20,7 @@ const PROPOSAL_BYTES: i64 = 256;
 /// A proposal that waits for its batch.
 #[derive(Debug)]
 pub(crate) struct QueuedProposal {
-    /// `codec::encode` of the proposal.
+    /// The result of `Proposal::encode`.
     pub(crate) encoded: Bytes,
     /// The deadline on the monotonic clock.
     pub(crate) deadline: Duration,

@@ -1,11 +1,12 @@
 //! The encoding of one log entry in the write-ahead log.
 //!
 //! Layout: version (1 byte), payload kind (1), term (8), node (8), index (8), payload. Integers are little-endian. A
-//! batch's payload is its encoded bytes, unchanged, and a membership is encoded with `model::codec`. Decoding never
+//! batch's payload is its encoded bytes, unchanged, and a membership is encoded with `wire`. Decoding never
 //! panics and does not copy a batch.
 
-use crate::model::{Fault, LogPosition, codec};
+use crate::model::{Fault, LogPosition};
 use crate::raft::protocol::types::{LogBatch, LogId, Types, to_log_id, to_position};
+use crate::raft::protocol::wire;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use openraft::alias::EntryOf;
@@ -24,7 +25,7 @@ pub(crate) fn encode(entry: &Entry) -> Result<Bytes, Fault> {
     Ok(match &entry.payload {
         EntryPayload::Blank => encode_parts(BLANK, &entry.log_id, &[]),
         EntryPayload::Normal(batch) => encode_parts(BATCH, &entry.log_id, &batch.bytes),
-        EntryPayload::Membership(membership) => encode_parts(MEMBERSHIP, &entry.log_id, &codec::encode(membership)?),
+        EntryPayload::Membership(membership) => encode_parts(MEMBERSHIP, &entry.log_id, &wire::encode(membership)?),
     })
 }
 
@@ -47,7 +48,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Entry, Fault> {
     let payload = match kind {
         BLANK if payload.is_empty() => EntryPayload::Blank,
         BATCH => EntryPayload::Normal(LogBatch { bytes: payload }),
-        MEMBERSHIP => EntryPayload::Membership(codec::decode("membership entry", &payload)?),
+        MEMBERSHIP => EntryPayload::Membership(wire::decode("membership entry", &payload)?),
         _ => return Err(corrupt_entry_error(format!("payload kind {kind} is unknown to this release"))),
     };
     Ok(Entry { log_id, payload })

@@ -1,13 +1,14 @@
 //! The messages that members exchange.
 //!
 //! Invariant: messages that a released version sends or understands keep their bytes, so variants are only ever
-//! appended.
+//! appended, and a new field is marked with `codec::Since`.
 
-use crate::model::LogPosition;
 use crate::model::moves::MoveId;
 use crate::model::namespace::{DEFAULT_ID, NamespaceId};
+use crate::model::{Fault, LogPosition};
 use crate::raft::protocol::incarnation::Incarnation;
 use crate::raft::protocol::types::{Member, MemberId, Types, Vote};
+use crate::raft::protocol::wire::{self, Portable};
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use serde::{Deserialize, Serialize};
@@ -15,11 +16,11 @@ use serde::{Deserialize, Serialize};
 /// A request sent with `Transport::call`. `remaining_ms` is the time left until the caller's deadline.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Call {
-    Vote(VoteRequest<Types>),
-    PreVote(VoteRequest<Types>),
-    TransferLeader(TransferLeaderRequest<Types>),
-    /// An append without entries.
-    Heartbeat(AppendEntriesRequest<Types>),
+    Vote(#[serde(with = "wire")] VoteRequest<Types>),
+    PreVote(#[serde(with = "wire")] VoteRequest<Types>),
+    TransferLeader(#[serde(with = "wire")] TransferLeaderRequest<Types>),
+    /// An append without entries. Response: `AppendEntriesResponse`.
+    Heartbeat(#[serde(with = "wire")] AppendEntriesRequest<Types>),
     /// Forwards proposals to the leader. Response: `Vec<ProposalResult>`.
     Propose(Vec<Forwarded>),
     /// Asks the leader for the index to apply before a read. Response: `Result<u64, Failure>`.
@@ -86,7 +87,7 @@ pub(crate) enum Call {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Forwarded {
     pub(crate) remaining_ms: u64,
-    /// `codec::encode` of the proposal.
+    /// The result of `Proposal::encode`.
     pub(crate) encoded: Bytes,
 }
 
@@ -181,37 +182,66 @@ pub(crate) enum Verdict {
 }
 
 /// What the receiver should do with a snapshot.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone)]
 pub(crate) enum Purpose {
     /// Install the leader's snapshot on a follower that is behind the leader's log. Response: `SnapshotResponse`.
     Install(Vote),
     /// Replace the state of a member that has diverged. The response is empty.
     Repair,
-    /// Stage a backup that will replace the state later. Response: `Result<(), Failure>`.
-    Stage,
-    /// Like `Stage`, but the backup replaces only this namespace.
-    StageIn(NamespaceId),
-    /// Like `Stage`, for the image of a namespace that is moving to the receiver's group.
-    StageMoving(NamespaceId),
+    /// Stage a file that a log entry will restore. Response: `Result<(), Failure>`.
+    Stage {
+        /// The namespace to replace. `default` stands for all namespaces.
+        namespace: NamespaceId,
+        /// Whether the file is the image of a namespace that is moving to the receiver's group.
+        is_move: bool,
+    },
     /// Nothing follows the head. The receiver responds with this namespace's image instead (`handle::export`).
     Export(NamespaceId),
 }
 
-impl Purpose {
-    /// Returns the namespace that a staged backup replaces, or `None` for other purposes.
-    pub(crate) fn staged_namespace(&self) -> Option<NamespaceId> {
-        match self {
-            Self::Stage => Some(DEFAULT_ID),
-            Self::StageIn(namespace) | Self::StageMoving(namespace) => Some(*namespace),
-            Self::Install(_) | Self::Repair | Self::Export(_) => None,
+/// The bytes of a `Purpose`. Releases up to 0.3.0 had a variant for each kind of staged file.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum WirePurpose {
+    Install(#[serde(with = "wire")] Vote),
+    Repair,
+    StageAll,
+    StageNamespace(NamespaceId),
+    StageMove(NamespaceId),
+    Export(NamespaceId),
+}
+
+impl Portable for Purpose {
+    type Wire = WirePurpose;
+
+    fn to_wire(&self) -> WirePurpose {
+        match *self {
+            Self::Install(vote) => WirePurpose::Install(vote),
+            Self::Repair => WirePurpose::Repair,
+            Self::Stage { namespace, is_move: true } => WirePurpose::StageMove(namespace),
+            Self::Stage { namespace: DEFAULT_ID, .. } => WirePurpose::StageAll,
+            Self::Stage { namespace, .. } => WirePurpose::StageNamespace(namespace),
+            Self::Export(namespace) => WirePurpose::Export(namespace),
         }
+    }
+
+    fn from_wire(wire: WirePurpose) -> Result<Self, Fault> {
+        Ok(match wire {
+            WirePurpose::Install(vote) => Self::Install(vote),
+            WirePurpose::Repair => Self::Repair,
+            WirePurpose::StageAll => Self::Stage { namespace: DEFAULT_ID, is_move: false },
+            WirePurpose::StageNamespace(namespace) => Self::Stage { namespace, is_move: false },
+            WirePurpose::StageMove(namespace) => Self::Stage { namespace, is_move: true },
+            WirePurpose::Export(namespace) => Self::Export(namespace),
+        })
     }
 }
 
 /// The first message of a snapshot stream. The response is the number of bytes that the receiver already has.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Head {
+    #[serde(with = "wire")]
     pub(crate) purpose: Purpose,
+    #[serde(with = "wire")]
     pub(crate) meta: Meta,
     pub(crate) digest: [u8; 32],
     pub(crate) bytes: u64,

@@ -4,5 +4,8 @@
 pub(super) mod entry;
 pub(super) mod incarnation;
 pub(super) mod message;
+#[cfg(test)]
+mod tests;
 pub(super) mod transport;
 pub(super) mod types;
+pub(super) mod wire;

@@ -3,15 +3,15 @@
 //! Invariants: an entry's payload is a batch's encoded bytes, which are never decoded before apply. Only `Member` and
 //! `MemberId` are exported from `raft`.
 
-use crate::machine;
 use crate::model::LogPosition;
+use crate::model::log::Outcome;
 use crate::raft::protocol::incarnation::Incarnation;
 use bytes::Bytes;
 use openraft::alias::{LogIdOf, StoredMembershipOf, VoteOf};
 use openraft::impls::{BoxedErrorSource, InlineBatch, TokioRuntime, leader_id_adv};
 use openraft::raft::responder::Responder;
 use openraft::{EntryPayload, RaftTypeConfig};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use std::fmt::{self, Debug};
 
 /// A member's id. It is assigned once and never reused.
@@ -57,6 +57,7 @@ impl RaftTypeConfig for Types {
 pub(crate) type Payload = EntryPayload<LogBatch, MemberId, Member>;
 pub(crate) type LogId = LogIdOf<Types>;
 pub(crate) type Vote = VoteOf<Types>;
+pub(crate) type Membership = openraft::Membership<MemberId, Member>;
 pub(crate) type StoredMembership = StoredMembershipOf<Types>;
 
 /// The responder for a write: a closure that openraft calls wherever it finishes the write. A batch therefore costs one
@@ -82,8 +83,8 @@ impl<T: Send + 'static> Responder<Types, T> for Callback<T> {
     }
 }
 
-/// One `model::Batch`, encoded by the proposer.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// One `model::log::Batch`, encoded by the proposer.
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct LogBatch {
     pub(crate) bytes: Bytes,
 }
@@ -102,21 +103,7 @@ impl fmt::Display for LogBatch {
 
 /// The result of applying each proposal of a batch, in order. It is empty for entries that are not batches.
 #[derive(Debug, Default)]
-pub(crate) struct Outcomes(pub(crate) Vec<machine::Outcome>);
-
-// openraft requires serde on the response type, because a client-write response could be sent over the network. Ours
-// never is: outcomes go to the waiters in this process.
-impl Serialize for Outcomes {
-    fn serialize<S: Serializer>(&self, _: S) -> Result<S::Ok, S::Error> {
-        Err(serde::ser::Error::custom("outcomes stay in the process"))
-    }
-}
-
-impl<'de> Deserialize<'de> for Outcomes {
-    fn deserialize<D: Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
-        Err(serde::de::Error::custom("outcomes stay in the process"))
-    }
-}
+pub(crate) struct Outcomes(pub(crate) Vec<Outcome>);
 
 pub(crate) fn to_position(log_id: &LogId) -> LogPosition {
     LogPosition { term: log_id.leader_id.term, node: log_id.leader_id.node_id, index: log_id.index }

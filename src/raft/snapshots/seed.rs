@@ -4,13 +4,14 @@
 //! The files look as if bootstrap's first entry had produced the state, and that entry had then been purged after a
 //! snapshot. A member that starts on them elects itself.
 
-use crate::machine::{LeasePolicy, Machines, Options, find_adoption};
-use crate::model::{Batch, Fault, LogPosition, Revision, codec, limits};
+use crate::machine::{Machines, Options};
+use crate::model::log::{Batch, LeasePolicy, RestoreKind};
+use crate::model::{Fault, LogPosition, Revision, codec, limits};
 use crate::raft::log::store::LogStore;
-use crate::raft::protocol::entry;
 use crate::raft::protocol::types::{Member, MemberId, to_log_id, to_position};
+use crate::raft::protocol::{entry, wire};
 use crate::raft::snapshots::BuiltBy;
-use crate::raft::state::restored::{Digest, RestoreTarget, find_restore_target};
+use crate::raft::state::restored::{Digest, RestoreTarget};
 use crate::storage::snapshot::{SnapshotMeta, SnapshotStore, SnapshotSummary};
 use crate::storage::wal::{CompletionCallback, Wal, WalEntry};
 use bytes::Bytes;
@@ -53,7 +54,7 @@ pub(crate) fn seed_cluster_with_policy(
     // This is the position of bootstrap's first entry.
     let at = LogPosition { term: 0, node: seed.id, index: 0 };
     let members: Membership<MemberId, Member> = BTreeMap::from([(seed.id, seed.member)]).into();
-    let membership = codec::encode(&members)?;
+    let membership = wire::encode(&members)?;
     let revision = machine.start_new_history_with_policy(policy, seed.revision_bump, at, membership.clone().into())?;
     let mut writer = snapshots.begin_snapshot(SnapshotMeta {
         cluster_id: seed.cluster_id,
@@ -116,7 +117,7 @@ pub(crate) fn replay_with_restores(
     while let Some(RestoreEntry { at, batch, wanted }) = replay_until_restore(wal, machine)? {
         let Some(file) = snapshots.read_staged(&wanted.digest)? else { return Ok(Some(at.index)) };
         let backup = Machines::restore_with_shared_storage(&machine.reader(), options, file)?;
-        machine.apply_restore(wanted.single_namespace(), backup, at, &batch)?;
+        machine.restore_backup(wanted.single_namespace(), backup, at, &batch)?;
     }
     Ok(None)
 }
@@ -162,14 +163,14 @@ pub fn replay_entry(machine: &mut Machines, logged: &Bytes, until_ms: Option<u64
     let at = to_position(&entry.log_id);
     match entry.payload {
         EntryPayload::Blank => machine.apply_empty_entry(at, None)?,
-        EntryPayload::Membership(members) => machine.apply_empty_entry(at, Some(codec::encode(&members)?.into()))?,
+        EntryPayload::Membership(members) => machine.apply_empty_entry(at, Some(wire::encode(&members)?.into()))?,
         EntryPayload::Normal(batch) => {
-            let batch: Batch = codec::decode("batch", &batch.bytes)?;
+            let batch = Batch::decode(&batch.bytes)?;
             if until_ms.is_some_and(|until_ms| batch.proposed_at_ms > until_ms) {
                 return Ok(Replayed::Later);
             }
-            let Some(wanted) = find_restore_target(&batch) else {
-                return machine.apply_entry(at, &batch).map(|_| Replayed::Applied);
+            let Some(wanted) = RestoreTarget::from_batch(&batch) else {
+                return machine.apply_batch(at, &batch).map(|_| Replayed::Applied);
             };
             if machine.try_apply_restore_without_file(wanted.single_namespace(), at, &batch)?.is_none() {
                 return Ok(Replayed::Restores);
@@ -188,7 +189,7 @@ pub fn is_restore(logged: &Bytes) -> bool {
 /// Returns the log time of this encoded entry, if it adopts a moving namespace.
 pub(crate) fn find_adoption_time(logged: &Bytes) -> Option<u64> {
     let RestoreEntry { batch, .. } = RestoreEntry::parse(logged)?;
-    find_adoption(&batch).map(|_| batch.proposed_at_ms)
+    matches!(batch.restore_kind(), RestoreKind::Adoption(_)).then_some(batch.proposed_at_ms)
 }
 
 /// A log entry that replaces the state with a backup.
@@ -204,8 +205,8 @@ impl RestoreEntry {
         const BYTES_MAX: usize = 256;
         let entry = (logged.len() <= BYTES_MAX).then(|| entry::decode(logged))?.ok()?;
         let EntryPayload::Normal(batch) = entry.payload else { return None };
-        let batch = codec::decode("batch", &batch.bytes).ok()?;
-        Some(Self { at: to_position(&entry.log_id), wanted: find_restore_target(&batch)?, batch })
+        let batch = Batch::decode(&batch.bytes).ok()?;
+        Some(Self { at: to_position(&entry.log_id), wanted: RestoreTarget::from_batch(&batch)?, batch })
     }
 }
 
@@ -228,7 +229,7 @@ pub(crate) fn find_restore_digests(log: &LogStore) -> Result<Vec<Digest>, Fault>
 pub fn log_time(entries: &[WalEntry]) -> Result<Option<u64>, Fault> {
     for logged in entries.iter().rev() {
         if let EntryPayload::Normal(batch) = entry::decode(&logged.bytes)?.payload {
-            return Ok(Some(codec::decode::<Batch>("batch", &batch.bytes)?.proposed_at_ms));
+            return Ok(Some(Batch::decode(&batch.bytes)?.proposed_at_ms));
         }
     }
     Ok(None)

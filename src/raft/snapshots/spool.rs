@@ -58,7 +58,7 @@ impl Drop for Spool {
 
 /// Clients wait for the image of a moving namespace.
 fn is_urgent(head: &Head) -> bool {
-    matches!(head.purpose, Purpose::StageMoving(_))
+    matches!(head.purpose, Purpose::Stage { is_move: true, .. })
 }
 
 impl Snapshots {
@@ -98,7 +98,7 @@ impl Snapshots {
             true => self.run_blocking(move || spool.verify()).await?,
             false => self.run_low_priority(move || spool.verify()).await?,
         };
-        if head.purpose.staged_namespace().is_none() {
+        if !matches!(head.purpose, Purpose::Stage { .. }) {
             self.check_received(verified.summary(), head)?;
         }
         Ok(Box::new(verified))

@@ -1,8 +1,9 @@
 //! The state machine as openraft sees it: applies what is committed, builds and installs snapshots.
 
 use crate::machine::DetachedEntry;
-use crate::model::{Fault, codec};
+use crate::model::Fault;
 use crate::raft::protocol::types::{LogId, Payload, StoredMembership, Types, to_log_id, to_position};
+use crate::raft::protocol::wire;
 use crate::raft::snapshots::Snapshots;
 use crate::raft::snapshots::builder::Builder;
 use crate::raft::snapshots::stored::SnapshotHandle;
@@ -31,7 +32,7 @@ impl StateMachine {
         match payload {
             EntryPayload::Normal(batch) => self.applier.apply_batch(at, &batch.bytes),
             EntryPayload::Blank => self.applier.apply_raft_entry(at, None),
-            EntryPayload::Membership(membership) => self.applier.apply_raft_entry(at, Some(codec::encode(membership)?)),
+            EntryPayload::Membership(membership) => self.applier.apply_raft_entry(at, Some(wire::encode(membership)?)),
         }
     }
 

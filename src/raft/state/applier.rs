@@ -5,15 +5,14 @@
 //! gets a response; a fault ends the process through the `fatal` handler. It must not know what a command means.
 
 use crate::env::{Clock, block_in_place_if};
-use crate::machine::{
-    AppliedEntry, Changes, DetachedEntry, Machine, Machines, Reader, Readers, affects_namespace, find_adoption,
-};
-use crate::model::{Batch, Command, Fault, LogPosition, NamespaceId, Op, Revision, codec, limits};
+use crate::machine::{Changes, DetachedEntry, EntryResult, Machine, Machines, Reader, Readers, must_wait_for};
+use crate::model::log::{Batch, Command, Op, RestoreKind};
+use crate::model::{Fault, LogPosition, NamespaceId, Revision, limits};
 use crate::raft::log::flushed::FlushTracker;
 use crate::raft::log::store::to_io_error;
 use crate::raft::protocol::types::Outcomes;
 use crate::raft::state::marks::HashHistory;
-use crate::raft::state::restored::{Digest, PreparedBackup, RestoreTarget, Restored, find_restore_target};
+use crate::raft::state::restored::{Digest, PreparedBackup, RestoreTarget, Restored};
 use crate::raft::state::tail::LogTail;
 use crate::storage::Fatal;
 use crate::storage::blocks::BlockStore;
@@ -172,6 +171,10 @@ impl Applier {
         self.readers.default_reader().clone()
     }
 
+    pub(crate) fn feature_level(&self) -> u32 {
+        self.readers.default_reader().view().feature_level()
+    }
+
     pub(crate) fn readers(&self) -> &Readers {
         &self.readers
     }
@@ -254,14 +257,14 @@ impl Applier {
     /// Applies the long command of a detached namespace, notifies the watchers and reattaches the namespace.
     pub(crate) fn apply_long_command(&self, away: DetachedEntry) -> Result<Outcomes, Fault> {
         let begun = self.clock.monotonic();
-        let mut back = away.apply()?;
+        let mut back = away.run()?;
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
         let outcomes = std::mem::take(&mut back.outcomes);
         // Watchers must be notified before anything else is applied to that store.
         self.publisher.notify(&back.told);
         let mut machine = self.machine.lock();
-        let changes = machine.reattach(back);
+        let changes = machine.reattach_store(back);
         self.update_progress(&machine);
         self.detached_namespace.send_replace(None);
         if let Some(at) = machine.applied() {
@@ -341,11 +344,11 @@ impl Applier {
         }
         let prepared = self.prepared.lock().take_if(|(prepared, _)| *prepared == wanted);
         let Some((_, Restored { machine, store })) = prepared else { return Ok(Step::LoadBackup(wanted)) };
-        let mut applied = current.apply_restore(only, machine, at, batch)?;
+        let mut applied = current.restore_backup(only, machine, at, batch)?;
         self.record_state_hash(at, &current);
         if let Some(Err(rejection)) = applied.outcomes.first().map(|outcome| &outcome.result) {
             tracing::warn!(%rejection, "refused to restore a backup");
-        } else if let Some(namespace) = only.filter(|_| find_adoption(batch).is_some()) {
+        } else if let Some(namespace) = only.filter(|_| matches!(batch.restore_kind(), RestoreKind::Adoption(_))) {
             tracing::info!(namespace, "adopted the copy of a moving namespace");
         } else if let Some(namespace) = only {
             tracing::info!(namespace, "restored a namespace from a backup");
@@ -359,11 +362,11 @@ impl Applier {
     }
 
     pub(crate) fn apply_batch(&self, at: LogPosition, bytes: &[u8]) -> Result<Step, Fault> {
-        let mut batch: Batch = codec::decode("batch", bytes)?;
+        let mut batch = Batch::decode(bytes)?;
         if self.active_mutant() == Some(Mutant::FlipStateByte) {
             corrupt_put_values(&mut batch);
         }
-        if let Some(wanted) = find_restore_target(&batch) {
+        if let Some(wanted) = RestoreTarget::from_batch(&batch) {
             return self.apply_restore(at, &batch, wanted);
         }
         // Applying waits for the engine when the write-behind queue is full.
@@ -379,23 +382,23 @@ impl Applier {
             return Ok(Step::WaitForLimit);
         }
         let away = *self.detached_namespace.borrow();
-        if away.is_some_and(|away| affects_namespace(batch, away)) {
+        if away.is_some_and(|away| must_wait_for(batch, away)) {
             return Ok(Step::WaitForLongCommand);
         }
         if let [proposal] = &*batch.proposals
-            && self.readers.is_slow_command(&proposal.command)
+            && self.readers.is_long_command(&proposal.command)
         {
             if away.is_some() {
                 return Ok(Step::WaitForLongCommand);
             }
-            if let Some(away) = machine.detach(at, batch)? {
+            if let Some(away) = machine.detach_store(at, batch)? {
                 self.detached_namespace.send_replace(Some(away.namespace()));
                 self.tail.add_bytes(bytes);
                 self.update_progress(&machine);
                 return Ok(Step::LongCommand(Box::new(away)));
             }
         }
-        let mut applied = machine.apply_entry(at, batch)?;
+        let mut applied = machine.apply_batch(at, batch)?;
         self.record_state_hash(at, &machine);
         let took = self.clock.monotonic().saturating_sub(begun);
         self.metrics.apply_duration.observe(took.as_secs_f64());
@@ -405,7 +408,7 @@ impl Applier {
     }
 
     /// Notifies watchers, the lessor and waiting reads of an applied entry, and then unlocks the machine.
-    fn publish_changes(&self, machine: MutexGuard<'_, Machines>, applied: &mut AppliedEntry) {
+    fn publish_changes(&self, machine: MutexGuard<'_, Machines>, applied: &mut EntryResult) {
         applied.changes.iter().for_each(|changes| self.publisher.notify(changes));
         for (namespace, store) in applied.retired.drain(..) {
             self.notify_if_deleted(namespace);

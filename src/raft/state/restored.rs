@@ -1,9 +1,11 @@
 //! A state that was loaded from a file and is about to replace the current one.
 
-use crate::machine::{self, LeasePolicy, Machines, find_adoption, find_takeover};
+use crate::machine::{self, Machines};
+use crate::model::log::Batch;
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{Batch, Command, Fault, NamespaceId, Proposal, codec};
+use crate::model::{Fault, NamespaceId};
 use crate::raft::protocol::types::{StoredMembership, to_log_id};
+use crate::raft::protocol::wire;
 use crate::storage::blocks::BlockStore;
 use std::sync::Arc;
 
@@ -19,6 +21,11 @@ pub(crate) struct RestoreTarget {
 }
 
 impl RestoreTarget {
+    /// Returns the backup that a batch restores, if any.
+    pub(crate) fn from_batch(batch: &Batch) -> Option<Self> {
+        batch.find_restore().map(|(namespace, restore)| Self { namespace, digest: restore.digest })
+    }
+
     /// The namespace to restore, unless all are restored.
     pub(crate) fn single_namespace(self) -> Option<NamespaceId> {
         (self.namespace != DEFAULT_ID).then_some(self.namespace)
@@ -40,18 +47,6 @@ pub(crate) struct Restored {
     pub(crate) store: Arc<BlockStore>,
 }
 
-/// Returns the backup that a batch restores, if any. Only a lease policy, an adoption or a takeover may follow the
-/// restore command in its batch.
-pub(crate) fn find_restore_target(batch: &Batch) -> Option<RestoreTarget> {
-    let (Proposal { command, .. }, rest) = batch.proposals.split_first()?;
-    let inner = if let Command::In { command, .. } = command { command } else { command };
-    let Command::Restore { digest } = *inner else { return None };
-    let is_alone = rest.is_empty()
-        || LeasePolicy::from_batch(batch) == LeasePolicy::Keep
-        || find_adoption(batch).or_else(|| find_takeover(batch)).is_some();
-    is_alone.then_some(RestoreTarget { namespace: command.namespace(), digest })
-}
-
 /// A staged backup that is loaded next to the current state, if any.
 pub(crate) type PreparedBackup = Option<(RestoreTarget, Restored)>;
 
@@ -59,7 +54,7 @@ pub(crate) type PreparedBackup = Option<(RestoreTarget, Restored)>;
 pub(crate) fn decode_membership(machine: &Machines) -> Result<StoredMembership, Fault> {
     match machine.membership() {
         Some((at, bytes)) => {
-            let membership = codec::decode("membership", &bytes)?;
+            let membership = wire::decode("membership", &bytes)?;
             Ok(StoredMembership::new(at.map(to_log_id), membership))
         }
         None => Ok(StoredMembership::default()),

@@ -3,8 +3,9 @@
 
 use super::*;
 use crate::machine::Changes;
+use crate::model::log::{NamespaceCommand, NamespaceLimits};
 use crate::model::namespace::DEFAULT_ID;
-use crate::model::{KeyRange, NamespaceCommand, NamespaceId, NamespaceLimits, limits};
+use crate::model::{KeyRange, NamespaceId, limits};
 use futures_util::FutureExt;
 use tokio::sync::watch;
 
@@ -36,9 +37,9 @@ async fn create_namespace(node: &Node, name: &str) -> NamespaceId {
     let limits =
         NamespaceLimits { bytes: 1 << 30, keys: None, leases: None, history_ms: None, requests: None, watches: None };
     let create = NamespaceCommand::Create { name: name.to_owned(), limits, hosts: Vec::new() };
-    let outcome = node.consensus.propose(&build_system_proposal(Command::Namespace(create)), LONG).await.unwrap();
+    let outcome = node.consensus.submit(&build_system_proposal(Command::Namespace(create)), LONG).await.unwrap();
     match outcome.result {
-        Ok(Reply::Namespace { id }) => id,
+        Ok(Reply::TableChanged { id }) => id,
         other => panic!("{other:?}"),
     }
 }
@@ -60,7 +61,7 @@ async fn assert_long_command_does_not_block_others(busy: NamespaceId, other: Nam
     node.consensus.membership().bootstrap([(1, build_member(1))].into()).await.unwrap();
     assert!(node.consensus.wait_recovered(LONG).await);
     let level = build_system_proposal(Command::RaiseFeatureLevel { level: crate::machine::OWNERS_FEATURE_LEVEL });
-    node.consensus.propose(&level, LONG).await.unwrap();
+    node.consensus.submit(&level, LONG).await.unwrap();
     let (first, quiet) = (create_namespace(&node, "first").await, create_namespace(&node, "quiet").await);
     assert_eq!(first, 1);
     for first in (0..KEYS).step_by(limits::TXN_OPS_MAX) {
@@ -71,22 +72,22 @@ async fn assert_long_command_does_not_block_others(busy: NamespaceId, other: Nam
             }
         });
         let txn = Command::Txn(Txn { success: puts.collect(), ..Txn::default() });
-        node.consensus.propose(&build_system_proposal(txn.in_namespace(busy)), LONG).await.unwrap();
+        node.consensus.submit(&build_system_proposal(txn.in_namespace(busy)), LONG).await.unwrap();
     }
 
     let all = Op::Delete { range: KeyRange::all(), prev_kv: false };
     let long = build_system_proposal(Command::Txn(Txn { success: vec![all], ..Txn::default() }).in_namespace(busy));
-    let mut long = Box::pin(node.consensus.propose(&long, LONG));
+    let mut long = Box::pin(node.consensus.submit(&long, LONG));
     assert!(long.as_mut().now_or_never().is_none());
     let is_away = || node.consensus.link().applier.is_applying_long_command(busy);
     eventually("it is applied apart", is_away).await;
     for key in ["a", "b"] {
-        node.consensus.propose(&build_namespaced_put(quiet, key), LONG).await.unwrap();
-        node.consensus.propose(&build_namespaced_put(other, key), LONG).await.unwrap();
+        node.consensus.submit(&build_namespaced_put(quiet, key), LONG).await.unwrap();
+        node.consensus.submit(&build_namespaced_put(other, key), LONG).await.unwrap();
     }
     assert!(node.consensus.reads().wait_for_namespace(quiet, LONG).now_or_never().is_some());
     let own = build_namespaced_put(busy, "after");
-    let mut own = Box::pin(node.consensus.propose(&own, LONG));
+    let mut own = Box::pin(node.consensus.submit(&own, LONG));
     let mut read = Box::pin(node.consensus.reads().wait_for_namespace(busy, LONG));
     let mut snapshot = Box::pin(node.consensus.storage().write_snapshot(LONG));
     tokio::time::sleep(Duration::from_millis(50)).await;

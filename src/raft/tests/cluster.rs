@@ -263,7 +263,7 @@ async fn writes_reach_every_member_and_survive_leader_loss() {
     // The old leader still thinks it leads; it can neither write nor confirm a read.
     let barrier = cluster.nodes[&1].consensus.read_barrier(Duration::from_secs(3)).await;
     assert!(barrier.is_err());
-    let write = cluster.nodes[&1].consensus.propose(&build_put_proposal("lost", "v"), Duration::from_secs(1)).await;
+    let write = cluster.nodes[&1].consensus.submit(&build_put_proposal("lost", "v"), Duration::from_secs(1)).await;
     assert!(matches!(write, Err(Failure::Unavailable { .. })), "{write:?}");
     cluster.net.partitioned.lock().clear();
     eventually("the old leader follows", || cluster.nodes[&1].get("after").is_some()).await;
@@ -342,7 +342,7 @@ async fn leader_applies_while_disk_hangs(mutant: Option<Mutant>) -> bool {
     let first = &cluster.nodes[&1];
     first.put("before", "v").await.unwrap();
     cluster.wal_driver.set_hung(true);
-    let answered = first.consensus.propose(&build_put_proposal("hung", "v"), Duration::from_millis(1500)).await;
+    let answered = first.consensus.submit(&build_put_proposal("hung", "v"), Duration::from_millis(1500)).await;
     let applied = first.get("hung").is_some();
     assert_eq!(answered.is_ok(), applied);
     let elsewhere = cluster.nodes[&2].consensus.state().last_log;
@@ -399,7 +399,7 @@ async fn late_responses_do_not_confirm_a_deposed_leader() {
     let (written, late) = oneshot::channel();
     let old_leader = first.consensus.clone();
     tasks.spawn("late write", async move {
-        drop(written.send(old_leader.propose(&build_put_proposal("late", "v"), LONG).await))
+        drop(written.send(old_leader.submit(&build_put_proposal("late", "v"), LONG).await))
     });
     eventually("the others have it", || (2..=3).all(|id| last(id) > before)).await;
     let questions =
@@ -488,7 +488,7 @@ async fn leader_resumes_writes_after_a_failed_transfer() {
     let moved = first.consensus.membership().change(Change::Lead { to: Some(3) }, LONG).await;
     let refused = matches!(moved, Err(Failure::Unavailable { why: Why::Timeout, outcome: Known::NotProposed }));
     assert!(refused, "{moved:?}");
-    let written = first.consensus.propose(&build_put_proposal("after", "v"), Duration::from_secs(10)).await;
+    let written = first.consensus.submit(&build_put_proposal("after", "v"), Duration::from_secs(10)).await;
     assert!(written.is_ok(), "a transfer that nobody took ended all writes: {written:?}");
     let state = first.consensus.state();
     assert!(state.is_leader && state.term > term, "{state:?}");

@@ -9,8 +9,9 @@ mod single;
 
 use super::*;
 use crate::env::{SystemClock, TaskSet};
-use crate::machine::{self, Outcome};
-use crate::model::{Caller, Command, Failure, Fault, LeaseChoice, Op, OpReply, Proposal, PutOp, Reply, Txn};
+use crate::machine::{self};
+use crate::model::log::{Command, Op, OpReply, Outcome, Proposal, Reply, Txn};
+use crate::model::{Caller, Failure, Fault, LeaseChoice, PutOp};
 use crate::storage::blocks::{BlockOptions, BlockStore};
 use crate::storage::memory::MemoryEngine;
 use crate::storage::simdisk::SimDisk;
@@ -108,7 +109,7 @@ impl Node {
     }
 
     async fn put(&self, key: &str, value: &str) -> Result<Outcome, Failure> {
-        self.consensus.propose(&build_put_proposal(key, value), LONG).await
+        self.consensus.submit(&build_put_proposal(key, value), LONG).await
     }
 
     /// Pauses applying. Entries are still committed.

@@ -1,10 +1,11 @@
 //! When a requested range of the log has been purged, later entries are never sent in its place.
 
 use super::*;
-use crate::model::{LogPosition, codec};
+use crate::model::LogPosition;
 use crate::raft::link::network::{AddressBook, Network};
 use crate::raft::log::store::LogStore;
 use crate::raft::protocol::types::{LogBatch, LogId, Types, Vote, to_log_id};
+use crate::raft::protocol::wire;
 use crate::telemetry::peers::PeerMetrics;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -67,7 +68,7 @@ struct RecordingTransport(Arc<Mutex<Vec<Bytes>>>);
 impl Transport for RecordingTransport {
     fn call(&self, _: Peer, _: Lane, request: Bytes, _: Duration) -> BoxFuture<'static, Result<Bytes, TransportError>> {
         self.0.lock().push(request);
-        let answer = codec::encode(&AppendEntriesResponse::<Types>::Conflict).unwrap();
+        let answer = wire::encode(&AppendEntriesResponse::<Types>::Conflict).unwrap();
         Box::pin(async move { Ok(answer.into()) })
     }
 

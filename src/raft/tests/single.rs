@@ -79,7 +79,7 @@ async fn proposal_after_shutdown_fails_as_shutting_down() {
     let node = Node::bootstrap(&disk).await;
     let consensus = node.consensus.clone();
     node.stop().await;
-    let answer = consensus.propose(&build_put_proposal("k", "v"), LONG).await;
+    let answer = consensus.submit(&build_put_proposal("k", "v"), LONG).await;
     assert!(matches!(answer, Err(Failure::Unavailable { why: Why::ShuttingDown, .. })), "{answer:?}");
 }
 
@@ -92,7 +92,7 @@ async fn acknowledged_writes_survive_a_power_cut() {
         let mut answered = Vec::new();
         for i in 0.. {
             let key = format!("k{i}");
-            match node.consensus.propose(&build_put_proposal(&key, "v"), Duration::from_secs(2)).await {
+            match node.consensus.submit(&build_put_proposal(&key, "v"), Duration::from_secs(2)).await {
                 Ok(_) => answered.push(key),
                 Err(_) => break,
             }
@@ -283,7 +283,7 @@ async fn log_failure_is_fatal() {
     let disk = SimDisk::new();
     let node = Node::bootstrap(&disk).await;
     disk.cut_power_after(disk.operation_count());
-    let answer = node.consensus.propose(&build_put_proposal("k", "v"), Duration::from_secs(2)).await;
+    let answer = node.consensus.submit(&build_put_proposal("k", "v"), Duration::from_secs(2)).await;
     assert!(matches!(answer, Err(Failure::Unavailable { outcome: Known::Unknown, .. })), "{answer:?}");
     eventually("the log's fault and the end of raft are told", || node.faults.lock().len() >= 2).await;
     node.stop_ignoring_faults().await;

@@ -6,9 +6,8 @@ use super::terms::{AuditTarget, Ending};
 use super::{AuditedReads, Line, Log};
 use crate::env::host_time;
 use crate::machine::AccountChange;
-use crate::model::{
-    AuthCommand, Caller, Command, Failure, KeyRange, LeaseId, NamedTokenId, Op, Rejection, Reply, Revision, Txn, Why,
-};
+use crate::model::log::{AuthCommand, Command, Op, Reply, Txn};
+use crate::model::{Caller, Failure, KeyRange, LeaseId, NamedTokenId, Rejection, Revision, Why};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::net::IpAddr;
@@ -451,12 +450,13 @@ impl Notes {
             }
             Command::LeaseRenew { .. }
             | Command::Compact { .. }
-            | Command::Restore { .. }
+            | Command::Restore(_)
             | Command::RaiseFeatureLevel { .. }
             | Command::SetQuota { .. }
             | Command::SetValueLimit { .. }
             | Command::SetLimits(_)
             | Command::Namespace(_)
+            | Command::Group(_)
             | Command::LeaseExpire { .. }
             | Command::LeaseCheckpoint { .. } => {}
         }
@@ -481,7 +481,6 @@ impl Notes {
 
     fn add_auth_targets(&mut self, command: &AuthCommand) {
         match command {
-            guard if guard.is_revision_guard() => {}
             AuthCommand::UserAdd { name, .. }
             | AuthCommand::UserDelete { name }
             | AuthCommand::UserPassword { name, .. } => self.add_target(AuditTarget::User(name.clone())),
@@ -500,7 +499,9 @@ impl Notes {
             AuthCommand::RoleGrant { role, .. } | AuthCommand::RoleRevoke { role, .. } => {
                 self.add_target(AuditTarget::Role(role.clone()));
             }
-            AuthCommand::KeyCreate { user, .. } | AuthCommand::TokenIssue { user, .. } => {
+            AuthCommand::KeyCreate { user, .. }
+            | AuthCommand::TokenIssue { user, .. }
+            | AuthCommand::RecordLogin { user } => {
                 self.add_target(AuditTarget::User(user.clone()));
             }
             AuthCommand::All { changes } => changes.iter().for_each(|change| self.add_auth_targets(change)),
@@ -508,6 +509,7 @@ impl Notes {
             | AuthCommand::Disable
             | AuthCommand::TokensRenew { .. }
             | AuthCommand::TokensExpire
+            | AuthCommand::RequireRevision { .. }
             | AuthCommand::KeyDelete { .. }
             | AuthCommand::TokenEnd { .. } => {}
         }

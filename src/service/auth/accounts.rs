@@ -8,7 +8,8 @@ use super::{Password, names, reject_auth};
 use crate::machine::{
     AUTH_FEATURE_LEVEL, Credentials, FEATURE_LEVEL_0_3, OWNERS_FEATURE_LEVEL, UserInfo, UserResources,
 };
-use crate::model::{AuthCommand, AuthRefusal, Caller, Command, Failure, Need, PasswordHash, ROOT, Rejection, Reply};
+use crate::model::log::{AuthCommand, Command, Reply};
+use crate::model::{AuthRefusal, Caller, Failure, Need, PasswordHash, ROOT, Rejection};
 use crate::service::replicated::is_version_at_least;
 use crate::service::{Accounts, Answer, Context, ReadOptions, mark_outcome_unknown};
 use futures_util::future::join_all;
@@ -46,7 +47,7 @@ impl Accounts<'_> {
     /// `Invalid` in a namespace while the cluster has authentication on.
     pub async fn disable_auth(self, context: &Context) -> Result<Answer<i64>, Failure> {
         if self.service.auth().is_enforced_by_cluster() {
-            self.core.view().check_access(&context.caller, &Need::Administer)?;
+            self.core.view().require_access(&context.caller, &Need::Administer)?;
             let problem =
                 "authentication cannot be disabled in a namespace while it is enabled for the cluster".to_owned();
             return Err(Rejection::Invalid { field: "enabled".to_owned(), problem }.into());
@@ -89,7 +90,7 @@ impl Accounts<'_> {
 
     pub(crate) async fn list_user_holdings(self, context: &Context, user: &str) -> Result<UserResources, Failure> {
         let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        view.check_access(&context.caller, &Need::User(user.to_owned()))?;
+        view.require_access(&context.caller, &Need::User(user.to_owned()))?;
         Ok(view.list_user_resources(user))
     }
 
@@ -281,7 +282,7 @@ impl Accounts<'_> {
     /// Hashes a password. Checks the caller's permission first, because hashing is expensive.
     async fn hash_password(self, context: &Context, user: &str, password: Password) -> Result<PasswordHash, Failure> {
         context.audit_target_user(user);
-        self.core.view().check_access(&context.caller, &Need::Administer)?;
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
         // No password matches an empty hash. Unlike a user without a hash, this one can get a password via etcd's API.
         if password.text().is_empty() && user != ROOT {
             return Ok(PasswordHash::new(String::new()));
@@ -294,7 +295,7 @@ impl Accounts<'_> {
         context: &Context,
         changes: Vec<AuthCommand>,
     ) -> Result<Answer<i64>, Failure> {
-        self.core.view().check_access(&context.caller, &Need::Administer)?;
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
         if changes.is_empty() {
             self.wait_for_groups(context).await?;
             return Ok(Answer::new(self.core.header(), self.core.view().auth_status().1));
@@ -306,7 +307,7 @@ impl Accounts<'_> {
     /// Proposes a change, and returns the new revision of users and roles.
     pub(super) async fn propose_change(self, context: &Context, change: AuthCommand) -> Result<Answer<i64>, Failure> {
         let command = Command::Auth(change.clone());
-        crate::machine::validate(&command)?;
+        crate::machine::validate_command(&command)?;
         self.ensure_members_support_users(context).await?;
         let grants_take = |change: &AuthCommand| match change {
             AuthCommand::RoleGrant { permission, .. } => permission.to_take_range().is_some(),
@@ -318,7 +319,7 @@ impl Accounts<'_> {
         self.core.read_barrier(context).await?;
         let view = self.core.view();
         // Only administrators may learn which names exist. Other callers are refused at apply time.
-        if view.check_access(&context.caller, &Need::Administer).is_ok() {
+        if view.require_access(&context.caller, &Need::Administer).is_ok() {
             names::check_new_names(&view, &change)?;
         }
         let preview = self.core.parts().audit.is_on().then(|| view.preview_auth_change(&change)).flatten();
@@ -355,7 +356,7 @@ impl Accounts<'_> {
         if self.core.view().feature_level() >= AUTH_FEATURE_LEVEL {
             return Ok(());
         }
-        self.core.view().check_access(&context.caller, &Need::Administer)?;
+        self.core.view().require_access(&context.caller, &Need::Administer)?;
         let consensus = &self.core.parts().consensus;
         let about = consensus.roster().describe_all(DESCRIBE_TIMEOUT).await;
         for (id, member) in consensus.roster().list() {

@@ -10,7 +10,8 @@ use super::tokens::{TOKEN_PREFIX, Token, hash_token, issued_ttl_ms};
 use super::{AUTHENTICATE_TIMEOUT, JwtConfig, PresentedCredentials, jwt, reject_auth};
 use crate::machine::OWNERS_FEATURE_LEVEL;
 use crate::model::group::{GROUP_0, GroupId};
-use crate::model::{AuthCommand, AuthRefusal, Caller, Command, Failure, Need, Rejection, Why};
+use crate::model::log::{AuthCommand, Command};
+use crate::model::{AuthRefusal, Caller, Failure, Need, Rejection, Why};
 use crate::service::audit::{AuthMethod, Trail};
 use crate::service::{Answer, Context, Login, Service, to_millis};
 use std::net::IpAddr;
@@ -131,7 +132,7 @@ impl Login<'_> {
 
     /// Counts a request against the namespace's limit per second.
     fn check_request_rate(self) -> Result<(), EntryRefusal> {
-        let Some(a_second) = self.core.view().limits().requests else { return Ok(()) };
+        let Some(a_second) = self.core.view().namespace_limits().requests else { return Ok(()) };
         let now = self.core.parts().clock.monotonic();
         let may = self.core.namespace.share.try_admit_request(a_second, now);
         if may { Ok(()) } else { Err(EntryRefusal::RateLimited(self.service.clone())) }

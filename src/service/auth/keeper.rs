@@ -5,7 +5,8 @@
 //! only once it can be read.
 
 use super::open_tokens::check_open_tokens;
-use crate::model::{AuthCommand, Command, NamespaceId, TokenHash};
+use crate::model::log::{AuthCommand, Command};
+use crate::model::{NamespaceId, TokenHash};
 use crate::service::{Context, Service};
 use std::time::Duration;
 
@@ -111,7 +112,7 @@ async fn record_logins(service: &Service) {
             if let Ok(home) = service.namespace_table().find_by_id(namespace)
                 && home.tokens().should_record_login(&user)
             {
-                try_propose(&home, AuthCommand::record_login(user)).await;
+                try_propose(&home, AuthCommand::RecordLogin { user }).await;
             }
         };
         futures_util::future::join_all(logins.into_iter().map(record)).await;

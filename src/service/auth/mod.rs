@@ -35,7 +35,7 @@ pub(super) use tokens::TokenState;
 pub use tokens::{KeyHolder, Token};
 
 use super::{Answer, Auth, Context, ReadOptions};
-use crate::machine::{Request, RequiredRights};
+use crate::machine::{NeedsRights, RequiredRights};
 use crate::model::{AuthRefusal, Caller, Failure, Need};
 use jwt::{OwnTokens, Provider};
 use std::sync::Arc;
@@ -200,8 +200,8 @@ impl<'a> Auth<'a> {
     }
 
     /// Checks a request against the rights that this member knows.
-    pub(crate) fn authorize(self, caller: &Caller, request: &dyn Request) -> Result<(), Failure> {
-        Ok(self.core.view().check_access(caller, request)?)
+    pub(crate) fn authorize(self, caller: &Caller, request: &dyn NeedsRights) -> Result<(), Failure> {
+        Ok(self.core.view().require_access(caller, request)?)
     }
 
     /// Fails unless the caller has the right, as far as this member knows.

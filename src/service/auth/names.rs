@@ -3,8 +3,9 @@
 //! This runs before a proposal and never in apply, because Unicode's tables differ between releases.
 
 use crate::machine::View;
+use crate::model::Rejection;
+use crate::model::log::AuthCommand;
 use crate::model::reserved::SEPARATOR;
-use crate::model::{AuthCommand, Rejection};
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_security::GeneralSecurityProfile as _;
 use unicode_security::general_security_profile::IdentifierType;

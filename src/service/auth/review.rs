@@ -55,7 +55,7 @@ impl Auth<'_> {
                 view.caller(name.to_owned(), i64::MAX)
             }
         };
-        let decided = view.check_access(&caller, demand);
+        let decided = view.require_access(&caller, demand);
         let allowed = decided.is_ok();
         let because = match decided {
             Err(Rejection::PermissionDenied(need)) => format!("it takes {need}"),
@@ -83,7 +83,7 @@ impl Auth<'_> {
         } else {
             RequiredRights::new(vec![Need::Administer])
         };
-        view.check_access(&context.caller, &required)?;
+        view.require_access(&context.caller, &required)?;
         let mut grants: Vec<Grant> =
             view.list_covering_roles(demand).into_iter().map(|role| self.describe_grant(role)).collect();
         if !self.core.is_default() {

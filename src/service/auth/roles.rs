@@ -6,9 +6,10 @@
 use super::reject_auth;
 use crate::machine::{FEATURE_LEVEL_0_3, View};
 use crate::model::auth::ON_CALL;
+use crate::model::log::AuthCommand;
 use crate::model::rule::{Rule, list_rules};
 use crate::model::{
-    Access, AuthCommand, AuthRefusal, BuiltinRole, Caller, Failure, KeyRange, Need, Permission, ROOT, Rejection, Why,
+    Access, AuthRefusal, BuiltinRole, Caller, Failure, KeyRange, Need, Permission, ROOT, Rejection, Why,
 };
 use crate::service::{Answer, Context, ReadOptions, Roles};
 use std::collections::BTreeMap;
@@ -47,7 +48,7 @@ impl Roles<'_> {
 
     pub async fn list(self, context: &Context) -> Result<Answer<Vec<RoleInfo>>, Failure> {
         let (header, view) = self.core.read_view(context, ReadOptions::default()).await?;
-        view.check_access(&context.caller, &Need::Administer)?;
+        view.require_access(&context.caller, &Need::Administer)?;
         let mut names: Vec<String> = view.list_role_names().map(str::to_owned).collect();
         names.sort();
         let infos =
@@ -171,11 +172,11 @@ impl Roles<'_> {
         let _turn = tokio::time::timeout(context.timeout, self.state.0.lock()).await;
         while clock.monotonic() < deadline {
             let (_, view) = self.core.read_view(context, ReadOptions::default()).await?;
-            view.check_access(&context.caller, &Need::Administer)?;
+            view.require_access(&context.caller, &Need::Administer)?;
             let ((mut changes, planned), (_, revision)) = (plan(&view)?, view.auth_status());
             drop(view);
             if !changes.is_empty() && self.core.cluster_view().feature_level() >= FEATURE_LEVEL_0_3 {
-                changes.insert(0, AuthCommand::new_revision_guard(revision));
+                changes.insert(0, AuthCommand::RequireRevision { revision });
             }
             match self.service.accounts().propose_changes(context, changes).await {
                 Err(Failure::Rejected(Rejection::Auth(
@@ -232,7 +233,7 @@ fn plan_permission_changes(role: &str, old: Option<&[Permission]>, new: &[Permis
 
 fn read_role_info(view: &View, caller: &Caller, name: String) -> Result<RoleInfo, Rejection> {
     if name == ROOT {
-        view.check_access(caller, &Need::Role(name.clone()))?;
+        view.require_access(caller, &Need::Role(name.clone()))?;
         return Ok(RoleInfo { name, permissions: None, ready: None });
     }
     Ok(RoleInfo { permissions: view.role_permissions(caller, &name)?, ready: view.builtin_role(&name), name })

@@ -8,9 +8,8 @@ use super::open_tokens::OpenTokens;
 use super::password::random_bytes;
 use super::{AUTHENTICATE_TIMEOUT, reject_auth};
 use crate::machine::{FEATURE_LEVEL_0_3, NamedTokenInfo, OWNERS_FEATURE_LEVEL, TokenInfo, TokenLife};
-use crate::model::{
-    Account, AuthCommand, AuthRefusal, Caller, Command, Failure, NamedTokenId, NamespaceId, TokenHash, limits,
-};
+use crate::model::log::{AuthCommand, Command};
+use crate::model::{Account, AuthRefusal, Caller, Failure, NamedTokenId, NamespaceId, TokenHash, limits};
 use crate::service::{Answer, Context, ReadOptions, Tokens, to_millis};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -8,7 +8,8 @@ use super::place::{Confirmed, QueuedClaim};
 use super::queue::{QueueHead, read_semaphore_limit};
 use super::{Claim, ClaimRequest, Hold, Session, txns};
 use crate::machine::View;
-use crate::model::{ClaimKind, Failure, Idempotency, LeaseId, Outcome, Rejection, Reply, Txn, TxnReply, Why};
+use crate::model::log::{Reply, Txn, TxnReply};
+use crate::model::{ClaimKind, Failure, Idempotency, LeaseId, Outcome, Rejection, Why};
 use crate::service::{Answer, Claims, Context, Header, mark_outcome_unknown, to_millis};
 use crate::telemetry::Metrics;
 use std::time::Duration;
@@ -280,7 +281,7 @@ impl Claims<'_> {
         txn: Txn,
         idempotency: Option<Idempotency>,
     ) -> Result<(Answer<Reply>, View), Failure> {
-        let answer = self.service.kv().txn(context, txn, idempotency).await?;
+        let answer = self.service.kv().run_txn(context, txn, idempotency).await?;
         self.core.wait_for_revision(answer.header.revision, context.timeout).await.map_err(mark_outcome_unknown)?;
         if !answer.replayed {
             let view = self.core.view();
@@ -324,7 +325,7 @@ impl Claims<'_> {
         txn: Txn,
         idempotency: Option<Idempotency>,
     ) -> Result<Answer<bool>, Failure> {
-        let Answer { header, body, replayed } = self.service.kv().txn(context, txn, idempotency).await?;
+        let Answer { header, body, replayed } = self.service.kv().run_txn(context, txn, idempotency).await?;
         let (succeeded, revision) = match body {
             Reply::Txn(TxnReply { succeeded, revision, .. }) | Reply::Outcome { succeeded, revision } => {
                 (succeeded, revision)

@@ -103,7 +103,7 @@ impl Claims<'_> {
     ) -> Result<Answer<Observer>, Failure> {
         let watcher = self.watch_election(of)?;
         let (header, view) = self.core.read_view(context, read).await?;
-        view.check_access(&context.caller, &of.claims_range())?;
+        view.require_access(&context.caller, &of.claims_range())?;
         let (service, context, of) = (self.service.clone(), context.clone(), of.clone());
         Ok(Answer::new(header, Observer { service, context, of, watcher, last_reported: None }))
     }

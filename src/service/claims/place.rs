@@ -317,7 +317,7 @@ impl Claims<'_> {
     ) {
         let mut pause = Duration::from_millis(50);
         for _ in 0..WITHDRAWAL_ATTEMPTS {
-            match self.service.kv().txn(&context, txns::delete_claims(&[(key.clone(), token)]), None).await {
+            match self.service.kv().run_txn(&context, txns::delete_claims(&[(key.clone(), token)]), None).await {
                 Err(failure) if is_waiting && failure.is_access_denied() => context.caller = Caller::System,
                 Ok(_) | Err(Failure::Rejected(_)) => return,
                 Err(_) if self.service.stopping().is_cancelled() => return,

@@ -1,9 +1,10 @@
 //! Pure functions that build the transaction for each claim operation, and read its reply.
 
 use super::{ClaimRequest, Session};
+use crate::model::log::{Op, OpReply, Txn, TxnReply};
 use crate::model::{
-    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, KeyRange, LeaseChoice, LeaseId, Op, OpReply, PutOp,
-    RangeOp, Revision, Txn, TxnReply,
+    ClaimKind, ClaimName, Compare, CompareOp, CompareTarget, Fence, KeyRange, LeaseChoice, LeaseId, PutOp, RangeOp,
+    Revision,
 };
 use bytes::Bytes;
 

@@ -6,7 +6,8 @@
 use super::GroupInfo;
 use crate::machine::FEATURE_LEVEL_0_3;
 use crate::model::group::{GROUP_0, Group, GroupCommand, GroupId, GroupTable};
-use crate::model::{Failure, Rejection, Reply, Why};
+use crate::model::log::{Command, Reply};
+use crate::model::{Failure, Rejection, RejectionKind, Why};
 use crate::raft::Change;
 use crate::service::{Answer, Context, Groups, mark_outcome_unknown};
 use std::collections::BTreeSet;
@@ -98,8 +99,8 @@ impl Groups<'_> {
     /// Proposes a command in group 0. Returns the id that it concerned.
     pub(super) async fn propose(self, command: &GroupCommand, timeout: Duration) -> Result<u64, Failure> {
         let cluster = self.service.default_namespace_handle();
-        match cluster.core.propose(&Context::system(timeout), command.to_command()?, None).await?.body {
-            Reply::Namespace { id } => Ok(id),
+        match cluster.core.propose(&Context::system(timeout), Command::Group(command.clone()), None).await?.body {
+            Reply::TableChanged { id } => Ok(id),
             other => Err(Failure::Fault(format!("a change of groups was answered with {other:?}"))),
         }
     }
@@ -141,7 +142,7 @@ impl Groups<'_> {
             return Ok(());
         }
         let (name, groups) = (self.display_name(member), groups.join(" and "));
-        Err(Rejection::member_holds_replica(format!("{name} holds a replica of {groups}")))
+        Err(RejectionKind::MemberHoldsReplica.with_problem(format!("{name} holds a replica of {groups}")))
     }
 
     pub(in crate::service) fn ensure_not_sole_member(self, member: u64) -> Result<(), Rejection> {
@@ -150,10 +151,8 @@ impl Groups<'_> {
             .list_groups_on(member)
             .find(|(_, group)| group.members == [member].into() || group.list_holders().eq([member]))
         {
-            Some((id, _)) => Err(Rejection::member_holds_replica(format!(
-                "{} holds the only replica of group {id}",
-                self.display_name(member)
-            ))),
+            Some((id, _)) => Err(RejectionKind::MemberHoldsReplica
+                .with_problem(format!("{} holds the only replica of group {id}", self.display_name(member)))),
             None => Ok(()),
         }
     }
@@ -169,7 +168,7 @@ impl Groups<'_> {
         let has_both = |(_, group): &(GroupId, &Group)| group.members.contains(&old) && group.members.contains(&new);
         if let Some((id, _)) = table.list_groups_on(old).find(has_both) {
             let problem = format!("{} and its successor are both in group {id}", self.display_name(old));
-            return Err(Rejection::member_holds_replica(problem).into());
+            return Err(RejectionKind::MemberHoldsReplica.with_problem(problem).into());
         }
         for (group, Group { members, .. }) in
             table.list_groups_on(old).filter(|(_, group)| group.members.contains(&old))

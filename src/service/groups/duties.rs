@@ -5,6 +5,7 @@
 //! barrier in group 0, and only once the table has recorded the previous change. It must not know who changed the table.
 
 use crate::model::group::{Group, GroupCommand, GroupTable};
+use crate::model::log::Command;
 use crate::model::{Failure, Why};
 use crate::raft::{MembershipStep, build_replica_node, plan_membership_step, take_membership_step};
 use crate::service::{Context, Groups};
@@ -53,7 +54,7 @@ impl Groups<'_> {
         self.core.read_barrier(&context).await?;
         let update = self.core.parts().consensus.readers().plan_group_update(group, &self.core.table_view());
         if let Some(update) = update {
-            self.core.propose(&context, GroupCommand::Follow(update).to_command()?, None).await?;
+            self.core.propose(&context, Command::Group(GroupCommand::Follow(update)), None).await?;
             self.core.read_barrier(&context).await?;
         }
         let view = self.core.view();

@@ -5,7 +5,7 @@
 
 use super::mover::PREPARE_TIMEOUT;
 use crate::model::group::{GroupCommand, GroupId};
-use crate::model::{Failure, NamespaceId, Rejection};
+use crate::model::{Failure, NamespaceId, Rejection, RejectionKind};
 use crate::service::{Context, Groups, mark_outcome_unknown, to_millis};
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ impl Groups<'_> {
     /// Returns once the group `to` serves the namespace.
     ///
     /// # Errors
-    /// `ChangeInProgress` while another move is under way, `move_undone`, or an unknown outcome.
+    /// `ChangeInProgress` while another move is under way, `MoveUndone`, or an unknown outcome.
     pub(in crate::service) async fn move_namespace(
         self,
         context: &Context,
@@ -46,7 +46,7 @@ impl Groups<'_> {
             let problem = format!(
                 "the move was undone, because group {to} did not take {name} in time; it stays in group {group}"
             );
-            return Err(Rejection::move_undone(problem).into());
+            return Err(RejectionKind::MoveUndone.with_problem(problem).into());
         }
         self.wait_until_applied(context, to).await
     }

@@ -7,11 +7,11 @@
 
 use super::core::{Deadlines, DueLease};
 use super::{CHUNK_LEASES, DeadlinesByNamespace, Lessor, LessorReply, count_leases};
-use crate::machine::{Outcome, View};
+use crate::machine::View;
+use crate::model::log::{Command, Outcome, Proposal, Reply};
 use crate::model::namespace::DEFAULT_ID;
 use crate::model::{
-    Caller, Command, Failure, LeaseId, LeaseRemaining, LeaseStart, NamespaceId, Outcome as Fate, Proposal, Rejection,
-    Reply, Why, limits,
+    Caller, Failure, LeaseId, LeaseRemaining, LeaseStart, NamespaceId, Outcome as Fate, Rejection, Why, limits,
 };
 use crate::raft::Consensus;
 use crate::service::audit::Audit;
@@ -257,7 +257,7 @@ impl Driver {
     async fn propose(&self, namespace: NamespaceId, command: Command) -> Result<Outcome, Failure> {
         let command = command.in_namespace(namespace);
         let proposal = Proposal { caller: Caller::System, idempotency: None, command };
-        let outcome = self.consensus.propose(&proposal, ATTEMPT_TIMEOUT).await?;
+        let outcome = self.consensus.submit(&proposal, ATTEMPT_TIMEOUT).await?;
         match outcome.result {
             Err(Rejection::StaleTerm { .. }) => Err(Failure::not_proposed(Why::NoLeader)),
             _ => Ok(outcome),

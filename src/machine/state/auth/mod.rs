@@ -17,9 +17,8 @@ use super::hash::HashSum;
 use super::numbers::{FEATURE_LEVEL_0_3, Numbers, OWNERS_FEATURE_LEVEL};
 use crate::model::auth::ON_CALL;
 use crate::model::key::{COMPACT_KEY, union};
-use crate::model::{
-    AuthCommand, AuthRefusal, BuiltinRole, KeyRange, PasswordHash, Permission, ROOT, TokenHash, limits,
-};
+use crate::model::log::AuthCommand;
+use crate::model::{AuthRefusal, BuiltinRole, KeyRange, PasswordHash, Permission, ROOT, TokenHash, limits};
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 use ranges::{is_covered, merge_permission_ranges};
@@ -239,16 +238,10 @@ impl AuthState {
         sum: &mut HashSum,
     ) -> Result<(), AuthRefusal> {
         let (now_ms, has_ready) = (numbers.now_ms, numbers.feature_level >= OWNERS_FEATURE_LEVEL);
-        let is_level_4 = numbers.feature_level >= FEATURE_LEVEL_0_3;
         let is_on_call = |role: &str| self.is_builtin_on_call_role(role, numbers.feature_level);
         match command {
-            guard if is_level_4 && guard.is_revision_guard() => {
-                if *guard == AuthCommand::new_revision_guard(self.revision) {
-                    Ok(())
-                } else {
-                    Err(AuthRefusal::OldRevision)
-                }
-            }
+            AuthCommand::RequireRevision { revision } if *revision == self.revision => Ok(()),
+            AuthCommand::RequireRevision { .. } => Err(AuthRefusal::OldRevision),
             // Scripts for 0.2.0 may create their own `on-call`. That must not change the rights of the built-in role's
             // users.
             AuthCommand::RoleAdd { name } if is_on_call(name) && self.list_users_with_role(name).next().is_some() => {
@@ -280,12 +273,14 @@ impl AuthState {
             AuthCommand::RoleGrant { role, permission } => self.grant_permission(role, permission, sum),
             AuthCommand::RoleRevoke { role, range } => self.revoke_permission(role, range, sum),
             AuthCommand::TokenIssue { hash, user, since, ttl_ms } => {
-                if !(is_level_4 && hash.is_login_marker()) {
-                    self.issue_login_token(*hash, *ttl_ms, user, *since, now_ms, sum)?;
+                self.issue_login_token(*hash, *ttl_ms, user, *since, now_ms, sum)?;
+                if numbers.feature_level >= FEATURE_LEVEL_0_3 {
+                    self.record_login(user, now_ms, sum);
                 }
-                if is_level_4 && let Some(user) = self.shared_user_name(user) {
-                    self.set_last_login(user, now_ms, sum);
-                }
+                Ok(())
+            }
+            AuthCommand::RecordLogin { user } => {
+                self.record_login(user, now_ms, sum);
                 Ok(())
             }
             AuthCommand::TokensRenew { hashes } => {
@@ -478,6 +473,12 @@ impl AuthState {
         sum.add(hashes::hash_user(&name, &user));
         if let Some(old) = self.users.insert(name.clone(), Arc::new(user)) {
             sum.remove(hashes::hash_user(&name, &old));
+        }
+    }
+
+    fn record_login(&mut self, user: &str, at_ms: u64, sum: &mut HashSum) {
+        if let Some(user) = self.shared_user_name(user) {
+            self.set_last_login(user, at_ms, sum);
         }
     }
 

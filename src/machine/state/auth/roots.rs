@@ -5,7 +5,8 @@
 use super::{AuthState, User, hashes};
 use crate::machine::state::hash::HashSum;
 use crate::model::group::RootRights;
-use crate::model::{AuthCommand, NamedTokenId, ROOT};
+use crate::model::log::AuthCommand;
+use crate::model::{NamedTokenId, ROOT};
 use std::collections::BTreeSet;
 
 impl AuthState {
@@ -30,7 +31,10 @@ impl AuthState {
     /// Whether `command`, which turned `before` into these tables, changed who is root or revoked a root's token.
     pub(crate) fn has_changed_root_access(&self, before: &Self, command: &AuthCommand) -> bool {
         match command {
-            AuthCommand::TokenIssue { .. } | AuthCommand::TokensRenew { .. } | AuthCommand::TokensExpire => false,
+            AuthCommand::TokenIssue { .. }
+            | AuthCommand::RecordLogin { .. }
+            | AuthCommand::TokensRenew { .. }
+            | AuthCommand::TokensExpire => false,
             AuthCommand::TokenEnd { hash } => before.tokens.get(hash).is_some_and(|token| before.is_root(&token.user)),
             _ => {
                 self.enabled != before.enabled

@@ -2,19 +2,18 @@
 
 use super::*;
 use crate::env::ManualClock;
-use crate::machine::Outcome as Applied;
-use crate::model::LogPosition;
-use crate::model::{Batch, Caller, Command, Reply};
+use crate::model::log::{Batch, Command, Outcome as Applied, Reply};
+use crate::model::{Caller, LogPosition};
 use crate::raft::protocol::types::{Outcomes, to_log_id};
 use openraft::errors::{ForwardReason, ForwardToLeader};
 use openraft::raft::ClientWriteResponse;
 use parking_lot::Mutex;
 use prometheus_client::registry::Registry;
-use proptest::prelude::*;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::{Notify, oneshot, watch};
 
+const LEVEL: u32 = crate::machine::FEATURE_LEVEL_MAX;
 const LONG: Duration = Duration::from_secs(60);
 
 type Write = (Batch, Callback<ClientWriteResult<Types>>);
@@ -36,7 +35,7 @@ struct FakeLog {
 
 impl Log for FakeLog {
     async fn write(&self, batch: LogBatch, answer: Callback<ClientWriteResult<Types>>) {
-        self.writes.lock().push_back((codec::decode("batch", &batch.bytes).unwrap(), answer));
+        self.writes.lock().push_back((Batch::decode(&batch.bytes).unwrap(), answer));
         self.arrived.notify_one();
     }
 
@@ -122,7 +121,7 @@ impl Fixture {
         let (send, receive) = oneshot::channel();
         let batcher = self.batcher.clone();
         self.tasks.spawn("proposer", async move {
-            let answer = batcher.propose(&build_quota_proposal(bytes), timeout).await;
+            let answer = batcher.propose(&build_quota_proposal(bytes), LEVEL, timeout).await;
             drop(send.send(answer));
         });
         receive
@@ -344,7 +343,7 @@ async fn old_and_new_leader_do_not_deadlock_on_forwarded_batches() {
 async fn forwarded_proposal_is_not_forwarded_again() {
     let bench = Fixture::new();
     let forwarded =
-        || vec![Forwarded { remaining_ms: 1_000, encoded: codec::encode(&build_quota_proposal(1)).unwrap().into() }];
+        || vec![Forwarded { remaining_ms: 1_000, encoded: build_quota_proposal(1).encode(LEVEL).unwrap().into() }];
     bench.log.set_route(Some(remote_leader_route()));
     let answers = bench.batcher.propose_forwarded(forwarded()).await;
     assert_eq!(unwrap_unavailable(answers.into_iter().next().unwrap()), (Why::NoLeader, Outcome::NotProposed));
@@ -393,7 +392,7 @@ async fn dropped_caller_does_not_cancel_its_proposal() {
     let bench = Fixture::new();
     {
         let proposal = build_quota_proposal(1);
-        let proposing = bench.batcher.propose(&proposal, LONG);
+        let proposing = bench.batcher.propose(&proposal, LEVEL, LONG);
         tokio::pin!(proposing);
         assert!(futures_util::poll!(&mut proposing).is_pending());
     }
@@ -503,18 +502,4 @@ async fn first_entry_of_a_term_waits_for_a_quorum_of_clocks() {
     commit_write(write);
     assert_eq!(unwrap_quota_bytes(&late.await.unwrap()), 2);
     assert!(bench.tasks.stop(LONG).await);
-}
-
-proptest! {
-    /// A batch assembled from separately encoded proposals must equal the codec's encoding of the whole batch.
-    #[test]
-    fn a_batch_is_encoded_as_the_codec_does(at: u64, wall: u64, quotas in proptest::collection::vec(any::<u64>(), 1..300)) {
-        let proposals: Vec<_> = quotas.into_iter().map(build_quota_proposal).collect();
-        let queued: Vec<_> = proposals
-            .iter()
-            .map(|proposal| QueuedProposal { encoded: codec::encode(proposal).unwrap().into(), deadline: Duration::ZERO, ticket: result_channel().0, forwarded: false, namespace: 0, is_long: false })
-            .collect();
-        let batch = Batch { proposed_at_ms: at, wall_ms: wall, proposals };
-        prop_assert_eq!(encode_batch(at, wall, &queued).unwrap(), codec::encode(&batch).unwrap());
-    }
 }

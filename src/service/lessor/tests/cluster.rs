@@ -1,9 +1,7 @@
 //! Lease tests on three members, such as a partitioned leader being replaced.
 
-use crate::model::{
-    Caller, Command, DeleteReason, EventKind, KeyRange, LeaseChoice, NamespaceCommand, Op, Proposal, PutOp, RangeOp,
-    Rejection, Reply, Txn,
-};
+use crate::model::log::{Command, NamespaceCommand, Op, Proposal, Reply, Txn};
+use crate::model::{Caller, DeleteReason, EventKind, KeyRange, LeaseChoice, PutOp, RangeOp, Rejection};
 use crate::raft::tests::{LONG, eventually};
 use crate::service::LeaseGrant;
 use crate::service::tests::{ServiceCluster, anonymous_context};
@@ -75,7 +73,7 @@ async fn expiry_with_stale_term_or_generation_expires_nothing() {
     let expire = async |term, generation| {
         let command = Command::LeaseExpire { term, leases: vec![start(generation)] };
         let proposal = Proposal { caller: Caller::System, idempotency: None, command };
-        consensus.propose(&proposal, LONG).await.unwrap().result
+        consensus.submit(&proposal, LONG).await.unwrap().result
     };
     let refused = expire(term - 1, generation).await;
     assert_eq!(refused, Err(Rejection::StaleTerm { proposed: term - 1, current: term }));
@@ -97,7 +95,7 @@ async fn lease_stays_alive_while_its_renewal_waits_for_a_long_command() {
     let consensus = &members.cluster.nodes[&1].consensus;
     let propose = async |command| {
         let proposal = Proposal { caller: Caller::System, idempotency: None, command };
-        consensus.propose(&proposal, LONG).await.unwrap().result.unwrap();
+        consensus.submit(&proposal, LONG).await.unwrap().result.unwrap();
     };
     let txn = |success| Command::Txn(Txn { success, ..Txn::default() });
     let put = |number: usize| {
@@ -105,7 +103,7 @@ async fn lease_stays_alive_while_its_renewal_waits_for_a_long_command() {
         Op::Put(PutOp { key, value, content_type: None, lease, prev_kv: false, ignore_value: false })
     };
     propose(Command::RaiseFeatureLevel { level: crate::machine::OWNERS_FEATURE_LEVEL }).await;
-    let limits = consensus.reader().view().limits();
+    let limits = consensus.reader().view().namespace_limits();
     propose(Command::Namespace(NamespaceCommand::Create { name: "other".into(), limits, hosts: Vec::new() })).await;
     for first in (0..8200).step_by(100) {
         propose(txn((first..first + 100).map(put).collect())).await;

@@ -1,0 +1,236 @@
+//! Commands, the proposal that carries a command, and the batch of proposals that forms one log entry.
+
+use super::{AuthCommand, NamespaceCommand, NamespaceLimits, Txn};
+use crate::model::codec::Since;
+use crate::model::group::{GroupCommand, GroupId};
+use crate::model::moves::MoveId;
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{
+    Caller, DeleteReason, Fence, Idempotency, LeaseId, LeaseLabel, LeaseRemaining, LeaseStart, NamespaceId, Revert,
+    Revision,
+};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// One Raft log entry: many proposals at one log time.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Batch {
+    /// Log time in ms. Apply uses `max(last, this)`, and bases every time-dependent decision on it.
+    pub(crate) proposed_at_ms: u64,
+    /// The leader's wall clock in ms since 1970. Only used for display and audit.
+    pub(crate) wall_ms: u64,
+    pub(crate) proposals: Vec<Proposal>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Proposal {
+    pub(crate) caller: Caller,
+    pub(crate) idempotency: Option<Idempotency>,
+    pub(crate) command: Command,
+}
+
+/// An operation on the replicated state. New variants must be appended. An unknown variant in the log is a fault, and
+/// is never skipped.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Command {
+    Txn(Txn),
+    /// Discards the versions that were superseded at or before `revision`.
+    Compact {
+        revision: Revision,
+    },
+    RaiseFeatureLevel {
+        level: u32,
+    },
+    /// Sets the quota. It is replicated because apply enforces it. The leader proposes its own setting.
+    SetQuota {
+        bytes: u64,
+    },
+    LeaseGrant {
+        id: LeaseId,
+        ttl_ms: u64,
+    },
+    LeaseRevoke {
+        id: LeaseId,
+        reason: DeleteReason,
+    },
+    /// Grants a lease with a name and metadata.
+    LeaseGrantLabelled {
+        id: LeaseId,
+        ttl_ms: u64,
+        label: LeaseLabel,
+    },
+    /// Ends leases that the leader found expired. Rejected unless `term` is the entry's own term, so a former leader
+    /// cannot expire anything. A lease that has been restarted in the meantime is skipped.
+    LeaseExpire {
+        term: u64,
+        leases: Vec<LeaseStart>,
+    },
+    /// Records the remaining time of long leases for the next leader. The term and generation checks of `LeaseExpire`
+    /// apply.
+    LeaseCheckpoint {
+        term: u64,
+        leases: Vec<LeaseRemaining>,
+    },
+    /// Logs the first renewal after a checkpoint, so that the next leader ignores that checkpoint.
+    LeaseRenew {
+        id: LeaseId,
+    },
+    /// Gives an existing key a TTL, or restarts its TTL, without creating a revision. `id` is used if a new implicit
+    /// lease is needed.
+    TtlSet {
+        key: Bytes,
+        id: LeaseId,
+        ttl_ms: u64,
+    },
+    /// Detaches a key from its lease without creating a revision.
+    TtlClear {
+        key: Bytes,
+    },
+    /// Runs another command only if all these claims are still held. It wraps the command, so that no nested operation
+    /// can bypass the fences.
+    Fenced {
+        fences: Vec<Fence>,
+        command: Box<Command>,
+    },
+    /// It is the only command in its log entry.
+    Restore(Restore),
+    /// A change of users, roles or tokens.
+    Auth(AuthCommand),
+    /// Sets the maximum size of a value. It is replicated because apply enforces it. The leader proposes its own limit.
+    SetValueLimit {
+        bytes: u64,
+    },
+    /// Atomically restores keys to earlier values, unless they have changed in the meantime.
+    Revert(Revert),
+    /// A command for a namespace other than `default`. It is always outermost, so no command spans two namespaces.
+    In {
+        namespace: NamespaceId,
+        command: Box<Command>,
+    },
+    /// Creates or deletes a namespace, or changes its limits.
+    Namespace(NamespaceCommand),
+    /// Sets the limits of the namespace that it is applied to.
+    SetLimits(NamespaceLimits),
+    /// Changes the table of Raft groups, or a group's copy of it.
+    Group(GroupCommand),
+}
+
+/// Replaces a namespace with a staged file. For `default`, it replaces all namespaces. The file is not part of the log.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Restore {
+    /// The digest of the file.
+    pub(crate) digest: [u8; 32],
+    #[serde(with = "Since::<5>")]
+    pub(crate) leases: LeasePolicy,
+    #[serde(with = "Since::<5>")]
+    pub(crate) kind: RestoreKind,
+}
+
+/// What a restore does with the leases in a backup.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LeasePolicy {
+    #[default]
+    Drop,
+    Keep,
+}
+
+impl LeasePolicy {
+    pub(crate) fn from_keep_flag(keep_leases: bool) -> Self {
+        if keep_leases { Self::Keep } else { Self::Drop }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum RestoreKind {
+    #[default]
+    Backup,
+    /// The file is this move's copy of a namespace. The target adds it unchanged, as a closed store.
+    Adoption(MoveId),
+    /// The backup also takes its namespace away from this lost group.
+    Takeover(GroupId),
+}
+
+impl Batch {
+    /// Returns the restore that this entry consists of, with its namespace.
+    pub(crate) fn find_restore(&self) -> Option<(NamespaceId, Restore)> {
+        let [Proposal { command, .. }] = &self.proposals[..] else { return None };
+        let Command::Restore(restore) = command.without_namespace() else { return None };
+        Some((command.namespace(), *restore))
+    }
+
+    pub(crate) fn restore_kind(&self) -> RestoreKind {
+        self.find_restore().unwrap_or_default().1.kind
+    }
+
+    pub(crate) fn lease_policy(&self) -> LeasePolicy {
+        self.find_restore().unwrap_or_default().1.leases
+    }
+}
+
+impl Command {
+    /// Addresses the command to a namespace. Commands for `default` are not wrapped.
+    pub(crate) fn in_namespace(self, namespace: NamespaceId) -> Self {
+        if namespace == DEFAULT_ID { self } else { Self::In { namespace, command: Box::new(self) } }
+    }
+
+    /// Returns the namespace that the command runs in.
+    pub(crate) fn namespace(&self) -> NamespaceId {
+        if let Self::In { namespace, .. } = self { *namespace } else { DEFAULT_ID }
+    }
+
+    /// Returns the command that `in_namespace` was called on.
+    pub(crate) fn without_namespace(&self) -> &Self {
+        if let Self::In { command, .. } = self { command } else { self }
+    }
+
+    /// Returns whether the command touches only the keys that it names individually.
+    pub(crate) fn touches_only_single_keys(&self) -> bool {
+        match self {
+            Self::Txn(txn) => txn.touches_only_single_keys(),
+            Self::Fenced { command, .. } | Self::In { command, .. } => command.touches_only_single_keys(),
+            Self::LeaseRevoke { .. }
+            | Self::LeaseExpire { .. }
+            | Self::Restore(_)
+            | Self::Compact { .. }
+            | Self::Revert(_)
+            | Self::Namespace(_)
+            | Self::Group(_) => false,
+            Self::RaiseFeatureLevel { .. }
+            | Self::SetQuota { .. }
+            | Self::SetValueLimit { .. }
+            | Self::LeaseGrant { .. }
+            | Self::LeaseGrantLabelled { .. }
+            | Self::LeaseCheckpoint { .. }
+            | Self::LeaseRenew { .. }
+            | Self::TtlSet { .. }
+            | Self::TtlClear { .. }
+            | Self::SetLimits(_)
+            | Self::Auth(_) => true,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::log::Op;
+    use crate::model::{KeyRange, RangeOp};
+
+    #[test]
+    fn range_commands_do_not_count_as_single_key_commands() {
+        let one = |op| Command::Txn(Txn { success: vec![op], ..Txn::default() });
+        let delete = |range| Op::Delete { range, prev_kv: false };
+        let nested = |op| Op::Txn(Box::new(Txn { failure: vec![op], ..Txn::default() }));
+        assert!(one(nested(delete(KeyRange::key("a")))).touches_only_single_keys());
+        let long = [
+            one(delete(KeyRange::prefix("a"))),
+            one(nested(delete(KeyRange::prefix("a")))),
+            one(Op::Range(RangeOp::at_latest_revision(KeyRange::all()))),
+            Command::LeaseExpire { term: 1, leases: Vec::new() },
+        ];
+        for command in long {
+            let fenced = Command::Fenced { fences: Vec::new(), command: Box::new(command.clone()) };
+            assert!(!command.touches_only_single_keys() && !fenced.touches_only_single_keys(), "{command:?}");
+        }
+    }
+}

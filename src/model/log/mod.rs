@@ -1,0 +1,20 @@
+//! What goes into the Raft log, and what applying it answers. These types are private, so they can grow. The public
+//! types of the same names are in `compat`.
+//!
+//! Invariants: a new variant is appended, and a new field is marked with `codec::Since`. Only `level4` knows how 0.3.0
+//! wrote what it had no tag or field for.
+
+mod auth;
+mod command;
+mod encoding;
+mod level4;
+mod namespace;
+mod reply;
+mod txn;
+
+pub(crate) use auth::AuthCommand;
+pub(crate) use command::{Batch, Command, LeasePolicy, Proposal, Restore, RestoreKind};
+pub(crate) use encoding::join_proposals;
+pub(crate) use namespace::{NamespaceCommand, NamespaceLimits};
+pub(crate) use reply::{OpReply, Outcome, Reply, TxnReply};
+pub(crate) use txn::{Op, Txn};

@@ -1,0 +1,68 @@
+//! Transactions and their operations.
+
+use crate::model::{Compare, KeyRange, LeaseChoice, LeaseId, LeaseLabel, PutOp, RangeOp, Rate};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+/// Compares are evaluated before any write; then one of the branches runs, atomically, at one revision.
+/// A single put or delete is a transaction of one operation.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Txn {
+    pub(crate) compares: Vec<Compare>,
+    pub(crate) success: Vec<Op>,
+    pub(crate) failure: Vec<Op>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) enum Op {
+    Put(PutOp),
+    Delete {
+        range: KeyRange,
+        prev_kv: bool,
+    },
+    Range(RangeOp),
+    /// Adds to a decimal int64. `initial` is the value before the first add. A result outside the bounds is either
+    /// clamped, or aborts the transaction with `OutOfRange`.
+    Add {
+        key: Bytes,
+        by: i64,
+        initial: i64,
+        min: Option<i64>,
+        max: Option<i64>,
+        clamp: bool,
+        lease: LeaseChoice,
+    },
+    /// RFC 7396 merge patch of a JSON value. The patch was checked to be JSON before it was proposed.
+    MergePatch {
+        key: Bytes,
+        patch: Bytes,
+        prev_kv: bool,
+        lease: LeaseChoice,
+    },
+    Txn(Box<Txn>),
+    /// Takes `cost` permits from a rate limit at the batch's log time. A cost of 0 only reads. The stored state is
+    /// attached to the implicit lease `lease`, which expires once the limit has refilled.
+    RateTake {
+        key: Bytes,
+        rate: Rate,
+        cost: u64,
+        lease: LeaseId,
+    },
+    /// Grants a lease that a later operation attaches a key to. The lease ends when its last key is gone.
+    Session {
+        id: LeaseId,
+        ttl_ms: u64,
+        label: LeaseLabel,
+    },
+}
+
+impl Txn {
+    pub(super) fn touches_only_single_keys(&self) -> bool {
+        self.compares.iter().all(|compare| compare.range.single_key().is_some())
+            && self.success.iter().chain(&self.failure).all(|op| match op {
+                Op::Delete { range, .. } | Op::Range(RangeOp { range, .. }) => range.single_key().is_some(),
+                Op::Txn(txn) => txn.touches_only_single_keys(),
+                Op::Put(_) | Op::Add { .. } | Op::MergePatch { .. } | Op::RateTake { .. } | Op::Session { .. } => true,
+            })
+    }
+}

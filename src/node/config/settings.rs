@@ -1,0 +1,109 @@
+//! The parsed settings that a member runs with. This module must not know where their texts came from.
+
+use super::{
+    AuditTarget, AutoCompact, Backup, Config, ConfigError, ElectionTimeout, Forming, LogFormat, MetricsAddress, Oidc,
+    OwnTokenFiles, Setting, SettingsParser, ShownSetting, Tls, list_defaults,
+};
+use crate::net::Proxies;
+use crate::net::tls::{Naming, ServerFiles};
+use crate::service::Invitation;
+use crate::service::audit::AuditOptions;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Settings that have been parsed and agree with each other.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    pub(crate) name: String,
+    pub(crate) data_dir: PathBuf,
+    pub(crate) listen_client: SocketAddr,
+    /// Additional client addresses.
+    pub(crate) listen_client_too: Vec<SocketAddr>,
+    /// Client addresses that each serve a single namespace.
+    pub(crate) listen_namespace: Vec<(String, SocketAddr)>,
+    pub(crate) namespace_domain: Option<String>,
+    pub(crate) streams_max: u32,
+    /// The advertised client URL. Defaults to `listen_client`.
+    pub(crate) advertise_client: String,
+    /// Whether `advertise-client` was set explicitly.
+    pub(crate) advertise_client_set: bool,
+    /// `None` if the client port does not use TLS.
+    pub(crate) tls: Option<Tls>,
+    pub(crate) client_naming: Naming,
+    pub(crate) proxies: Proxies,
+    /// A separate port for health checks and metrics only.
+    pub(crate) listen_metrics: Option<MetricsAddress>,
+    pub(crate) listen_peer: SocketAddr,
+    /// Whether `listen-peer` was set explicitly. If so, failing to bind it is fatal.
+    pub(crate) listen_peer_set: bool,
+    /// The advertised peer URL. Empty if it is derived from the bound address.
+    pub(crate) advertise_peer: String,
+    pub(crate) forming: Forming,
+    /// The certificate files of the peer port. `None` if members authenticate each other by their keys alone.
+    pub(crate) peer_tls: Option<ServerFiles>,
+    pub(crate) join_token: Option<(String, Invitation)>,
+    pub(crate) cluster_secret_file: Option<PathBuf>,
+    pub(crate) quota_bytes: u64,
+    pub(crate) auto_compact: AutoCompact,
+    pub(crate) snapshot_bytes: u64,
+    pub(crate) value_cache_bytes: u64,
+    pub(crate) admission_bytes: u64,
+    pub(crate) heartbeat: Duration,
+    pub(crate) election_timeout: ElectionTimeout,
+    pub(crate) max_request_bytes: usize,
+    /// `None` selects the default, which depends on the disk's size.
+    pub(crate) disk_reserve_bytes: Option<u64>,
+    /// How long a disk write may stall before the process exits. `None` means no limit.
+    pub(crate) disk_stall_abort: Option<Duration>,
+    pub(crate) watch_progress_notify_interval: Duration,
+    pub(crate) auth_token_ttl: Duration,
+    pub(crate) auth_token: Option<OwnTokenFiles>,
+    pub(crate) oidc: Option<Oidc>,
+    pub(crate) password_min_length: usize,
+    pub(crate) password_retry_delay: Duration,
+    pub(crate) shutdown_timeout: Duration,
+    pub(crate) log_format: LogFormat,
+    /// Directives `[target=]level`, separated by commas.
+    pub(crate) log_level: String,
+    pub(crate) cors_origin: Vec<String>,
+    pub(crate) etcd_metrics: bool,
+    /// Where the audit log goes, and what it records.
+    pub(crate) audit: Option<(AuditTarget, AuditOptions)>,
+    pub(crate) backup: Option<Backup>,
+    /// Every key with its effective value and source.
+    pub shown: Vec<ShownSetting>,
+    /// The file that was read, if any.
+    pub(crate) file: Option<PathBuf>,
+    pub warnings: Vec<String>,
+}
+
+impl Settings {
+    /// Parses and cross-checks every setting.
+    pub fn from_config(config: &Config) -> Result<Self, ConfigError> {
+        let mut parser = SettingsParser { config, problems: Vec::new() };
+        let settings = parser.parse_all();
+        if parser.problems.is_empty() { Ok(settings) } else { Err(ConfigError { problems: parser.problems }) }
+    }
+
+    /// Parses settings as they are shown. One that is invalid, or masked, gets a placeholder.
+    pub(crate) fn from_shown(shown: &[ShownSetting]) -> Self {
+        let given = shown.iter().map(|shown| (shown.name, Setting { text: shown.value.clone(), source: shown.source }));
+        let config = Config { settings: list_defaults().chain(given).collect(), file: None, warnings: Vec::new() };
+        SettingsParser { config: &config, problems: Vec::new() }.parse_all()
+    }
+
+    /// Replaces client port 0 with the port that was actually bound, also in the default advertised URL.
+    pub(crate) fn with_bound_port(mut self, address: SocketAddr) -> Self {
+        let scheme = Tls::url_scheme(self.tls.as_ref());
+        if self.listen_client.port() == 0 && self.advertise_client == format!("{scheme}://{}", self.listen_client) {
+            self.advertise_client = format!("{scheme}://{}", SocketAddr::new(self.listen_client.ip(), address.port()));
+            let shown = self.shown.iter_mut().filter(|shown| shown.name == "advertise-client");
+            shown.for_each(|shown| shown.value.clone_from(&self.advertise_client));
+        }
+        if self.listen_client.port() == 0 {
+            self.listen_client.set_port(address.port());
+        }
+        self
+    }
+}
