@@ -16,6 +16,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// How many operations must complete between a fault's start and the end of its window.
@@ -114,6 +115,10 @@ impl Campaign {
     }
 
     fn inject_and_recover(&mut self, fault: Fault) {
+        if self.fleet.is_mixed() {
+            // The two versions take turns.
+            self.fleet.make_leader("/v1/cluster/leader", self.windows.len() % 2);
+        }
         let (before, from, began) = (self.load.answered_count(), self.load.now(), Instant::now());
         let acted = Nemesis { fleet: &mut self.fleet, rng: &mut self.rng }.inject_fault(fault);
         if let Err(why) = self.fleet.wait_until_ready(RECOVERY_TIMEOUT) {
@@ -178,17 +183,18 @@ fn measure_outages(written: &mut [u64], windows: &[FaultWindow]) -> (BTreeMap<Fa
     (by_fault, Duration::from_nanos(longest))
 }
 
-fn run_campaign(name: &str, enough: Targets) {
-    let seed = choose_seed(name);
-    let members = env_number("TENURE_CHAOS_MEMBERS").unwrap_or(3);
+/// Snapshot often, so that faults also hit snapshot writes, log purges and catch-up by snapshot.
+const FLAGS: [&str; 3] = ["--snapshot-bytes=256KiB", "--disk-reserve-bytes=64MiB", "--disk-stall-abort=20s"];
+
+fn run_campaign(name: &str, fleet: Fleet, enough: Targets) {
+    let (seed, members) = (choose_seed(name), fleet.member_count());
     let clients = env_number("TENURE_CHAOS_CLIENTS").unwrap_or(18);
     let pace = Duration::from_millis(env_number("TENURE_CHAOS_PACE_MS").unwrap_or(10));
-    // Snapshot often, so that faults also hit snapshot writes, log purges and catch-up by snapshot.
-    let flags = ["--snapshot-bytes=256KiB", "--disk-reserve-bytes=64MiB", "--disk-stall-abort=20s"];
-    let fleet = Fleet::start_with_disks_and_clocks(members, &flags);
     let load = Load::start(&fleet.view, clients, pace, seed);
     let witness = Observers::start(&fleet.view);
-    let tenant = Tenant::start(&fleet.view);
+    // 0.1.0 has no namespaces.
+    let tenant =
+        (!fleet.is_mixed() || fleet.get_json(0, "/v1/namespaces").is_some()).then(|| Tenant::start(&fleet.view));
     let mut campaign = Campaign {
         fleet,
         load,
@@ -205,7 +211,7 @@ fn run_campaign(name: &str, enough: Targets) {
     let Campaign { mut fleet, load, witness, tallies, windows, mut failures, begun, .. } = campaign;
     let ran = begun.elapsed();
     let journal = load.stop();
-    let beside = tenant.stop().unwrap_or_else(|why| {
+    let beside = tenant.map_or(Ok(0), Tenant::stop).unwrap_or_else(|why| {
         failures.push(why);
         0
     });
@@ -293,5 +299,13 @@ fn faults_break_no_promise() {
         leaders: size_for_run("TENURE_CHAOS_LEADERS", 1, 4),
         cuts: size_for_run("TENURE_CHAOS_CUTS", 0, 2),
     };
-    run_campaign("chaos", enough);
+    let members = env_number("TENURE_CHAOS_MEMBERS").unwrap_or(3);
+    run_campaign("chaos", Fleet::start_with_disks_and_clocks(members, &FLAGS), enough);
+}
+
+/// Runs the short form on three members, of which one is upgraded.
+pub(crate) fn run_with_release(released: PathBuf) {
+    let enough = Targets { seconds: 12, max_seconds: 600, ops: 500, faults: 6, leaders: 2, cuts: 0 };
+    let name = format!("chaos with {}", released.display());
+    run_campaign(&name, Fleet::start_mixed(released, 3, &FLAGS, true), enough);
 }

@@ -67,6 +67,8 @@ pub(crate) struct Fleet {
     flags: Vec<String>,
     /// The binary that future launches use.
     pub(crate) binary: PathBuf,
+    /// In a cluster of two versions, the binary that the members in even slots run instead.
+    released: Option<PathBuf>,
     last_member_number: usize,
     last_generation: u64,
     /// The log files of all members, including removed ones.
@@ -92,6 +94,30 @@ impl Fleet {
         Self::start_with_options(binary, count, &[], false, false)
     }
 
+    /// Starts members of a released version, and upgrades those in odd slots to this version.
+    pub(crate) fn start_mixed(released: PathBuf, count: usize, flags: &[&str], with_disks: bool) -> Self {
+        let mut fleet = Self::start_with_options(released.clone(), count, flags, with_disks, false);
+        (fleet.binary, fleet.released) = (binary_path(), Some(released));
+        for slot in (1..count).step_by(2) {
+            assert!(fleet.terminate(slot).success());
+            fleet.launch(slot);
+            fleet.wait_until_ready(READY_WITHIN).unwrap();
+        }
+        fleet
+    }
+
+    pub(crate) fn is_mixed(&self) -> bool {
+        self.released.is_some()
+    }
+
+    /// Transfers leadership to the member in `slot`. `path` names the leader of the cluster or of a group.
+    pub(crate) fn make_leader(&self, path: &str, slot: usize) {
+        let target = format!("{path}?to={}", self.name(slot));
+        eventually(&target, READY_WITHIN, || {
+            self.request(slot, "POST", &target, Duration::from_secs(8)).filter(|answer| answer.status == 200)
+        });
+    }
+
     /// Starts members for a campaign, with their own disks and adjustable clocks.
     pub(crate) fn start_with_disks_and_clocks(count: usize, flags: &[&str]) -> Self {
         let wanted = std::env::var("TENURE_CHAOS_ONLY").map_or(true, |only| only.contains("Clock"));
@@ -110,6 +136,7 @@ impl Fleet {
             net: Net::new(),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
             binary,
+            released: None,
             last_member_number: 0,
             last_generation: 0,
             outputs: Vec::new(),
@@ -233,7 +260,8 @@ impl Fleet {
     pub(crate) fn launch(&mut self, slot: usize) {
         let (flags, member) = (self.flags.clone(), &mut self.members[slot]);
         assert!(member.child.is_none(), "n{} runs already", member.number);
-        spawn_member(&self.binary, member, &flags);
+        let released = self.released.as_ref().filter(|_| slot.is_multiple_of(2));
+        spawn_member(released.unwrap_or(&self.binary), member, &flags);
         self.net.set_member_pid(member.number, member.child.as_ref().map(Child::id));
         self.last_generation += 1;
         *self.view.slots[slot].0.lock().unwrap() = member.client;

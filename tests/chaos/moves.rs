@@ -13,10 +13,12 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 const NAMESPACES: [&str; 2] = ["one", "two"];
+const FLAGS: [&str; 1] = ["--snapshot-bytes=256KiB"];
 const FAULTS: [Fault; 7] = [
     Fault::KillOne,
     Fault::KillLeader,
@@ -84,12 +86,19 @@ impl Mover {
 }
 
 /// Injects faults until enough moves have finished. Returns the number of faults.
-fn inject_faults(fleet: &mut Fleet, rng: &mut StdRng, mover: &Mover) -> Result<u64, String> {
-    let (wanted, deadline) = (size_for_run("TENURE_CHAOS_MOVES", 5, 30), Instant::now() + RUN_TIMEOUT);
+fn inject_faults(fleet: &mut Fleet, rng: &mut StdRng, mover: &Mover, wanted: u64) -> Result<u64, String> {
+    let deadline = Instant::now() + RUN_TIMEOUT;
     let mut faults = 0;
     while mover.finished.load(Ordering::Relaxed) < wanted || faults < wanted / 4 {
         if Instant::now() > deadline {
             return Err(format!("fewer than {wanted} moves finished within {RUN_TIMEOUT:?}"));
+        }
+        if fleet.is_mixed() {
+            // The two versions take turns. Slots 0 and 1 are in group 1, and slots 3 and 4 in group 2.
+            let turn = usize::from(faults % 2 == 1);
+            for (group, slot) in [(0, turn), (1, 1 - turn), (2, 3 + turn)] {
+                fleet.make_leader(&format!("/v1/groups/{group}/leader"), slot);
+            }
         }
         let fault = *FAULTS.choose(rng).unwrap();
         faults += u64::from(Nemesis { fleet, rng }.inject_fault(fault).is_ok());
@@ -122,9 +131,17 @@ fn check_namespace(fleet: &Fleet, namespace: &str, load: Load, observers: Observ
 #[test]
 fn namespaces_stay_linearizable_through_moves() {
     let _machine = lock_test_machine();
+    run_moves(Fleet::start(6, &FLAGS, false), size_for_run("TENURE_CHAOS_MOVES", 5, 30));
+}
+
+/// Runs the short form on six members, of which every other one is upgraded.
+pub(crate) fn run_with_release(released: PathBuf) {
+    run_moves(Fleet::start_mixed(released, 6, &FLAGS, false), 8);
+}
+
+fn run_moves(mut fleet: Fleet, wanted: u64) {
     let seed = choose_seed("moves");
     let mut rng = StdRng::seed_from_u64(seed);
-    let mut fleet = Fleet::start(6, &["--snapshot-bytes=256KiB"], false);
     create_groups_and_namespaces(&fleet);
     let (view, mover, mover_rng) = (fleet.view.clone(), Mover::default(), StdRng::from_rng(&mut rng));
     let clients = NAMESPACES.map(|name| {
@@ -133,8 +150,9 @@ fn namespaces_stay_linearizable_through_moves() {
     });
     let faults = std::thread::scope(|scope| {
         scope.spawn(|| mover.run(&view, mover_rng));
-        let faults =
-            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| inject_faults(&mut fleet, &mut rng, &mover)));
+        let faults = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            inject_faults(&mut fleet, &mut rng, &mover, wanted)
+        }));
         mover.is_stopping.store(true, Ordering::Relaxed);
         faults.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     });

@@ -117,6 +117,8 @@ pub(crate) fn list_shuffled_faults(fleet: &Fleet, rng: &mut StdRng, weighted: bo
         (fleet.has_disks() || !fault.needs_disks())
             && asked(fault)
             && (fleet.has_fake_clocks() || *fault != Fault::Clock)
+            // A new member runs this version, so replacements would end the mix.
+            && (!fleet.is_mixed() || *fault != Fault::Replace)
     });
     let mut deck: Vec<Fault> =
         possible.flat_map(|fault| std::iter::repeat_n(fault, if weighted { fault.weight() } else { 1 })).collect();

@@ -2,7 +2,9 @@
 //! the same data. Clients must not notice. The campaign's checkers verify every response and every watch, a retried
 //! request is applied exactly once, a renewed lease does not expire, and no member's state ever diverges.
 //!
-//! `TENURE_RELEASED` lists the released binaries, separated by colons. The test upgrades from each of them.
+//! An upgrade may also stop halfway, so clusters of two versions get the short forms of the campaign and of the moves.
+//!
+//! `TENURE_RELEASED` lists the released binaries, separated by colons. The tests run with each of them.
 
 use super::act::{RequestOptions, perform_action};
 use super::fleet::{Fleet, View, binary_path};
@@ -11,8 +13,9 @@ use super::load::Load;
 use super::op::{Action, Answer, Op};
 use super::verdict::{check_final_state, find_violations};
 use super::witness::Observers;
-use super::{choose_seed, eventually, lock_test_machine};
+use super::{campaign, choose_seed, eventually, lock_test_machine, moves};
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -120,11 +123,32 @@ fn create_namespace(fleet: &Fleet, slot: usize, name: &str) -> Option<u16> {
 #[test]
 #[ignore = "slow: scripts/test-long.sh runs it"]
 fn rolling_upgrade_from_a_release_does_not_affect_clients() {
+    run_with_each_release(upgrade_from);
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn faults_break_no_promise_in_a_cluster_of_two_versions() {
+    run_with_each_release(campaign::run_with_release);
+}
+
+#[test]
+#[ignore = "slow: scripts/test-long.sh runs it"]
+fn namespaces_move_between_groups_of_two_versions() {
+    run_with_each_release(|released| {
+        let has_groups = Command::new(&released).args(["group", "--help"]).output().unwrap().status.success();
+        if has_groups {
+            moves::run_with_release(released);
+        }
+    });
+}
+
+fn run_with_each_release(test: fn(PathBuf)) {
     let Some(released) = std::env::var_os("TENURE_RELEASED") else {
         return super::report_skipped("the upgrade", "TENURE_RELEASED names no released binary");
     };
     let _machine = lock_test_machine();
-    std::env::split_paths(&released).for_each(upgrade_from);
+    std::env::split_paths(&released).for_each(test);
 }
 
 fn upgrade_from(released: PathBuf) {
@@ -153,10 +177,7 @@ fn upgrade_from(released: PathBuf) {
         assert_writes_continue(&load, &format!("with {} replaced", fleet.name(slot)));
         if slot == first {
             // Transfer leadership, so that each version leads the other for a while.
-            let target = format!("/v1/cluster/leader?to={}", fleet.name(first));
-            eventually("the newer one leads", RECOVERY_TIMEOUT, || {
-                fleet.request(first, "POST", &target, REQUEST_TIMEOUT).filter(|answer| answer.status == 200)
-            });
+            fleet.make_leader("/v1/cluster/leader", first);
             let expected = if is_before_namespaces { 400 } else { 201 };
             assert_eq!(create_namespace(&fleet, first, "during"), Some(expected), "at feature level {released_level}");
             assert_writes_continue(&load, "with a newer leader");
