@@ -11,7 +11,7 @@ use crate::raft::link::agreement::DivergenceStatus;
 use crate::raft::link::read_index::Requester;
 use crate::raft::protocol::message::{Call, Change, Head, Purpose};
 use crate::raft::protocol::transport::{Lane, ResponseStream, TransportError, to_transport_error};
-use crate::raft::protocol::types::{MemberId, Types};
+use crate::raft::protocol::types::{MemberId, Types, Vote};
 use crate::raft::protocol::wire::{self, Portable};
 use crate::raft::snapshots::spool::Spool;
 use crate::raft::snapshots::stored::SnapshotHandle;
@@ -20,6 +20,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use openraft::Snapshot;
+use openraft::alias::SnapshotOf;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError};
 use serde::Serialize;
@@ -209,16 +210,7 @@ impl Responder<'_> {
         match head.purpose {
             Purpose::Install(vote) => {
                 let snapshot = Snapshot { meta: head.meta, snapshot: SnapshotHandle::Received(import.into()) };
-                self.0.replica().link.leader_contact.record();
-                let response: SnapshotResponse<Types> = self
-                    .0
-                    .replica()
-                    .link
-                    .raft
-                    .install_full_snapshot(vote, snapshot)
-                    .await
-                    .map_err(to_transport_error)?;
-                encode_response(&response.to_wire())
+                encode_response(&self.install_snapshot(vote, snapshot).await?.to_wire())
             }
             Purpose::Repair => {
                 encode_response(&self.0.integrity().install_repair_snapshot(import).await.map_err(to_transport_error)?)
@@ -231,6 +223,22 @@ impl Responder<'_> {
             }
             Purpose::Export(_) => Err(to_transport_error("an export sends no snapshot")),
         }
+    }
+
+    async fn install_snapshot(
+        self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, SnapshotHandle>,
+    ) -> Result<SnapshotResponse<Types>, TransportError> {
+        let (link, index) = (&self.0.replica().link, snapshot.meta.last_log_id.map_or(0, |last| last.index));
+        link.leader_contact.record();
+        let response = link.raft.install_full_snapshot(vote, snapshot).await.map_err(to_transport_error)?;
+        // openraft skips a snapshot of entries that are committed here. Before 0.10.2, it then acknowledges them even if
+        // they are not flushed yet.
+        if response.vote == vote && !link.applier.progress().covers(index) {
+            link.applier.flush_tracker.wait_for_index(index).await;
+        }
+        Ok(response)
     }
 }
 

@@ -4,12 +4,13 @@ use super::*;
 use crate::env::Clock as _;
 use crate::model::{Outcome as Known, Why, codec};
 use crate::raft::link::read_index::Requester;
-use crate::raft::protocol::message::Call;
+use crate::raft::protocol::message::{Call, Head, Purpose};
 use crate::storage::mutant::Mutant;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use openraft::ChangeMembers;
+use openraft::async_runtime::watch::WatchReceiver;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{oneshot, watch};
@@ -381,6 +382,32 @@ async fn leader_with_hung_disk_transfers_leadership_and_rejects_requests() {
     cluster.stall.write_ended();
     eventually("it follows", || first.get("meanwhile").is_some()).await;
     assert!(first.get("refused").is_none());
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn snapshot_of_committed_entries_is_acknowledged_only_once_they_are_flushed() {
+    let cluster = Cluster::start(None).await;
+    let (follower, leader) = (&cluster.nodes[&1].consensus, &cluster.nodes[&2]);
+    follower.membership().change(Change::Lead { to: Some(2) }, LONG).await.unwrap();
+    leader.put("before", "v").await.unwrap();
+    eventually("it follows", || cluster.nodes[&1].get("before").is_some()).await;
+    cluster.wal_driver.set_hung(true);
+    leader.put("unflushed", "v").await.unwrap();
+    leader.consensus.storage().write_snapshot(LONG).await.unwrap();
+    let snapshot = leader.consensus.snapshots().newest_snapshot().unwrap();
+    let committed = || follower.raft().metrics().borrow_watched().local_committed;
+    eventually("it knows that the entry is committed", || committed() >= snapshot.meta.last_log_id).await;
+
+    let (digest, bytes) = snapshot.snapshot.digest_and_size().unwrap();
+    let purpose = Purpose::Install(leader.consensus.raft().metrics().borrow_watched().vote);
+    let head = Bytes::from(codec::encode(&Head { purpose, meta: snapshot.meta, digest, bytes }).unwrap());
+    let requests = futures_util::stream::iter([head]).chain(snapshot.snapshot.into_chunks(0)).boxed();
+    let mut responses = follower.responder().answer_stream(Lane::Snapshot, requests).skip(1);
+    let early = tokio::time::timeout(Duration::from_millis(500), responses.next()).await;
+    cluster.wal_driver.set_hung(false);
+    assert!(early.is_err(), "{early:?}");
+    responses.next().await.unwrap().unwrap();
     cluster.stop().await;
 }
 
