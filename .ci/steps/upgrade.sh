@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A rolling upgrade from each released version. For changes to stored data or to messages between members.
+# Rolling upgrades, and mixed-version clusters under faults. For changes to stored data or to messages between members.
 
 prepare() {
     install_c_compiler
