@@ -8,7 +8,7 @@ prepare() {
     require_program npm
     build_binary
     rm -rf "$CONSOLE_DIR"
-    cp -r src/ui "$CONSOLE_DIR"
+    cp -r src/console "$CONSOLE_DIR"
     cd "$CONSOLE_DIR" || return
     npm ci --no-audit --no-fund --silent
     npm run --silent check

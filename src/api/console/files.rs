@@ -1,8 +1,8 @@
-//! The console's files, by their path below `src/ui`, in order. It must not know how they are served.
+//! The console's files, by their path below `src/console`, in order. It must not know how they are served.
 
 macro_rules! embed {
     ($($name:literal,)+) => {
-        pub(super) static EMBEDDED: &[(&str, &[u8])] = &[$(($name, include_bytes!(concat!("../../ui/", $name)))),+];
+        pub(super) static EMBEDDED: &[(&str, &[u8])] = &[$(($name, include_bytes!(concat!("../../console/", $name)))),+];
     };
 }
 
