@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # etcd's clients against a running node: TENURE_URL, as `with-node.sh` sets it, or an address. Its own command line,
 # of which every line must succeed and say what etcd would have said; then, as far as there is Python, Node and Java, the
-# libraries of these in scripts/etcd, pinned, in environments below target/ci. Over TLS, if ETCDCTL_CACERT, ETCDCTL_CERT and
+# libraries of these in tests/interop/etcd, pinned, in environments below target/ci. Over TLS, if ETCDCTL_CACERT, ETCDCTL_CERT and
 # ETCDCTL_KEY name files; then plaintext must be taken, too. WITHOUT_LIBRARIES=1 leaves out the libraries.
 set -euo pipefail
 
@@ -205,6 +205,7 @@ echo "etcdctl: all as expected"
 [ -z "${WITHOUT_LIBRARIES:-}" ] || exit 0
 
 here=$(dirname "$(readlink -f "$0")")
+sources=$here/../tests/interop/etcd
 tools=${CARGO_TARGET_DIR:-$here/../target}/ci/etcd
 mkdir -p "$tools"
 
@@ -220,7 +221,7 @@ alone() {
 
 # A virtual environment with exactly these packages, made once.
 environment() {
-    local list=$here/etcd/$1.txt made=$tools/$1
+    local list=$sources/$1.txt made=$tools/$1
     if ! cmp -s "$list" "$made/list"; then
         rm -rf "$made"
         python3 -m venv "$made" || return 1
@@ -233,7 +234,7 @@ python() {
     local made=$tools/$1
     alone environment "$1" || return 1
     # These would count before the authority that a client is given.
-    env -u REQUESTS_CA_BUNDLE -u CURL_CA_BUNDLE "$made/bin/python" "$here/etcd/$2" "$endpoint"
+    env -u REQUESTS_CA_BUNDLE -u CURL_CA_BUNDLE "$made/bin/python" "$sources/$2" "$endpoint"
 }
 
 if command -v python3 >/dev/null && python3 -m venv --help >/dev/null 2>&1; then
@@ -254,7 +255,7 @@ elif command -v cargo >/dev/null; then
         alone protox
         export PROTOC=$tools/bin/protox
     fi
-    CARGO_TARGET_DIR=$tools/rust cargo run --quiet --locked --manifest-path "$here/etcd/rust/Cargo.toml" \
+    CARGO_TARGET_DIR=$tools/rust cargo run --quiet --locked --manifest-path "$sources/rust/Cargo.toml" \
         --example clients -- "$endpoint"
 else
     echo 'SKIPPED etcd-client for Rust: cargo is not installed'
@@ -266,14 +267,14 @@ if command -v npm >/dev/null; then
         npm install --silent --no-audit --no-fund --prefix "$tools/node" etcd3@1.1.2
     }
     alone modules
-    NODE_PATH=$tools/node/node_modules node "$here/etcd/clients.js" "$endpoint"
+    NODE_PATH=$tools/node/node_modules node "$sources/clients.js" "$endpoint"
 else
     echo 'SKIPPED etcd3 for Node: npm is not installed'
 fi
 if command -v mvn >/dev/null; then
     made=$tools/java
     classes() {
-        [ -d "$made/lib" ] || mvn --quiet --batch-mode --file "$here/etcd/java/pom.xml" "-Dmade=$made" \
+        [ -d "$made/lib" ] || mvn --quiet --batch-mode --file "$sources/java/pom.xml" "-Dmade=$made" \
             compile dependency:copy-dependencies "-DoutputDirectory=$made/lib"
     }
     alone classes

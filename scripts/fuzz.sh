@@ -32,7 +32,7 @@ serde_json = { version = "1", features = ["raw_value"] }
 thiserror = "2"
 TOML
     for target in "${all[@]}"; do
-        printf '\n[[bin]]\nname = "%s"\npath = "%s"\n' "$target" "$root/scripts/fuzz/$target.rs"
+        printf '\n[[bin]]\nname = "%s"\npath = "%s"\n' "$target" "$root/tests/fuzz/$target.rs"
     done
 } >"$package/Cargo.toml"
 

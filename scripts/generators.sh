@@ -10,7 +10,7 @@ usage() {
 usage: scripts/with-node.sh scripts/generators.sh [LANGUAGE...]
        scripts/generators.sh --build [LANGUAGE...]
 
-Generates a client from openapi.yaml, lints and builds the program in scripts/generators/LANGUAGE,
+Generates a client from openapi.yaml, lints and builds the program in tests/interop/generators/LANGUAGE,
 and runs it: put, get, watch and lock. Everything is installed below target/ci/generators, and a
 language is built again only when its files or openapi.yaml have changed.
 
@@ -102,7 +102,7 @@ for language in "$@"; do
         code=77
         continue
     fi
-    sources=$root/scripts/generators/$language
+    sources=$root/tests/interop/generators/$language
     mkdir -p "$tools/$language"
     cd "$tools/$language"
     checksum=$(cat "$script" "$document" "$sources"/* | sha256sum)

@@ -35,10 +35,10 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 TOOLS = TARGET / "ci"
 TENURE = Path(os.environ.get("TENURE_BIN", TARGET / "debug/tenure")).resolve()
 
-PYTHON_PINS = ROOT / "scripts/etcd/python3.txt"
-POM = ROOT / "scripts/etcd/java/pom.xml"
-NODE_FILES = [ROOT / "scripts/programs/typescript" / name for name in ("package.json", "package-lock.json")]
-GO_FILES = [ROOT / "scripts/programs/go" / name for name in ("go.mod", "go.sum")]
+PYTHON_PINS = ROOT / "tests/interop/etcd/python3.txt"
+POM = ROOT / "tests/interop/etcd/java/pom.xml"
+NODE_FILES = [ROOT / "tests/interop/programs/typescript" / name for name in ("package.json", "package-lock.json")]
+GO_FILES = [ROOT / "tests/interop/programs/go" / name for name in ("go.mod", "go.sum")]
 
 # What every program on the page does.
 LOCK = "locks/deploy"

@@ -9,7 +9,7 @@ prepare() {
     # Without protoc, scripts/etcd-clients.sh compiles a replacement, and then the library.
     if install_program protoc protobuf-compiler; then
         CARGO_TARGET_DIR=$TOOLS/etcd/rust cargo build --quiet --locked --examples \
-            --manifest-path scripts/etcd/rust/Cargo.toml
+            --manifest-path tests/interop/etcd/rust/Cargo.toml
     fi
 }
 

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- jetcd against a running member: ../../etcd-clients.sh runs it. -->
+<!-- jetcd against a running member: scripts/etcd-clients.sh runs it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tenure</groupId>
