@@ -69,6 +69,18 @@ export const Checkbox = ({ checked, onChange, type = "checkbox", children, ...at
 </label>`;
 
 /**
+ * A choice among a few short options, side by side. They are radio buttons, so the arrow keys move between them.
+ * @param {{ label: string, options: { value: string, title: string }[], value: string, onChange: (value: string) => void }} props
+ */
+export function SegmentedControl({ label, options, value, onChange }) {
+  const name = useId();
+  return html`<div class="segments" role="radiogroup" aria-label=${label}>
+    ${options.map((option) => html`<${Checkbox} key=${option.value} type="radio" name=${name}
+      checked=${option.value === value} onChange=${() => onChange(option.value)}>${option.title}<//>`)}
+  </div>`;
+}
+
+/**
  * A form that shows the error of `onSubmit` above its buttons. `actions` go beside the submit button.
  * @param {{ submit: string, onSubmit: () => unknown, kind?: Kind, disabled?: boolean, actions?: Children, children?: Children }} props
  */

@@ -18,7 +18,7 @@ export function useShortcuts(showHelp) {
     let previous = "";
     /** @param {KeyboardEvent} event */
     const press = (event) => {
-      const isTyping = /** @type {HTMLElement} */ (event.target).closest("input, textarea, select, dialog");
+      const isTyping = /** @type {HTMLElement} */ (event.target).closest("input:not([type=radio]), textarea, select, dialog");
       if (!isEnabled.value || isTyping || event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey) return;
       const page = previous === "g" && PAGES.find(({ key }) => key === event.key);
       previous = event.key;

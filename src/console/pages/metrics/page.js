@@ -4,7 +4,7 @@ import { duration } from "../../core/format.js";
 import { html } from "../../core/html.js";
 import { goTo } from "../../core/route.js";
 import { Chart } from "../../parts/chart.js";
-import { Button, Checkbox } from "../../parts/controls.js";
+import { Checkbox, SegmentedControl } from "../../parts/controls.js";
 import { CopyAsCurl } from "../../parts/copy.js";
 import { Empty, Loaded, Notice } from "../../parts/feedback.js";
 import { PageHeader } from "../../parts/layout.js";
@@ -15,7 +15,7 @@ import { newestTime, toLines } from "./samples.js";
 /** @typedef {import("./samples.js").History} History */
 
 const HOUR_MS = 3_600_000;
-const SPANS = [{ id: "5m", title: "5 min", ms: 300_000 }, { id: "15m", title: "15 min", ms: 900_000 }, { id: "1h", title: "1 h", ms: HOUR_MS }];
+const SPANS = [{ value: "5m", title: "5 min", ms: 300_000 }, { value: "15m", title: "15 min", ms: 900_000 }, { value: "1h", title: "1 h", ms: HOUR_MS }];
 /** Members whose clocks agree can still be a sample or two apart. */
 const CLOCK_OFFSET_MAX_MS = 15_000;
 
@@ -23,13 +23,11 @@ const CLOCK_OFFSET_MAX_MS = 15_000;
 export default function Metrics({ rest }) {
   const state = useHistory(HOUR_MS);
   const [showsTables, setShowsTables] = useState(false);
-  const span = SPANS.find(({ id }) => id === rest) ?? SPANS[1];
+  const span = SPANS.find(({ value }) => value === rest) ?? SPANS[1];
   return html`
     <${PageHeader} title="Metrics" about="What each member has measured in the last hour, every 5 seconds.">
       <${Checkbox} checked=${showsTables} onChange=${setShowsTables}>Show as tables<//>
-      <div class="spans" role="group" aria-label="Time span">
-        ${SPANS.map((one) => html`<${Button} aria-pressed=${one === span} onClick=${() => goTo("metrics", one.id)}>${one.title}<//>`)}
-      </div>
+      <${SegmentedControl} label="Time span" options=${SPANS} value=${span.value} onChange=${(/** @type {string} */ value) => goTo("metrics", value)} />
       <${CopyAsCurl} path="/v1/cluster/metrics" />
     <//>
     <${Loaded} state=${state}>${(/** @type {History} */ history) => html`

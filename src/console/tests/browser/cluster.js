@@ -144,11 +144,15 @@ describe("three members", () => {
     await page.setViewportSize(PHONE);
     await eventually(async () => (await canvas.boundingBox()).width < 300);
 
-    await page.getByRole("button", { name: "1 h" }).click();
+    await page.getByRole("radio", { name: "15 min", checked: true }).press("ArrowRight");
     await chartOf(page, "Keys").locator('[aria-valuemax="720"]').waitFor();
     await page.getByLabel("Show as tables").check();
     await page.getByRole("table", { name: "Keys" }).getByRole("row", { name: /^n3 1 / }).waitFor();
     await incremental;
+
+    // Shortcuts work while the time span has the focus.
+    await page.getByRole("radio", { name: "1 h", checked: true }).press("?");
+    await page.getByRole("dialog").waitFor();
   });
 
   test("a member that is killed is shown as such on every page, until it is back", async () => {

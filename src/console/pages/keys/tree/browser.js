@@ -6,17 +6,20 @@ import { html } from "../../../core/html.js";
 import { folderPanelLink } from "../../../core/key-links.js";
 import { describeRule, hasUnlistedParts, readableParts } from "../../../core/rights.js";
 import { identity } from "../../../core/session.js";
-import { Button, Checkbox, Field, SearchField } from "../../../parts/controls.js";
+import { Button, Field, SearchField, SegmentedControl } from "../../../parts/controls.js";
 import { Command } from "../../../parts/copy.js";
 import { Empty } from "../../../parts/feedback.js";
 import { Results } from "./results.js";
 import { Tree, useTreeModel } from "./tree.js";
 
+const SEARCH_IN = [{ value: "names", title: "Names" }, { value: "values", title: "Values" }];
+
 /** @param {{ target: import("../../../core/key-links.js").Target }} props */
 export function Browser({ target }) {
   const [typed, setTyped] = useState("");
   const [typedScope, setTypedScope] = useState("");
-  const [inValues, setInValues] = useState(false);
+  const [searchIn, setSearchIn] = useState("names");
+  const inValues = searchIn === "values";
   const [text, scope] = [useDebounced(typed), useDebounced(typedScope)];
   const parts = readableParts(scope);
   const model = useTreeModel(scope, parts);
@@ -31,10 +34,7 @@ export function Browser({ target }) {
   return html`<section ref=${card} class="card browser" aria-label="Find keys">
     <div class="browser-tools">
       <${SearchField} label=${inValues ? "Search values" : "Search names"} value=${typed} onChange=${setTyped} onKeyDown=${enterList} />
-      <div class="segments" role="radiogroup" aria-label="Search in">
-        <${Checkbox} type="radio" name="search-in" checked=${!inValues} onChange=${() => setInValues(false)}>Names<//>
-        <${Checkbox} type="radio" name="search-in" checked=${inValues} onChange=${() => setInValues(true)}>Values<//>
-      </div>
+      <${SegmentedControl} label="Search in" options=${SEARCH_IN} value=${searchIn} onChange=${setSearchIn} />
       <div class="browser-scope">
         <${Field} label="Prefix" placeholder=${readableParts("").prefixes.includes("") ? "All keys" : "All that you may read"}
           value=${typedScope} onChange=${setTypedScope} onKeyDown=${enterList} />
