@@ -31,6 +31,15 @@ export function time(at) {
   return isToday ? date.toLocaleTimeString() : date.toLocaleString();
 }
 
+/** Formats a moment as the value of a `TimeField`: local time in whole seconds. @param {string} at */
+export function toLocalTime(at) {
+  const date = new Date(at);
+  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+}
+
+/** Returns the value of a `TimeField` as the API takes it, or `undefined` while it is incomplete. @param {string} text */
+export const parseLocalTime = (text) => (Number.isNaN(Date.parse(text)) ? undefined : new Date(text).toISOString());
+
 /**
  * Formats binary data as a hex dump.
  * @param {Uint8Array} bytes

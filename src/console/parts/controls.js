@@ -57,6 +57,14 @@ export function Field({ label, value, onChange, hint, hideLabel, options, ...att
   </div>`;
 }
 
+/**
+ * A date and time in the user's time zone. `toLocalTime` and `parseLocalTime` convert its value.
+ * `max` keeps the year to four digits, because longer ones cannot be parsed.
+ * @param {{ label: string, value: string, onChange: (value: string) => void, [attribute: string]: unknown }} props
+ */
+export const TimeField = (props) => html`<${Field} type="datetime-local" step="1" max="9999-12-31T23:59:59"
+  hint=${props.value ? "In your time zone." : "Enter a date and a time."} ...${props} />`;
+
 /** The page's search field, which `/` goes to. @param {{ label: string, value: string, onChange: (value: string) => void, [attribute: string]: unknown }} props */
 export const SearchField = ({ label, ...rest }) => html`<div class="search">
   <${Icon} name="search" /><${Field} type="search" hideLabel data-search label=${label} placeholder=${label} ...${rest} /><kbd aria-hidden="true">/</kbd>

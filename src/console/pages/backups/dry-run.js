@@ -4,11 +4,11 @@ import { announce } from "../../core/announce.js";
 import { ask } from "../../core/api.js";
 import { completeCommand } from "../../core/commands.js";
 import { nameOf, textOf } from "../../core/entries.js";
-import { count, plural, time } from "../../core/format.js";
+import { count, parseLocalTime, plural, time, toLocalTime } from "../../core/format.js";
 import { useUnmountSignal } from "../../core/hooks.js";
 import { html } from "../../core/html.js";
 import { ChangeList } from "../../parts/change-list.js";
-import { Field, Form } from "../../parts/controls.js";
+import { Field, Form, TimeField } from "../../parts/controls.js";
 import { Command, CopyAsCurl } from "../../parts/copy.js";
 import { Notice } from "../../parts/feedback.js";
 import { Card, Facts } from "../../parts/layout.js";
@@ -22,20 +22,14 @@ import { Card, Facts } from "../../parts/layout.js";
 
 const PATH = "/v1/backups/dry-run";
 
-/** Formats a moment for a `datetime-local` field. @param {string} at */
-function toLocalField(at) {
-  const date = new Date(at);
-  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
-}
-
 /** @param {{ newest: string }} props */
 export function DryRun({ newest }) {
-  const [moment, setMoment] = useState(() => toLocalField(newest));
+  const [moment, setMoment] = useState(() => toLocalTime(newest));
   const [prefix, setPrefix] = useState("");
   const [shown, setShown] = useState(/** @type {{ outcome: Outcome, comparedAt: number, asked: string } | null} */ (null));
   // The member stops rebuilding when the request ends.
   const leaving = useUnmountSignal();
-  const query = { at: moment ? new Date(moment).toISOString() : undefined, prefix: prefix || undefined };
+  const query = { at: parseLocalTime(moment), prefix: prefix || undefined };
   const asked = JSON.stringify(query);
   const run = async () => {
     setShown(null);
@@ -47,8 +41,7 @@ export function DryRun({ newest }) {
   return html`<${Card} title="Try a restore" icon="rotate-ccw" about=${about}>
     <${Form} submit="Show what would change" onSubmit=${run} actions=${html`<${CopyAsCurl} method="POST" path=${PATH} options=${{ query }} />`}>
       <div class="grid">
-        <${Field} label="Moment" type="datetime-local" step="1" required value=${moment} onChange=${setMoment}
-          hint="In your time zone." />
+        <${TimeField} label="Moment" required value=${moment} onChange=${setMoment} />
         <${Field} label="Only keys that begin with" placeholder="All keys of this namespace" value=${prefix} onChange=${setPrefix} />
       </div>
     <//>

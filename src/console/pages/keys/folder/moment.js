@@ -1,8 +1,8 @@
 // Choosing a moment of the past, and saying which revision it turned out to be.
 import { get } from "../../../core/api.js";
-import { time } from "../../../core/format.js";
+import { parseLocalTime, time } from "../../../core/format.js";
 import { html } from "../../../core/html.js";
-import { Field } from "../../../parts/controls.js";
+import { Field, TimeField } from "../../../parts/controls.js";
 
 /**
  * @typedef {{ kind: string, text: string }} Moment `kind` is an age such as `1h`, or `now`, `time` or `revision`.
@@ -24,7 +24,7 @@ export const AN_HOUR_AGO = { kind: "1h", text: "" };
 /** Returns a moment as the API takes it, or `undefined` while it is incomplete. @param {Moment} moment */
 export function toPoint({ kind, text }) {
   if (kind === "revision") return /^[1-9]\d{0,14}$/.test(text.trim()) ? Number(text) : undefined;
-  if (kind === "time") return Number.isNaN(Date.parse(text)) ? undefined : new Date(text).toISOString();
+  if (kind === "time") return parseLocalTime(text);
   return kind;
 }
 
@@ -33,10 +33,10 @@ export function MomentFields({ label, value, onChange, hasNow }) {
   const { kind, text } = value;
   const options = hasNow ? [{ value: "now", title: "Now" }, ...KINDS] : KINDS;
   const typed = { value: text, onChange: (/** @type {string} */ text) => onChange({ kind, text }) };
-  const hint = toPoint(value) === undefined && (kind === "time" ? "Enter a date and a time." : "Enter a whole number from 1 on.");
+  const hint = toPoint(value) === undefined && "Enter a whole number from 1 on.";
   return html`
     <${Field} label=${label} options=${options} value=${kind} onChange=${(/** @type {string} */ kind) => onChange({ kind, text: "" })} />
-    ${kind === "time" && html`<${Field} label="Your local time" type="datetime-local" step="1" hint=${hint} ...${typed} />`}
+    ${kind === "time" && html`<${TimeField} label="Your local time" ...${typed} />`}
     ${kind === "revision" && html`<${Field} label="Revision" inputmode="numeric" hint=${hint} ...${typed} />`}
   `;
 }
