@@ -1,12 +1,11 @@
 // A list of keys that differ. Each one opens to show its lines before and after.
 import { useState } from "../vendor/hooks.js";
-import { count, oneLine } from "../core/format.js";
+import { oneLine } from "../core/format.js";
 import { html } from "../core/html.js";
-import { Button } from "./controls.js";
 import { Diff } from "./diff.js";
 import { Badge } from "./figures.js";
 import { Icon } from "./icon.js";
-import { useFirstRows } from "./lists.js";
+import { Bounded } from "./lists.js";
 
 /**
  * @typedef {{ name: string, before?: string, after?: string, note?: string }} Change
@@ -22,16 +21,11 @@ const LABELS = { added: "Added", changed: "Changed", removed: "Removed" };
 
 /** @param {{ changes: Change[], labels?: Labels }} props */
 export function ChangeList({ changes, labels = LABELS }) {
-  const { shown, hasMore, showMore } = useFirstRows(changes, ROWS_STEP);
   if (changes.length === 0) return null;
   return html`<div class="change-list">
-    <ul class="plain" aria-label="Changes">
+    <${Bounded} rows=${changes} step=${ROWS_STEP} noun="changes">${(/** @type {Change[]} */ shown) => html`<ul class="plain" aria-label="Changes">
       ${shown.map((change) => html`<${ChangeRow} key=${change.name} change=${change} labels=${labels} />`)}
-    </ul>
-    ${hasMore && html`<div class="row changes-more">
-      <span class="dim small grow">Showing ${count(shown.length)} of ${count(changes.length)}</span>
-      <${Button} kind="quiet" onClick=${showMore}>Show more<//>
-    </div>`}
+    </ul>`}<//>
   </div>`;
 }
 

@@ -4,29 +4,24 @@ import { count } from "../core/format.js";
 import { html } from "../core/html.js";
 import { Button } from "./controls.js";
 
-/** Returns the first rows of a list, and a function that adds `step` more. @template T @param {T[]} rows @param {number} step */
-export function useFirstRows(rows, step) {
-  const [limit, setLimit] = useState(step);
-  return { shown: rows.slice(0, limit), total: rows.length, hasMore: rows.length > limit, showMore: () => setLimit(limit + step) };
-}
-
-/** The line below a card whose list has more rows. @param {{ list: ReturnType<typeof useFirstRows> }} props */
-export const ShowMore = ({ list: { shown, total, hasMore, showMore } }) => hasMore && html`<div class="row">
-  <span class="dim">Showing ${count(shown.length)} of ${count(total)}</span><${Button} onClick=${showMore}>Show more<//>
+/**
+ * The line below a list that shows only some of its rows. Use `Bounded` unless the list picks those rows itself.
+ * @param {{ shown: number, total: number, noun: string, onMore: () => void }} props
+ */
+export const ShowMore = ({ shown, total, noun, onMore }) => shown < total && html`<div class="row show-more">
+  <span class="dim small">Showing ${count(shown)} of ${count(total)} ${noun}.</span>
+  <${Button} onClick=${onMore}>Show more ${noun}<//>
 </div>`;
 
 /**
- * Renders the first rows of a list within a card, and a button for more.
+ * Renders the first `step` rows of a list, and a button that adds as many again.
  * @template T
  * @param {{ rows: T[], step: number, noun: string, children: (rows: T[]) => import("../core/html.js").Children }} props
  */
 export function Bounded({ rows, step, noun, children }) {
-  const { shown, hasMore, showMore } = useFirstRows(rows, step);
+  const [limit, setLimit] = useState(step);
   return html`
-    ${children(shown)}
-    ${hasMore && html`<div class="row card-note">
-      <span class="grow">Showing ${count(shown.length)} of ${count(rows.length)} ${noun}.</span>
-      <${Button} onClick=${showMore}>Show more ${noun}<//>
-    </div>`}
+    ${children(rows.slice(0, limit))}
+    <${ShowMore} shown=${limit} total=${rows.length} noun=${noun} onMore=${() => setLimit(limit + step)} />
   `;
 }

@@ -4,6 +4,7 @@ import { html } from "../../core/html.js";
 import { describeRule } from "../../core/rights.js";
 import { Button, Field } from "../../parts/controls.js";
 import { Badge } from "../../parts/figures.js";
+import { ShowMore } from "../../parts/lists.js";
 import { NEW_DRAFT, actionsFor, isEditable, toDraft } from "./rules.js";
 
 /** @typedef {import("./rules.js").Rule} Rule @typedef {import("./rules.js").Draft} Draft @typedef {import("./rules.js").Target} Target */
@@ -48,7 +49,7 @@ export function RuleList({ rules, label, max = 6 }) {
   if (rules.length === 0) return html`<span class="dim">nothing</span>`;
   return html`<ul class="plain rules" aria-label=${label}>
     ${shown.map((rule) => html`<li><${RuleText} rule=${rule} /></li>`)}
-    ${shown.length < rules.length && html`<li><${Button} kind="quiet" onClick=${() => setShowsAll(true)}>Show all ${rules.length} rules<//></li>`}
+    ${shown.length < rules.length && html`<li><${ShowMore} shown=${max} total=${rules.length} noun="rules" onMore=${() => setShowsAll(true)} /></li>`}
   </ul>`;
 }
 
@@ -93,16 +94,15 @@ export function RuleEditor({ drafts, onChange }) {
   };
   // New rules are at the end, and are shown however long the list is.
   const isShown = (/** @type {Draft} */ draft, /** @type {number} */ at) => at < max || !draft.original;
-  const hidden = drafts.length - drafts.filter(isShown).length;
   return html`<fieldset ref=${box}>
     <legend>Its users may</legend>
     ${drafts.map((draft, at) => isShown(draft, at) && html`<div class="rule" role="group" aria-label=${`Rule ${at + 1}`}>
       <${DraftFields} draft=${draft} onChange=${(/** @type {Draft} */ next) => onChange(drafts.map((one) => (one === draft ? next : one)))} />
       <${Button} kind="quiet" icon="x" label=${`Remove rule ${at + 1}`} onClick=${() => remove(at)} />
     </div>`)}
+    <${ShowMore} shown=${drafts.filter(isShown).length} total=${drafts.length} noun="rules" onMore=${() => setMax(max + DRAFTS_STEP)} />
     <div class="row add-rule">
       <${Button} icon="plus" onClick=${() => onChange([...drafts, { ...NEW_DRAFT }])}>Add a rule<//>
-      ${hidden > 0 && html`<${Button} kind="quiet" onClick=${() => setMax(max + DRAFTS_STEP)}>Show more (${hidden} hidden)<//>`}
     </div>
     <p class="dim small">
       <strong>Take</strong> is to hold a lock, a semaphore or an election; <strong>break</strong> also ends other users' claims. In their names,

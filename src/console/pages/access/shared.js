@@ -8,7 +8,7 @@ import { Empty, Notice } from "../../parts/feedback.js";
 import { Badge } from "../../parts/figures.js";
 import { Icon } from "../../parts/icon.js";
 import { Card, Table } from "../../parts/layout.js";
-import { ShowMore, useFirstRows } from "../../parts/lists.js";
+import { Bounded } from "../../parts/lists.js";
 import { RuleList } from "./rule-editor.js";
 
 /**
@@ -30,17 +30,16 @@ const ROLES_SHOWN = 50;
 export function List({ list, rows, textOf, add, onAdd, children, ...table }) {
   const [search, setSearch] = useState("");
   const found = rows.filter((row) => textOf(row).some((text) => text.toLowerCase().includes(search.toLowerCase())));
-  const first = useFirstRows(found, ROWS_STEP);
   return html`
     <div class="row">
       ${rows.length > 0 && html`<${SearchField} label=${`Search ${list}`} value=${search} onChange=${setSearch} />`}
       <div class="row list-actions"><${CopyAsCurl} path=${`/v1/${list}`} /><${Button} kind="primary" icon="plus" onClick=${onAdd}>${add}<//></div>
     </div>
     <${Card} flush>
-      ${found.length > 0 && html`<${Table} label=${list} rows=${first.shown} ...${table} />`}
+      ${found.length > 0 && html`<${Bounded} rows=${found} step=${ROWS_STEP} noun=${list}>${(/** @type {T[]} */ shown) =>
+        html`<${Table} label=${list} rows=${shown} ...${table} />`}<//>`}
       ${rows.length === 0 ? children : found.length === 0 && html`<${Empty} icon="search" title=${`No ${list} match “${search}”`} />`}
     <//>
-    <${ShowMore} list=${first} />
   `;
 }
 

@@ -9,6 +9,7 @@ import { Command, CopyAsCurl, CopyButton } from "../../parts/copy.js";
 import { Empty, Loaded, Notice } from "../../parts/feedback.js";
 import { Badge } from "../../parts/figures.js";
 import { Card, PageHeader, Table } from "../../parts/layout.js";
+import { Bounded } from "../../parts/lists.js";
 
 /**
  * @typedef {{ time: string, member: string, user?: string, by: string, address?: string, operation: string, namespace?: string,
@@ -36,7 +37,6 @@ export default function AuditPage() {
 function Log({ audit: { members, items } }) {
   const [search, setSearch] = useState("");
   const [result, setResult] = useState("");
-  const [rowsMax, setRowsMax] = useState(ROWS_STEP);
   const [opened, setOpened] = useState(/** @type {Line | null} */ (null));
   if (members.every(({ enabled }) => enabled === false)) {
     return html`<${Card}><${Empty} icon="scroll-text" title="The audit log is off">
@@ -47,7 +47,6 @@ function Log({ audit: { members, items } }) {
   const gaps = members.filter(({ enabled }) => !enabled);
   const wanted = search.trim().toLowerCase();
   const matches = items.filter((line) => (!result || line.result === result) && (!wanted || JSON.stringify(line).toLowerCase().includes(wanted)));
-  const rows = matches.slice(0, rowsMax);
   const columns = [
     ...COLUMNS,
     { title: "", cell: (/** @type {Line} */ line) => html`<${Button} kind="quiet" onClick=${() => setOpened(line)}>Details<//>` },
@@ -62,13 +61,13 @@ function Log({ audit: { members, items } }) {
     </div>
     <${Card} flush>
       ${items.length === 0 && html`<${Empty} icon="scroll-text" title="No lines yet"><p>The next change or log-in appears here.</p><//>`}
-      ${items.length > 0 && rows.length === 0 && html`<${Empty} icon="search" title="No line matches"><p>Older lines are in the members' files.</p><//>`}
-      ${rows.length > 0 && html`<${Table} label="Audit log" rows=${rows} rowKey=${keyOf} columns=${columns} />`}
+      ${items.length > 0 && matches.length === 0 && html`<${Empty} icon="search" title="No line matches"><p>Older lines are in the members' files.</p><//>`}
+      ${matches.length > 0 && html`<${Bounded} rows=${matches} step=${ROWS_STEP} noun="lines">${(/** @type {Line[]} */ shown) =>
+        html`<${Table} label="Audit log" rows=${shown} rowKey=${keyOf} columns=${columns} />`}<//>`}
     <//>
-    <div class="row">
-      <p class="dim small grow">${count(rows.length)} of the newest ${plural(items.length, "line")}. The members' files have the whole log.</p>
-      ${rows.length < matches.length && html`<${Button} onClick=${() => setRowsMax(rowsMax + ROWS_STEP)}>Show more<//>`}
-    </div>
+    <p class="dim small">
+      ${matches.length < items.length ? `${count(matches.length)} of the` : "The"} newest ${plural(items.length, "line")}. The members' files have the whole log.
+    </p>
     ${opened && html`<${Dialog} title=${`${opened.operation} at ${time(opened.time)}`} wide onClose=${() => setOpened(null)}>
       <div class="row"><${CopyButton} text=${JSON.stringify(opened)}>Copy as JSON<//></div>
       <pre>${JSON.stringify(opened, null, 2)}</pre>

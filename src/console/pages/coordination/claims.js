@@ -16,7 +16,7 @@ import { Loaded } from "../../parts/feedback.js";
 import { Badge } from "../../parts/figures.js";
 import { Card, Table } from "../../parts/layout.js";
 import { Elapsed, LeaseLeft, Pairs, formatPairs } from "../../parts/leases.js";
-import { Bounded } from "../../parts/lists.js";
+import { Bounded, ShowMore } from "../../parts/lists.js";
 import { baseKey, visibleScopes } from "./kinds.js";
 import { NAMES_MAX, claimsOf, endClaim, loadQueues, removeSemaphore } from "./queues.js";
 
@@ -24,7 +24,7 @@ import { NAMES_MAX, claimsOf, endClaim, loadQueues, removeSemaphore } from "./qu
  * @typedef {import("./kinds.js").Kind} Kind
  * @typedef {import("./queues.js").Claim} Claim
  * @typedef {import("./queues.js").Queue} Queue
- * @typedef {{ queue: Queue, claim?: Claim, isFirst?: boolean, place?: number, hidden?: number }} Row
+ * @typedef {{ queue: Queue, claim?: Claim, isFirst?: boolean, place?: number, isShowMore?: boolean }} Row
  *   `place` is a waiter's place in line. `hidden` counts the claims that the row stands for.
  */
 
@@ -91,7 +91,7 @@ function listRows(queue, limit) {
   const claims = claimsOf(queue);
   if (claims.length === 0) return [{ queue, isFirst: true }];
   const rows = claims.slice(0, limit).map((claim, at) => ({ queue, claim, isFirst: at === 0, place: at + 1 - queue.holders.length }));
-  return claims.length > limit ? [...rows, { queue, hidden: claims.length - limit }] : rows;
+  return claims.length > limit ? [...rows, { queue, isShowMore: true }] : rows;
 }
 
 /** @param {{ kind: Kind, queues: Queue[], search: string, onEnd: (row: Row) => void }} props */
@@ -107,16 +107,17 @@ function Queues({ kind, queues, search, onEnd }) {
   /** @type {{ title: string, cell: (row: Row) => import("../../core/html.js").Children }[]} */
   const columns = [
     { title: "Name", cell: (row) => html`<${Name} ...${row} />` },
-    { title: "State", cell: (row) => !row.hidden && html`<${State} kind=${kind} ...${row} />` },
+    { title: "State", cell: (row) => !row.isShowMore && html`<${State} kind=${kind} ...${row} />` },
     {
       title: "Who",
-      cell: ({ queue, claim, hidden }) =>
-        hidden ? html`<${Button} onClick=${() => showMore(queue)}>Show more (${count(hidden)})<//>` : claim && html`<${Who} claim=${claim} />`,
+      cell: ({ queue, claim, isShowMore }) => isShowMore
+        ? html`<${ShowMore} shown=${limitOf(queue)} total=${claimsOf(queue).length} noun="claims" onMore=${() => showMore(queue)} />`
+        : claim && html`<${Who} claim=${claim} />`,
     },
     { title: "Token", cell: ({ claim }) => claim && html`<span class="mono dim">${claim.token}</span>` },
     { title: "For how long", cell: ({ claim }) => claim && html`<${Elapsed} since=${claim.since} />` },
     { title: "Lease left", cell: ({ claim }) => claim && claim.ttl_ms > 0 && html`<${LeaseLeft} remainingMs=${claim.remaining_ms} ttlMs=${claim.ttl_ms} />` },
-    { title: "", cell: (row) => !row.hidden && row.claim?.state !== "waiting" && html`<${EndButton} kind=${kind} row=${row} onEnd=${onEnd} />` },
+    { title: "", cell: (row) => !row.isShowMore && row.claim?.state !== "waiting" && html`<${EndButton} kind=${kind} row=${row} onEnd=${onEnd} />` },
   ];
   const rowKey = (/** @type {Row} */ { queue, claim }) => `${claim?.token} ${claim?.lease} ${queue.name}`;
   return html`<${Bounded} rows=${found} step=${NAMES_SHOWN} noun=${kind.path}>${(/** @type {Queue[]} */ shown) =>

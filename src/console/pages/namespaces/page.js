@@ -14,7 +14,7 @@ import { Command, CopyAsCurl } from "../../parts/copy.js";
 import { Empty, Loaded, Notice } from "../../parts/feedback.js";
 import { Badge, Meter, Stat } from "../../parts/figures.js";
 import { Card, PageHeader, Table } from "../../parts/layout.js";
-import { ShowMore, useFirstRows } from "../../parts/lists.js";
+import { Bounded } from "../../parts/lists.js";
 import { useGroups } from "../members/cluster.js";
 import { DeleteNamespace, EditNamespace, MoveNamespace } from "./dialogs.js";
 
@@ -71,7 +71,6 @@ function AllNamespaces({ current }) {
 function List({ all, current, actions, groupCell }) {
   const [search, setSearch] = useState("");
   const found = all.filter(({ name, hosts }) => [name, ...hosts].some((text) => text.includes(search.toLowerCase())));
-  const first = useFirstRows(found, ROWS_STEP);
   const total = (/** @type {"keys" | "bytes" | "leases"} */ figure) => all.reduce((sum, one) => sum + one[figure], 0);
   const missing = all.filter(({ unavailable }) => unavailable).length;
   const note = missing > 0 && `without ${plural(missing, "unavailable namespace")}`;
@@ -85,10 +84,10 @@ function List({ all, current, actions, groupCell }) {
     ${(all.length > 1 || search) && html`<${SearchField} label="Search namespaces" value=${search} onChange=${setSearch} />`}
     <${Card} flush>
       ${found.length > 0
-        ? html`<${NamespaceTable} rows=${first.shown} current=${current} actions=${actions} groupCell=${groupCell} />`
+        ? html`<${Bounded} rows=${found} step=${ROWS_STEP} noun="namespaces">${(/** @type {Namespace[]} */ shown) =>
+            html`<${NamespaceTable} rows=${shown} current=${current} actions=${actions} groupCell=${groupCell} />`}<//>`
         : html`<${Empty} icon="search" title=${`No namespaces match “${search}”`} />`}
     <//>
-    <${ShowMore} list=${first} />
     ${all.length === 1 && html`<${Empty} icon="layers" title="Give a team a store of its own">
       <p>It shares the members with the others, but sees none of their keys.</p>
       <${Command} text=${clusterCommand("namespace create team-a --max-bytes 64MiB")} />

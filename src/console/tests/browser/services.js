@@ -80,6 +80,8 @@ test("hundreds of instances take few requests, and a compacted history is not gu
   await row(page, "Instances", "h:1").first().getByText("at least").waitFor();
   const asked = (pattern) => paths.filter((path) => pattern.test(path)).length;
   assert.ok(asked(/leases\/./) <= 12 * asked(/leases$/) && asked(/log|history|ttl/) < 10, paths.join("\n"));
+  await page.getByRole("button", { name: "Show more instances" }).click();
+  await page.getByText("Showing 100 of 301 instances").waitFor();
   page.proxy.cut();
   await suite.api("DELETE", "/v1/kv?ns=big&prefix=services/");
   await suite.api("PUT", "/v1/kv/other?ns=big", "1");
