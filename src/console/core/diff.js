@@ -1,9 +1,13 @@
 // Lines that differ between two texts, and the merge of two changes of one text.
 
-/** @typedef {{ kind: "same" | "removed" | "added", text: string }} Line */
+/**
+ * @typedef {{ kind: "same" | "removed" | "added", text: string }} Line
+ * @typedef {{ kind: "gap", count: number }} Gap Stands for `count` unchanged lines.
+ */
 
 /** More than that is shown as replaced as a whole: the table below has as many places as the product. */
 const CELLS_MAX = 4_000_000;
+const CONTEXT_LINES = 3;
 
 /** @param {string} text */
 const linesOf = (text) => (text === "" ? [] : text.split("\n"));
@@ -62,6 +66,19 @@ export function diff(before, after) {
     column++;
   }
   return lines;
+}
+
+/** Replaces the unchanged lines that are far from any change with gaps. @param {Line[]} lines */
+export function foldUnchanged(lines) {
+  /** @type {(Line | Gap)[]} */
+  const folded = [];
+  lines.forEach((line, at) => {
+    const last = folded.at(-1);
+    if (lines.slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1).some(({ kind }) => kind !== "same")) folded.push(line);
+    else if (last?.kind === "gap") last.count++;
+    else folded.push({ kind: "gap", count: 1 });
+  });
+  return folded;
 }
 
 /**

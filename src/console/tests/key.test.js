@@ -1,7 +1,7 @@
 // What the editor does to a value's text.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { editableText, foldedDiff, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine } from "../pages/keys/key/text.js";
+import { editableText, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine } from "../pages/keys/key/text.js";
 
 test("formatting JSON changes only white space", () => {
   const text = String.raw`{"b":9007199254740993,"2":1.10,"b":"\u00e9 \" , {","e":[ ],"n":[1e400,{}]}`;
@@ -33,10 +33,4 @@ test("JSON is recognised by its type or its beginning", () => {
 test("colouring keeps every character of a line", () => {
   for (const line of [`  "a" : "b\\"", -1.5e3, true`, `"open`, `"a\\`, ""]) assert.equal(splitJsonLine(line).map(({ text }) => text).join(""), line);
   assert.deepEqual(splitJsonLine(`"a": ["1", 1]`).flatMap(({ kind }) => kind ?? []), ["name", "string", "literal"]);
-});
-
-test("unchanged lines far from a change are folded", () => {
-  const before = Array.from({ length: 20 }, (_, at) => at).join("\n");
-  const shown = foldedDiff(before, before.replace("10", "x")).map(({ text, count }) => text ?? count);
-  assert.deepEqual(shown, [7, "7", "8", "9", "10", "x", "11", "12", "13", 6]);
 });

@@ -1,7 +1,7 @@
 // What the page computes, without a browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { diff, merge } from "../core/diff.js";
+import { diff, foldUnchanged, merge } from "../core/diff.js";
 import { containsPattern, duration, hex, size } from "../core/format.js";
 
 test("a diff tells both texts", () => {
@@ -16,6 +16,12 @@ test("a diff tells both texts", () => {
   }
   const kinds = diff("a\nb\nc", "a\nx\nc").map(({ kind }) => kind);
   assert.deepEqual(kinds, ["same", "removed", "added", "same"]);
+});
+
+test("unchanged lines far from a change are folded", () => {
+  const before = Array.from({ length: 20 }, (_, at) => at).join("\n");
+  const shown = foldUnchanged(diff(before, before.replace("10", "x"))).map(({ text, count }) => text ?? count);
+  assert.deepEqual(shown, [7, "7", "8", "9", "10", "x", "11", "12", "13", 6]);
 });
 
 test("changes of different lines are put together, others are not", () => {

@@ -29,6 +29,29 @@ describe("one member", () => {
     await page.getByText("No changes yet").waitFor();
   });
 
+  test("a difference leaves out unchanged lines and most of a very long line, until the whole value is asked for", async () => {
+    const lines = Array.from({ length: 1200 }, (_, at) => `line ${at}`).join("\n");
+    const long = "x".repeat(30_000);
+    for (const value of [lines, lines.replace("line 600", "edited")]) await suite.api("PUT", "/v1/kv/big/lines", value);
+    for (const value of [`${long}old`, `${long}new`]) await suite.api("PUT", "/v1/kv/big/long", value);
+    const page = await suite.open("live/big%2F", { user: "root" });
+    const difference = page.getByRole("group", { name: "Difference" });
+    await change(page, "big/lines").first().click();
+    await difference.getByText("597 unchanged lines").waitFor();
+    await page.getByRole("button", { name: "Show the whole value" }).click();
+    await page.getByText("Showing 1,000 of 1,201 lines").waitFor();
+    await page.getByRole("button", { name: "Show more lines" }).click();
+    await difference.getByText("line 1199").waitFor();
+
+    await change(page, "big/long").first().click();
+    await page.getByText("You see characters 29,801 to 30,003 of 30,003").waitFor();
+    assert.equal(await difference.locator(".added").textContent(), `+ ${long.slice(-200)}new`);
+    await checkAccessibility(page);
+    await page.getByRole("button", { name: "Show the whole value" }).click();
+    await page.getByRole("button", { name: "Show only the changes" }).waitFor();
+    assert.equal(await difference.locator(".added").textContent(), `+ ${long}new`);
+  });
+
   test("no change is lost or repeated while the page opens or reconnects, and missed ones are reported", async () => {
     const written = [];
     const write = async () => {

@@ -12,7 +12,6 @@ const LINE_END = /\r\n?|\n/g;
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g;
 const JSON_COLOURED = /("[^"\\]*(?:\\.[^"\\]*)*"?)(\s*:)?|-?\d[\d.eE+-]*|\b(?:true|false|null)\b/g;
 const INDENT_MAX = 64;
-const CONTEXT_LINES = 3;
 
 /** @param {Valued} valued */
 export const bytesOf = ({ value, value_base64 }) => (value === undefined ? fromBase64(value_base64 ?? "") : new TextEncoder().encode(value));
@@ -84,18 +83,4 @@ export function splitJsonLine(line) {
     at = index + text.length;
   }
   return [...parts, { text: line.slice(at) }];
-}
-
-/** Returns the lines that differ with a few around them. A `gap` stands for `count` unchanged lines. @param {string} before @param {string} after */
-export function foldedDiff(before, after) {
-  const lines = diff(before, after);
-  /** @type {(import("../../../core/diff.js").Line | { kind: "gap", count: number })[]} */
-  const folded = [];
-  lines.forEach((line, at) => {
-    const last = folded.at(-1);
-    if (lines.slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1).some(({ kind }) => kind !== "same")) folded.push(line);
-    else if (last?.kind === "gap") last.count++;
-    else folded.push({ kind: "gap", count: 1 });
-  });
-  return folded;
 }
