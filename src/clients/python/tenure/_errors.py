@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from ._values import Entry
+from ._entry import Entry
 
 
 class TenureError(Exception):

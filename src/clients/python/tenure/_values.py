@@ -6,7 +6,11 @@ import base64
 from dataclasses import dataclass
 from typing import Any, Union
 
+from ._entry import Entry as Entry
 from ._errors import Invalid
+
+# Pickles record the module of a class. Released clients look for `Entry` in this one.
+Entry.__module__ = __name__
 
 Data = Union[str, bytes]
 Json = dict[str, Any]
@@ -39,27 +43,6 @@ def decode_field(name: str, fields: Json) -> bytes:
 def decode_entry(fields: Json) -> Entry:
     key, value = decode_field("key", fields), decode_field("value", fields)
     return Entry(key, value, fields["mod_revision"], fields["create_revision"], fields["version"])
-
-
-@dataclass(frozen=True)
-class Entry:
-    """A key with its value. `revision` is that of the last write, which `cas` takes. `version` counts the writes."""
-
-    key: bytes
-    value: bytes
-    revision: int
-    create_revision: int
-    version: int
-
-    @property
-    def name(self) -> str:
-        """The key as text. Bytes that are not UTF-8 become U+FFFD."""
-        return self.key.decode(errors="replace")
-
-    @property
-    def text(self) -> str:
-        """The value as text. Bytes that are not UTF-8 become U+FFFD."""
-        return self.value.decode(errors="replace")
 
 
 @dataclass(frozen=True)
