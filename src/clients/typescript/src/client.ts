@@ -1,6 +1,7 @@
 // The client's calls, and the scopes that offer the same calls with a fence.
 
 import { configSource, type Parser } from './config.js';
+import type { Entry } from './entry.js';
 import { Fenced, Invalid, Unavailable } from './errors.js';
 import { type Instance, servicesSource } from './instance.js';
 import { Claim, type ClaimKind, type ClaimOptions } from './internal/claim.js';
@@ -11,7 +12,7 @@ import { Registrar } from './internal/registrar.js';
 import { asWrite, keyRequest, namedRequest, type Request, withJsonBody } from './internal/request.js';
 import { addEnvironment, readVariable } from './internal/settings.js';
 import { type Deadline, formatDuration, parseTtl, sleep } from './internal/time.js';
-import { decodeEntry, type Entry, type JsonEntry, type Op, type Txn, type TxnResult } from './keys.js';
+import { decodeEntry, type JsonEntry, type Op, type Txn, type TxnResult } from './keys.js';
 import { Live } from './live.js';
 import type {
   Bytes,

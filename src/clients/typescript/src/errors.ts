@@ -1,6 +1,6 @@
 // The errors of the public API, by what a program can do about them.
 
-import type { Entry } from './keys.js';
+import type { Entry } from './entry.js';
 
 /** The base of all errors, and the type of those without their own, such as a full store. */
 export class TenureError extends Error {

@@ -4,9 +4,10 @@
 
 export { Client, Leadership, Lock, Tenure, type Work } from './client.js';
 export type { Parser, StandardSchema } from './config.js';
+export type { Entry } from './entry.js';
 export * from './errors.js';
 export type { Instance } from './instance.js';
-export { Compare, type Entry, Op, type Txn, type TxnResult } from './keys.js';
+export { Compare, Op, type Txn, type TxnResult } from './keys.js';
 export { Live } from './live.js';
 export type * from './options.js';
 export { Registration } from './registration.js';

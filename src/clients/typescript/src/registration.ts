@@ -1,25 +1,29 @@
 // A registered instance as a scope.
 
-import type { Client } from './client.js';
 import { Fenced } from './errors.js';
 import type { Cluster } from './internal/cluster.js';
 import type { Registrar } from './internal/registrar.js';
 import { runTask, type Task } from './internal/time.js';
-import { Compare, Op } from './keys.js';
+import { Compare, Op, type Txn, type TxnResult } from './keys.js';
 import type { Bytes, CallOptions } from './options.js';
+
+/** The part of a client that a registration writes through. */
+interface TxnRunner {
+  txn(txn: Txn, options: CallOptions): Promise<TxnResult>;
+}
 
 /**
  * A registered instance. It is renewed in the background, and registered again after an outage or a delete. It
  * disappears at once when the process exits or is killed. If the process is paused or cut off, it does so after its TTL.
  */
 export class Registration implements AsyncDisposable {
-  readonly #client: Client;
+  readonly #client: TxnRunner;
   readonly #cluster: Cluster;
   readonly #registrar: Registrar;
   readonly #keeper: { task: Task; done: Promise<void> };
 
   /** @internal */
-  constructor(client: Client, cluster: Cluster, registrar: Registrar, keeper: { task: Task; done: Promise<void> }) {
+  constructor(client: TxnRunner, cluster: Cluster, registrar: Registrar, keeper: { task: Task; done: Promise<void> }) {
     [this.#client, this.#cluster, this.#registrar, this.#keeper] = [client, cluster, registrar, keeper];
   }
 

@@ -2,15 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { getEventListeners, once } from 'node:events';
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { after, test, type TestContext } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
 import * as tenure from '@tenure/client';
 import { Compare, Denied, Fenced, Held, Invalid, Op, OutcomeUnknown, Tenure, Unavailable } from '@tenure/client';
+import type { Node } from 'typescript';
 import { z } from 'zod';
 import { findFreePort, listen, Member, until } from './member.js';
 
@@ -590,3 +591,35 @@ test(
     await assert.rejects(redirected, /Unavailable.* redirects/);
   },
 );
+
+test('the source files have no import cycles, even through types or dynamic imports', async () => {
+  const { default: ts } = await import('typescript');
+  // This reads the sources, because the compiled package has lost its type imports.
+  const root = locate('../../src');
+  const findImports = (file: string) => {
+    const imports: string[] = [];
+    const collect = (node: Node) => {
+      // Every form of import or re-export names its target in a string such as './keys.js'.
+      if (ts.isStringLiteralLike(node) && /^\.\.?\/.*\.js$/.test(node.text)) {
+        imports.push(join(dirname(file), node.text.replace(/\.js$/, '.ts')));
+      }
+      node.forEachChild(collect);
+    };
+    collect(ts.createSourceFile(file, readFileSync(join(root, file), 'utf8'), ts.ScriptTarget.Latest));
+    return imports;
+  };
+  assert.ok(findImports('index.ts').length, 'found no imports, so the test would check nothing');
+
+  const cycles: string[] = [];
+  const visited = new Set<string>();
+  const visit = (file: string, importers: string[]) => {
+    if (importers.includes(file)) cycles.push([...importers.slice(importers.indexOf(file)), file].join(' -> '));
+    if (visited.has(file)) return;
+    visited.add(file);
+    for (const imported of findImports(file)) visit(imported, [...importers, file]);
+  };
+  for (const file of readdirSync(root, { encoding: 'utf8', recursive: true })) {
+    if (file.endsWith('.ts')) visit(file, []);
+  }
+  assert.deepEqual(cycles, []);
+});
