@@ -1,8 +1,8 @@
-// How REFERENCE.md is generated from the doc comments.
+// TypeDoc settings for generating REFERENCE.md from the doc comments.
 
 import { Converter } from 'typedoc';
 
-/** Inherited members are described once, at their base. */
+/** Removes inherited members, so that each is documented only on the class or interface that declares it. */
 function dropInheritedMembers(app) {
   app.converter.on(
     Converter.EVENT_RESOLVE_END,
@@ -15,11 +15,14 @@ function dropInheritedMembers(app) {
   );
 }
 
-/** Markdown viewers number repeated headings differently, so links within the page would go astray. */
+/**
+ * Removes anchors and links within the page. Markdown viewers number repeated headings differently, so such links could
+ * point to the wrong section.
+ */
 function dropAnchors(app) {
   app.renderer.on('endPage', (page) => {
     page.contents = page.contents.replace(/\[([^[\]]+)\]\(#[^)]*\)/g, '$1').replace(/<a id="[^"]*"><\/a> ?/g, '');
-    // A heading with brackets would look like a link.
+    // Write `[asyncDispose]()` as `Symbol.asyncDispose`, because the brackets make the heading look like a link.
     page.contents = page.contents.replace(/\\\[(\w+)\\\]\(\)/g, 'Symbol.$1');
   });
 }
