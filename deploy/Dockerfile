@@ -1,5 +1,6 @@
 # syntax=docker/dockerfile:1
-# docker build -f deploy/Dockerfile -t tenure .
+# Build the image from the root of the repository:
+#   docker build -f deploy/Dockerfile -t tenure .
 FROM rust:1-slim AS build
 RUN apt-get update && apt-get install -y --no-install-recommends musl-tools && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
@@ -22,8 +23,8 @@ ENV TENURE_DATA_DIR=/var/lib/tenure \
     TENURE_LISTEN_PEER=0.0.0.0:2380
 VOLUME /var/lib/tenure
 EXPOSE 2379 2380
-# With TLS, tell the check how to reach the member: TENURE_ENDPOINTS=https://localhost:2379 and TENURE_CA=FILE. If clients
-# need certificates, set TENURE_LISTEN_METRICS and TENURE_ENDPOINTS to http://127.0.0.1:2381 instead.
+# With TLS, set TENURE_ENDPOINTS=https://localhost:2379 and TENURE_CA=FILE so that the health check can connect.
+# If you require client certificates, set TENURE_LISTEN_METRICS and TENURE_ENDPOINTS to http://127.0.0.1:2381 instead.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["/usr/local/bin/tenure", "health"]
 ENTRYPOINT ["/usr/local/bin/tenure"]
 CMD ["serve"]

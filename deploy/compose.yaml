@@ -1,12 +1,15 @@
-# docker compose -f deploy/compose.yaml up -d
-# docker compose -f deploy/compose.yaml cp certificates:/var/lib/tenure/ca.crt .
-# curl --cacert ca.crt https://localhost:2379/v1/cluster
+# A cluster of three members with TLS on one host. To start it and check that it works:
 #
-# The authority that `certificates` makes is in the volume `tls`, which members read, too: for one host that is enough. Client
-# ports are open on this host's loopback only, since authentication is off.
+#   docker compose -f deploy/compose.yaml up -d
+#   docker compose -f deploy/compose.yaml cp certificates:/var/lib/tenure/ca.crt .
+#   curl --cacert ca.crt https://localhost:2379/v1/cluster
 #
-# `docker compose -f deploy/compose.yaml --profile observability up -d` adds Prometheus with the alerts, and Grafana with the
-# dashboard at http://localhost:3000.
+# The `certificates` service creates a CA in the `tls` volume. The members mount that volume too, which is acceptable on
+# a single host. Authentication is off, so the client ports are published only on the host's loopback interface.
+#
+# To add Prometheus with the alert rules, and Grafana with the dashboard at http://localhost:3000:
+#
+#   docker compose -f deploy/compose.yaml --profile observability up -d
 name: tenure
 x-member: &member
   build:
@@ -29,7 +32,7 @@ x-cluster: &cluster
   TENURE_TLS_KEY: /etc/tenure/tls/members.key
   TENURE_LISTEN_METRICS: http://0.0.0.0:2381
 services:
-  # Anew with each `up`; members read it while they run.
+  # Issues a new server certificate on every `up`. Running members reload it without a restart.
   certificates:
     build:
       context: ..
@@ -71,7 +74,7 @@ services:
       - ./prometheus/prometheus.yaml:/etc/prometheus/prometheus.yml:ro
       - ./prometheus/alerts.yaml:/etc/prometheus/alerts.yaml:ro
       - prometheus:/prometheus
-  # Anybody on this host may look; to change something, log in as admin.
+  # Anyone on this host can view the dashboard without logging in. Log in as admin to make changes.
   grafana:
     profiles: [observability]
     image: grafana/grafana:13.4.0

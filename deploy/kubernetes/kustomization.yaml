@@ -1,4 +1,4 @@
-# kubectl apply -k deploy/kubernetes
+# Install with: kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

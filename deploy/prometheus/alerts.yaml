@@ -1,5 +1,8 @@
-# What should wake somebody (critical) or be looked at today (warning). docs/metrics.md says more about each.
-# `up` is asked of jobs with "tenure" in their name. Members of one cluster differ in `instance` and `pod` only.
+# Alert rules for Tenure. A critical alert should page someone, and a warning needs attention the same day.
+# docs/metrics.md describes each alert.
+#
+# The rules read `up` from jobs whose name contains "tenure". They assume that the target labels of the members of one
+# cluster differ only in `instance` and `pod`.
 groups:
   - name: tenure
     rules:
@@ -23,7 +26,7 @@ groups:
             The member is down, unreachable, or its certificate has expired, and most alerts cannot fire for it.
             Prometheus shows the error on its page of targets. Run `tenure doctor`.
 
-      # A member that hears a leader proves that there is a quorum, whatever Prometheus can reach.
+      # If any member has a leader, there is a quorum, even if Prometheus cannot reach a majority.
       - alert: TenureInsufficientMembers
         expr: |
           sum without (instance, pod) (up{job=~".*tenure.*"})
@@ -90,7 +93,7 @@ groups:
           summary: The groups of {{ $labels.job }} have been changing for an hour
           description: A group has not got its members, or namespaces are still moving. `tenure group ls` shows which.
 
-      # Each restarted or new member excuses two changes: its hand-over, and the first leader that it sees.
+      # Allow two more changes for each restarted or new member: its leadership transfer, and the first leader it sees.
       - alert: TenureLeaderChanges
         expr: |
           max without (instance, pod) (increase(tenure_raft_leader_changes_total[15m])) >= 4
@@ -327,7 +330,7 @@ groups:
           summary: The newest whole image of group {{ $labels.group }} is {{ $value | humanizeDuration }} old
           description: The log of that group's leader says why none is added.
 
-      # An expired certificate fails the scrape, so these use the last known value while the member is a target.
+      # An expired certificate makes scrapes fail, so these rules use the last known value while the member is a target.
       - alert: TenureCertificateExpiring
         expr: last_over_time(tenure_alarm{alarm="certificate"}[7d]) == 1 and on (job, instance) up
         for: 10m

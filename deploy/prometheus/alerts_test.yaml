@@ -1,5 +1,5 @@
-# For `promtool test rules`: n1 has what an alert is about, and n2 nearly. Each expectation is the whole list of what fires
-# at that time, so no other alert may.
+# Tests for `promtool test rules`. In most of them, n1 meets an alert's condition and n2 just misses it.
+# Each expectation lists every alert that fires at that time, so an unexpected alert fails the test.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 tests:
@@ -21,7 +21,7 @@ tests:
       - { series: 'up{job="tenure", instance="n1"}', values: 0x60 }
       - { series: 'up{job="tenure", instance="n2"}', values: 1x20 0x40 }
       - { series: 'up{job="tenure", instance="n3"}', values: 1x60 }
-      # n2 leads, and then nobody.
+      # n2 is the leader at first. After 20 minutes there is no leader.
       - { series: 'tenure_raft_member_reachable{instance="n2", member="n1"}', values: 1 0x18 stale }
       - { series: 'tenure_raft_member_reachable{instance="n2", member="n3"}', values: 1x19 stale }
       - { series: 'tenure_raft_has_leader{instance="n3"}', values: 1x20 0x40 }
@@ -100,7 +100,7 @@ tests:
       - { series: 'up{job="tenure", instance="n2"}', values: 1x130 }
       - { series: 'up{job="tenure", instance="n3"}', values: 1x130 }
       - { series: 'tenure_tls_peer_certificate_expiry_timestamp_seconds{job="tenure", instance="n3"}', values: 1200x120 9000000x9 }
-      # A former member, which is no target any more.
+      # n4 is a former member that Prometheus no longer scrapes.
       - { series: 'tenure_tls_certificate_expiry_timestamp_seconds{job="tenure", instance="n4"}', values: 1200x5 stale }
     promql_expr_test:
       - eval_time: 110m
@@ -150,7 +150,7 @@ tests:
       - { series: 'tenure_http_request_duration_seconds_bucket{instance="n1", operation="kvPut", le="+Inf"}', values: 0+9x60 }
       - { series: 'tenure_http_request_duration_seconds_bucket{instance="n2", operation="kvPut", le="0.1"}', values: 0+9x60 }
       - { series: 'tenure_http_request_duration_seconds_bucket{instance="n2", operation="kvPut", le="+Inf"}', values: 0+9x60 }
-      # An import takes as long as its file, and a call for a lock until it is free.
+      # These may be slow: an import's duration depends on its file, and a lock request waits until the lock is free.
       - { series: 'tenure_http_request_duration_seconds_bucket{operation="kvImport", le="0.5"}', values: 0x60 }
       - { series: 'tenure_http_request_duration_seconds_bucket{operation="kvImport", le="+Inf"}', values: 0+9x60 }
       - { series: 'grpc_server_handling_seconds_bucket{grpc_service="v3lockpb.Lock", le="0.5"}', values: 0x60 }
@@ -178,7 +178,7 @@ tests:
       - { series: 'tenure_peer_round_trip_seconds_bucket{instance="n2", peer="n3", le="+Inf"}', values: 0+9x60 }
       - { series: 'tenure_raft_proposals_failed_total{instance="n1"}', values: 0+2x60 }
       - { series: 'tenure_raft_proposals_committed_total{instance="n1"}', values: 0+100x60 }
-      # Those that were under way when a leader failed.
+      # A single burst of failures, from the proposals that were in flight when a leader failed.
       - { series: 'tenure_raft_proposals_failed_total{instance="n2"}', values: 0x20 64x40 }
       - { series: 'tenure_raft_proposals_committed_total{instance="n2"}', values: 0+100x60 }
     promql_expr_test:
@@ -208,7 +208,7 @@ tests:
       - { series: 'tenure_engine_commit_duration_seconds_bucket{instance="n2", le="+Inf"}', values: 0+9x60 }
       - { series: 'tenure_wal_stalls_total{instance="n1"}', values: 0x14 1x46 }
       - { series: 'tenure_wal_stalls_total{instance="n2"}', values: 1x60 }
-      # It hangs right now.
+      # The disk of n3 is in the middle of a stall.
       - { series: 'tenure_wal_stall_seconds{instance="n3"}', values: 0x14 45 0x45 }
     promql_expr_test:
       - { eval_time: 9m, expr: *firing }
@@ -230,7 +230,7 @@ tests:
       - { series: 'tenure_store_quota_bytes{instance="n1"}', values: 100x60 }
       - { series: 'tenure_store_logical_bytes{instance="n2"}', values: 94x60 }
       - { series: 'tenure_store_quota_bytes{instance="n2"}', values: 100x60 }
-      # One is full after less than four hours, the other after five.
+      # n3 reaches its quota in less than four hours, and n4 in five.
       - { series: 'tenure_store_logical_bytes{instance="n3"}', values: 10+1x60 }
       - { series: 'tenure_store_quota_bytes{instance="n3"}', values: 240x60 }
       - { series: 'tenure_store_logical_bytes{instance="n4"}', values: 10+1x60 }
@@ -242,7 +242,7 @@ tests:
       - { series: 'tenure_alarm{instance="n1", alarm="storage-full"}', values: 0x20 1x40 }
       - { series: 'tenure_alarm{instance="n2", alarm="storage-full"}', values: 0x60 }
       - { series: 'tenure_alarm{instance="n1", alarm="snapshot-failed"}', values: 1x60 }
-      # The next one could be written.
+      # The alarm on n2 clears, because its next snapshot succeeds.
       - { series: 'tenure_alarm{instance="n2", alarm="snapshot-failed"}', values: 0x13 1x8 0x40 }
     promql_expr_test:
       - { eval_time: 4m, expr: *firing }
@@ -260,7 +260,7 @@ tests:
     input_series:
       - *up
       - { series: 'tenure_watch_lag_revisions{instance="n1"}', values: 0x5 5000+100x54 }
-      # It catches up again and again.
+      # The watches on n2 fall behind, but keep catching up.
       - { series: 'tenure_watch_lag_revisions{instance="n2"}', values: 0 9000x5 9 9000x5 9 9000x5 9 9000x5 9 }
       - { series: 'tenure_lease_expiry_lateness_seconds_bucket{instance="n1", le="1.0"}', values: 0x60 }
       - { series: 'tenure_lease_expiry_lateness_seconds_bucket{instance="n1", le="5.0"}', values: 0+9x60 }
@@ -296,19 +296,19 @@ tests:
           - { labels: '{alertname="TenureSplitRestore", severity="critical", instance="n2"}', value: 1 }
           - { labels: '{alertname="TenureAuditLost", severity="warning", instance="n1"}', value: 1 }
 
-  # Time begins at 0 here.
+  # promtool's clock starts at Unix time 0, so the timestamps below are seconds since the start of the test.
   - name: Backups and certificates grow old
     interval: 1m
     input_series:
       - { series: 'up{job="tenure", instance="n1"}', values: 1x3000 }
-      # n1 led before n2, which adds no image after the first minutes; the other cluster makes no backups.
+      # In cluster a, n1 led before n2, which writes its last image after ten minutes. Cluster b has no backups.
       - { series: 'tenure_backup_image_time_seconds{job="a", instance="n1"}', values: 1x3000 }
       - { series: 'tenure_backup_image_time_seconds{job="a", instance="n2"}', values: 600x3000 }
       - { series: 'tenure_backup_image_time_seconds{job="b", instance="n1"}', values: 0x3000 }
       - { series: 'tenure_alarm{instance="n1", alarm="backup-behind"}', values: 0x3000 }
       - { series: 'tenure_alarm{instance="n2", alarm="backup-behind"}', values: 0x9 1x20 0x3000 }
       - { series: 'tenure_alarm{job="tenure", instance="n1", alarm="certificate"}', values: 1x3000 }
-      # One ends after two days and ten minutes, the other is none.
+      # The certificate of n1 expires after two days and ten minutes. n2 has no certificate, so it reports 0.
       - { series: 'tenure_tls_certificate_expiry_timestamp_seconds{job="tenure", instance="n1"}', values: 173400x3000 }
       - { series: 'tenure_tls_certificate_expiry_timestamp_seconds{instance="n2"}', values: 0x3000 }
     promql_expr_test:

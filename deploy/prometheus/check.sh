@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Holds alerts, dashboard and the table of metrics against a running cluster, as a real Prometheus sees it.
+# Checks the alert rules, the dashboard and docs/metrics.md against a real Prometheus that scrapes a running cluster.
 #
-# What is not to expand are variables of the dashboard.
+# The `$` names in single quotes are dashboard variables, which the shell must not expand.
 # shellcheck disable=SC2016
 set -euo pipefail
 
@@ -9,14 +9,15 @@ usage() {
     cat <<'HELP'
 usage: deploy/prometheus/check.sh
 
-  Runs the tests of the alert rules, starts three members with a group, some load and a Prometheus on loopback, and asks
-  it for everything that the alerts and the dashboard name, and for what etcd's own ones do. docs/metrics.md must list
-  exactly the metrics and alerts that there are. Takes prometheus, promtool, jq and curl; leaves nothing behind.
+  Runs the tests of the alert rules. Then starts three members with a Raft group, some load and a Prometheus on
+  loopback, and queries every metric that the alerts and the dashboard use, and those that etcd's own alerts and
+  dashboards use. Also checks that docs/metrics.md lists exactly the metrics and alerts that exist.
+  Needs prometheus, promtool, jq and curl. Cleans up after itself.
 
-  TENURE_BIN       the binary; without it, `cargo build` makes target/debug/tenure
-  CLIENT_PORT      of the first member; the others have ones that are 100 and 200 higher (24379)
-  PEER_PORT        likewise (24380)
-  PROMETHEUS_PORT  (24390)
+  TENURE_BIN       the binary to test (default: build target/debug/tenure with `cargo build`)
+  CLIENT_PORT      the first member's client port; the other members add 100 and 200 (default: 24379)
+  PEER_PORT        the first member's peer port; the other members add 100 and 200 (default: 24380)
+  PROMETHEUS_PORT  the port of Prometheus (default: 24390)
 HELP
 }
 
@@ -98,10 +99,10 @@ done
 for i in "${!load[@]}"; do
     wait "${load[$i]}" || fail "the load failed: $(tail -n 3 "$made/bench-$i")"
 done
-# Of everything that the load has moved, one more scrape.
+# Wait for one more scrape, so that Prometheus has seen all of the load.
 sleep 2
 
-# How many series answer a query, or what is wrong with it.
+# Prints the number of series that a query returns, or the query's error.
 ask() {
     curl -sS --data-urlencode "query=$1" "http://$prometheus/api/v1/query" |
         jq -r 'if .status == "success" then .data.result | length else .error end'
@@ -113,7 +114,7 @@ there_is() {
     [[ $found =~ ^[1-9][0-9]*$ ]] || complain "there is no $1"
 }
 
-# Each metric with its labels, as an expression names it.
+# Extracts the metric selectors, with their labels, from the PromQL expressions on standard input.
 selectors() {
     jq -Rr '[scan("\\b(?:up|(?:tenure|etcd|grpc_server|process)_[a-z_]+)\\b(?:\\{[^}]*\\})?")] | .[]' | sort -u
 }
@@ -124,7 +125,7 @@ while read -r rule; do
     name=$(jq -r .name <<<"$rule")
     [ "$(jq -r .health <<<"$rule")" = ok ] || complain "$name: $(jq -r .lastError <<<"$rule")"
     case $name in
-        # As fast and as large as the disk of this machine.
+        # These alerts depend on the speed and size of this machine's disk, so they may fire.
         *Slow | *Late | *Disk* | *Storage*) ;;
         *) [ "$(jq -r .state <<<"$rule")" = inactive ] || complain "$name is true of a healthy cluster" ;;
     esac
@@ -136,7 +137,7 @@ jq -r '.panels[] | .title as $title | .targets[]? | [$title, .expr] | @tsv' depl
     sed -e 's/\$job/tenure/g' -e 's/\$instance/.*/g' -e 's/\$__rate_interval/1m/g' -e 's/\\\\/\\/g' >"$made/panels"
 while IFS=$'\t' read -r title expression; do
     found=$(ask "$expression")
-    # Nothing may be above a limit now.
+    # An expression with a comparison may return nothing, because no value needs to be over a limit now.
     if [ "$found" = 0 ]; then
         [[ $expression =~ \ (==|[<>]=?)\  ]] || complain "$title: nothing for $expression"
     elif [[ ! $found =~ ^[0-9]+$ ]]; then
@@ -151,7 +152,7 @@ echo '=== metrics that alerts and dashboard name'
 while read -r selector; do
     there_is "$selector"
 done < <(sort -u "$made/selectors")
-# Each peer has these series, even if nothing were counted.
+# These series exist for every peer even without samples, so check that round trips were counted.
 there_is 'tenure_peer_round_trip_seconds_count > 0'
 
 echo "=== metrics that etcd's own alerts and dashboards name"
@@ -166,7 +167,7 @@ for name in \
 done
 
 echo '=== docs/metrics.md'
-# Lines of name, type and labels.
+# Write one line for each metric, with its name, type and labels.
 for member in "${members[@]}"; do curl -fs "http://$member/metrics"; done | sed 's/"[^"]*"//g' | awk '
     $1 == "#" && $2 == "TYPE" { type[$3] = $4 }
     /^[a-z]/ {

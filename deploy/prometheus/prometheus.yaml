@@ -1,12 +1,12 @@
-# Scrapes the three members of deploy/compose.yaml: elsewhere, put the addresses of yours into `targets`.
+# Scrapes the three members of deploy/compose.yaml. For another cluster, put your members' addresses in `targets`.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
 rule_files: [alerts.yaml]
 scrape_configs:
-  # Alerts look for "tenure" in a job's name. Each cluster has a job of its own.
+  # The alert rules select jobs whose name contains "tenure". Use a separate job for each cluster.
   - job_name: tenure
-    # Of --listen-metrics. The client port has the same at /metrics: with TLS there, add
+    # These are the --listen-metrics addresses. The client port also serves /metrics. To scrape it over TLS, add:
     #   scheme: https
     #   tls_config: { ca_file: ca.crt }
     static_configs:

@@ -1,18 +1,19 @@
 image:
-  # As `docker build -f deploy/Dockerfile -t tenure .` names it.
+  # The default is the name of the image that `docker build -f deploy/Dockerfile -t tenure .` builds.
   repository: tenure
-  # Name a version as soon as there is a registry: without one it is whatever `latest` is.
+  # Set a version if you pull the image from a registry. An empty tag means `latest`.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# 1, or an odd number: 3 go on without any one of them, 5 without any two. Those that are added later join as
-# learners, and vote after `tenure member promote`. Before there are fewer, `tenure member remove` those that go.
+# The number of members. Use an odd number: 3 members tolerate one failure, and 5 tolerate two.
+# When you scale up, the new members join as learners. Run `tenure member promote` to make them voters.
+# Before you scale down, run `tenure member remove` for each member that will go away.
 replicas: 3
 
-# Of each member. Neither can be changed once it is installed.
+# The data volume of each member. You cannot change these two values after the installation.
 persistence:
-  # Empty is the cluster's default.
+  # Leave this empty to use the default storage class of the Kubernetes cluster.
   storageClass: ""
   size: 10Gi
 
@@ -20,21 +21,25 @@ resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 4Gi }
 
-# `tenure serve --help` lists them: --quota-bytes=4GiB
+# Extra arguments for `tenure serve`, such as --quota-bytes=4GiB. `tenure serve --help` lists them all.
 extraArgs: []
-# In the form of a container's `env`.
+# Extra environment variables, in the format of a container's `env`.
 extraEnv: []
 
 tls:
-  # A secret with tls.crt and tls.key, as cert-manager makes them, for NAME, NAME.NAMESPACE, localhost, and each member:
-  # NAME-0.NAME-peer, NAME-1.NAME-peer and so on. List the members: most clients refuse a wildcard before a single label.
-  # Clients speak https then. To change a running cluster over, first add --tls-mode=allow to extraArgs.
+  # The name of a Secret with tls.crt and tls.key, in the format that cert-manager uses. If you set it, clients must use
+  # HTTPS. To turn on TLS in a running cluster, first add --tls-mode=allow to extraArgs.
+  #
+  # The certificate must be valid for these names, where NAME is the name of the StatefulSet:
+  #   NAME, NAME.NAMESPACE, localhost, NAME-0.NAME-peer, NAME-1.NAME-peer and so on for each member
+  # List each member, because most clients reject a wildcard that only one label follows, such as *.NAME-peer.
   secretName: ""
-  # They must show a certificate of an authority in the secret's ca.crt, too.
+  # Requires clients to present a certificate that is signed by a CA in the Secret's ca.crt.
   clientCertificates: false
 
-# A secret whose key `secret` all members have (`openssl rand -hex 32` makes one): who has another, or none, is no member.
-# Members that are added while authentication is on need it.
+# The name of a Secret that holds the cluster's shared secret under the key `secret`. Generate the value with
+# `openssl rand -hex 32`. Members use it to verify each other, and reject a member whose secret is missing or different.
+# You need it to add members while authentication is on.
 clusterSecretName: ""
 
 podAnnotations: {}
@@ -48,7 +53,8 @@ service:
   type: ClusterIP
   annotations: {}
 
-# Members ask nothing of Kubernetes. Without `create` and `name` it is the namespace's default account.
+# Members do not call the Kubernetes API. If you set neither `create` nor `name`, the pods use the namespace's default
+# service account.
 serviceAccount:
   create: false
   name: ""
@@ -59,10 +65,12 @@ podDisruptionBudget:
 
 networkPolicy:
   enabled: true
-  # Who reaches the client port, in the form of a NetworkPolicy's `from`: the pods of this namespace.
+  # The sources that may connect to the client port, in the format of a NetworkPolicy's `from`. The default allows all
+  # pods in this namespace.
   clients:
     - podSelector: {}
-  # Who reaches port 2381, which serves only health and metrics. Name the namespace of your Prometheus here.
+  # The sources that may connect to port 2381, which serves only health checks and metrics. Add the namespace of your
+  # Prometheus here.
   metrics:
     - podSelector: {}
     - namespaceSelector:

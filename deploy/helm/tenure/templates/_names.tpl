@@ -1,4 +1,4 @@
-{{/* Short enough for what Kubernetes appends to a pod's name. */}}
+{{/* The name is cut to 48 characters, to leave room for the suffixes that Kubernetes appends for pods. */}}
 {{- define "tenure.name" -}}
 {{- $name := contains .Chart.Name .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) }}
 {{- $name | trunc 48 | trimSuffix "-" }}

@@ -11,7 +11,7 @@ spec:
       {{- include "tenure.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # The peer port is for the members alone.
+    # Only members may connect to the peer port.
     - from:
         - podSelector:
             matchLabels:

@@ -7,7 +7,7 @@ metadata:
     {{- include "tenure.labels" . | nindent 4 }}
 spec:
   clusterIP: None
-  # Members find each other before any of them is ready.
+  # Members must be able to find each other before any of them is ready.
   publishNotReadyAddresses: true
   selector:
     {{- include "tenure.selector" . | nindent 4 }}

@@ -13,7 +13,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-peer
   replicas: {{ .Values.replicas }}
-  # One after another would wait for ever: the first is ready only with a quorum.
+  # Starting the pods in order would deadlock, because the first pod is not ready until there is a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -35,7 +35,7 @@ spec:
       serviceAccountName: {{ . }}
       {{- end }}
       automountServiceAccountToken: false
-      # A service's variables are called as this one's settings are.
+      # Kubernetes would add TENURE_* variables for the Services, and Tenure uses that prefix for its settings.
       enableServiceLinks: false
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
@@ -63,7 +63,7 @@ spec:
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:
-        # No node has two members while another that can take one has none.
+        # Do not put a second member on a node while another eligible node has none.
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
@@ -108,7 +108,7 @@ spec:
             - name: TENURE_TLS_CLIENT_CA
               value: /etc/tenure/tls/ca.crt
             {{- end }}
-            # For the image's health check and `kubectl exec`.
+            # These client settings are for the image's health check and for commands that you run with `kubectl exec`.
             {{- if .Values.tls.clientCertificates }}
             - name: TENURE_ENDPOINTS
               value: http://127.0.0.1:2381
@@ -119,15 +119,15 @@ spec:
             - name: TENURE_CA
               value: /etc/tenure/tls/tls.crt
             {{- end }}
-            # Serves only health and metrics, so probes and Prometheus need no certificate and reach no data.
+            # This port serves only health and metrics. Probes and Prometheus need no certificate, and see no data.
             - name: TENURE_LISTEN_METRICS
               value: http://0.0.0.0:2381
             {{- if eq (len $members) 1 }}
-            # Names it, so that a second pod founds no cluster of its own.
+            # List the only member explicitly, so that a second pod cannot bootstrap a separate cluster.
             - name: TENURE_INITIAL_CLUSTER
               value: {{ $name }}-0={{ first $members }}
             {{- else }}
-            # So many found the cluster; who comes later joins it.
+            # This many members bootstrap the cluster together. Members that start later join it.
             - name: TENURE_BOOTSTRAP_EXPECT
               value: {{ len $members | quote }}
             - name: TENURE_JOIN
@@ -144,8 +144,8 @@ spec:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
             - { name: metrics, containerPort: 2381 }
-          # Both ask only whether the process answers, which it does while it waits for others: without a quorum a
-          # restart helps nobody. Ten minutes are for a long log.
+          # The startup and liveness probes check only that the process responds, which it also does while it waits for
+          # other members. A restart would not bring back a quorum. Startup may take ten minutes, to replay a long log.
           startupProbe:
             httpGet: { path: /livez, port: {{ ternary "metrics" "client" (ne $tls "") }} }
             periodSeconds: 5
