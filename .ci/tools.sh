@@ -15,7 +15,7 @@ is_installed() {
     type -P "$1" >/dev/null
 }
 
-# Runs apt-get, and again with fresh package lists if it fails. The lock makes background work and steps take turns.
+# Runs apt-get, and retries with fresh package lists if it fails. The lock serializes background work and steps.
 run_apt() {
     is_root && is_installed apt-get || return 1
     (
@@ -75,7 +75,7 @@ install_c_compiler() {
 build_binary() {
     [ ! -e "$RUN_DIR/binary-is-built" ] || return 0
     install_c_compiler
-    # The scripts that start a node ask it with curl whether it is ready.
+    # The scripts that start a node use curl to check that it is ready.
     install_program curl curl || { echo 'curl is not installed' >&2; return 1; }
     cargo build --locked --quiet --bins --examples
     touch "$RUN_DIR/binary-is-built"

@@ -1,12 +1,15 @@
 #!/usr/bin/env bash
-# The quick gates: what should be green before every commit.
+# The quick checks that should pass before every commit.
 set -euo pipefail
 
 usage() {
     cat <<'HELP'
 usage: scripts/check.sh [--fix]
 
-Formatting, clippy, the house rules, generated files and the unit tests. --fix formats instead of complaining.
+Checks formatting, the project's structure rules and generated files. Then runs clippy and the unit tests, and checks
+the shell scripts.
+
+  --fix   format the Rust code instead of failing if it is not formatted
 HELP
 }
 
@@ -38,6 +41,6 @@ for script in scripts/*.sh .ci/run .ci/*.sh .ci/steps/*.sh; do
     bash -n "$script"
 done
 if command -v shellcheck >/dev/null; then
-    # Scripts that are older than the linter have notes. `.ci/run scripts` checks the newer ones in full.
+    # The older scripts have minor findings, so report only warnings. `.ci/run scripts` checks the newer ones in full.
     step shellcheck --severity=warning scripts/*.sh .ci/run
 fi

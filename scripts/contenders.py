@@ -1,18 +1,18 @@
 #!/usr/bin/env python3
-"""Twelve programs compete for a lock and an election, each of which guards a prefix, while everything fails.
+"""Twelve programs compete for a lock and an election, each of which guards a prefix, under injected faults.
 
 Three members are killed, paused and restarted, one at a time. The programs (contenders/program.py) are stopped for
 longer than the TTL, or killed and replaced. Then the store's history is compared with what the programs recorded.
 TENURE_BIN names the binary. After a failure, the logs and records are kept.
 
-A handover is timed twice from the signal to the holder: until a watch shows that the next claim has the lock, and until
-a running program has been told that it holds it. The bound for both is the TTL plus one second, and one more TTL if
-the leader changed. A handover is excluded from that bound, and gets one more TTL for each of these:
-- A further change of leader. Each new leader restarts all leases. This also adds a second for the election.
-- A paused member had a call of the holder. It may renew the lease when it continues.
-- The turn came to a waiter that was stopped or dead. That waiter is then a dead holder with a TTL of its own.
-- The turn came to a waiter whose call was at a paused member, which could not tell it.
-The last two apply to the second time only. Time without a leader is never subtracted.
+Each handover is timed twice, starting when the holder is sent its signal: until a watch shows that the next claim has
+the lock, and until a running program learns that it holds the lock. The bound for both times is the TTL plus one
+second, and one more TTL if the leader changed. Each of these cases excludes a handover from that bound and adds a TTL:
+- The leader changed again. Each new leader restarts all leases. This also adds a second for the election.
+- The holder had a request pending at a paused member, which may renew the lease when it resumes.
+- The next waiter was stopped or dead. That waiter then becomes a dead holder with its own TTL.
+- The next waiter had its request pending at a paused member, which could not notify it.
+The last two cases apply only to the second time. Time without a leader is never subtracted.
 """
 
 import argparse
@@ -117,7 +117,7 @@ class Claim:
     program: str
     token: int
     end_revision: float = math.inf
-    # When the first watch showed the end, which is never before it happened.
+    # When a watch first showed that the claim had ended. This is never earlier than the actual end.
     ended: float = math.inf
     has_expired: bool = False
 
@@ -256,7 +256,7 @@ class Evidence:
         return timings
 
     def count_cases(self) -> Counter[str]:
-        """Counts the cases without which a run proves nothing."""
+        """Counts the cases that a run must cover to be meaningful."""
         deaths = self.deaths()
         stopped = {claim.token for fault, claim in deaths if fault.signal == signal.SIGSTOP}
         refused = [write.token for write in self.writes if write.status == 412]
@@ -433,7 +433,7 @@ class Run:
             time.sleep(0.1)
 
     def read_leader_changes(self) -> None:
-        """Takes from the members' logs when each term's leader was first known."""
+        """Reads from the members' logs when each term's leader was first known."""
         terms: dict[int, float] = defaultdict(lambda: math.inf)
         for name in self.ports:
             for line in (self.directory / f"{name}.log").read_text().splitlines():
@@ -504,7 +504,7 @@ class Run:
             yield from self.disturb_program(victim, number, chance.uniform(1.05, 1.4) * TTL)
 
     def find_victim(self, resource: Resource, position: int) -> str:
-        """Returns the running program at this position, if any. A holder must know that it is one."""
+        """Returns the running program at this position, if any. A holder counts only once it knows that it holds."""
         with self.evidence.lock:
             for claim in self.evidence.queue(resource)[position : position + 1]:
                 is_running = claim.program in self.programs and claim.program not in self.stopped_programs
@@ -532,7 +532,7 @@ class Run:
             self.stopped_programs.remove(name)
 
     def end_when_enough(self) -> Script:
-        """Ends the faults once the run proves enough, or if it makes no progress toward that."""
+        """Ends the faults once the run has covered enough cases, or when it stops making progress."""
         shortfalls, progressed = ["everything"], time.monotonic()
         while shortfalls and time.monotonic() < progressed + 3 * PATIENCE:
             yield from sleep(0.5)

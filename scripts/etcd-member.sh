@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
-# etcd's manual for a new member, by etcd's own client: announce it, start it with what that prints, have it vote, remove
-# it again.
-# usage: etcd-member.sh HOST:PORT      TENURE_BIN is the program, and PORT+20 and PORT+21 are free on 127.0.0.1
+# Follows etcd's documented procedure for a new member with etcdctl: adds a learner, starts it with the variables that
+# etcdctl prints, promotes it and removes it.
+#
+# usage: etcd-member.sh HOST:PORT
+#
+# TENURE_BIN names the binary. PORT+20 and PORT+21 must be free on 127.0.0.1.
 set -euo pipefail
 
 endpoint=$1
@@ -20,7 +23,7 @@ ctl() {
     ETCDCTL_API=3 timeout 20 etcdctl --endpoints "$endpoint" "$@"
 }
 
-# The command succeeds within ten seconds, and says the text.
+# until_said TEXT COMMAND...: retries the command for ten seconds, until it succeeds and prints the text.
 until_said() {
     local text=$1 said
     shift
@@ -37,7 +40,7 @@ ctl member add later --learner --peer-urls="$peer" >"$work/added"
 id=$(awk 'NR == 1 { print $2 }' "$work/added")
 (
     set -a
-    # The lines are made for a shell.
+    # etcdctl prints these lines as shell assignments.
     # shellcheck disable=SC1090
     . <(grep '^ETCD_' "$work/added")
     exec "$TENURE_BIN" serve --data-dir "$work/data" --listen-peer-urls "$peer" \

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# etcd's clients in two namespaces of one member at once: one by host name, one by port. TENURE_URL is the member, as
-# `with-node.sh` sets it, started with `--listen-namespace right=$RIGHT`; TENURE_BIN the binary.
+# Runs etcd-clients.sh in two namespaces of one member at the same time. One is selected by host name, and one by port.
+#
+# TENURE_URL is the member's URL, which with-node.sh sets. The member must run with `--listen-namespace right=$RIGHT`.
+# TENURE_BIN names the binary.
 set -euo pipefail
 
 : "${TENURE_URL:?}" "${TENURE_BIN:?}" "${RIGHT:?}"

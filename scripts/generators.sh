@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Generates clients from openapi.yaml in three languages, and runs a small program with each against a node.
 #
-# The functions of each language are called by name.
+# The build_* and run_* functions are called by a computed name, so ShellCheck thinks that they are unused.
 # shellcheck disable=SC2317,SC2329
 set -euo pipefail
 
@@ -10,9 +10,9 @@ usage() {
 usage: scripts/with-node.sh scripts/generators.sh [LANGUAGE...]
        scripts/generators.sh --build [LANGUAGE...]
 
-Generates a client from openapi.yaml, lints and builds the program in tests/interop/generators/LANGUAGE,
-and runs it: put, get, watch and lock. Everything is installed below target/ci/generators, and a
-language is built again only when its files or openapi.yaml have changed.
+Generates a client from openapi.yaml. Then lints, builds and runs the test program in
+tests/interop/generators/LANGUAGE, which puts, gets, watches and locks. Everything is installed below
+target/ci/generators. A language is rebuilt only when its files or openapi.yaml have changed.
 
   LANGUAGE     python (openapi-python-client), go (oapi-codegen) or typescript (openapi-typescript);
                all three by default

@@ -1,6 +1,8 @@
 #!/usr/bin/env bash
-# People of an identity provider: a real one runs on this host, somebody logs in there by a code, and a member believes it.
-# Needs npm, and TENURE_BIN, the binary. The provider's packages are below target/ci.
+# Tests OIDC logins end to end. It starts a real identity provider on this host, logs users in with the device code
+# flow, and checks that a member accepts their tokens.
+#
+# Needs npm. TENURE_BIN names the binary. The provider's packages are installed below target/ci.
 set -euo pipefail
 
 root=$(dirname "$(dirname "$(readlink -f "$0")")")
@@ -8,7 +10,7 @@ tools=${CARGO_TARGET_DIR:-$root/target}/ci/oidc
 port=${OIDC_PORT:-52391}
 issuer=http://127.0.0.1:$port
 member=127.0.0.1:$((port + 1))
-# Just longer than the time before its end at which `tenure` renews a token.
+# The lifetime of a token. It is just longer than the margin before expiry in which `tenure` renews a token.
 seconds=33
 work=$(mktemp -d "${TMPDIR:-/tmp}/oidc.XXXXXX")
 export XDG_CONFIG_HOME=$work TENURE_ENDPOINTS=$member
@@ -54,7 +56,7 @@ until_true() {
     cat "$work"/*.log >&2
     exit 1
 }
-# What is said must contain the text.
+# expect TEXT COMMAND...: fails unless the command's output contains the text.
 expect() {
     local text=$1 said
     shift
@@ -65,7 +67,7 @@ expect() {
         exit 1
     fi
 }
-# Logs in as somebody who opens the page that is named.
+# login NAME: runs `tenure login --oidc`, and confirms the login as this user at the URL that it prints.
 login() {
     local uri said=$work/login
     : >"$said"
@@ -111,7 +113,7 @@ expect 'permission denied' "$TENURE_BIN" --token "$tinas" --ns team put b 1
 expect 'permission denied' "$TENURE_BIN" --token "$tinas" --ns other put app/a 1
 expect '"status":401' poll
 
-# Somebody else has less, and an open watch ends with its token.
+# Another user gets fewer permissions, and an open watch ends when its token expires.
 expect 'logged in as oidc:bob, with the roles reader' login bob
 expect 1 "$TENURE_BIN" get app/a
 expect 'permission' "$TENURE_BIN" put app/a 2
@@ -121,7 +123,8 @@ curl -sN -m $((seconds + 20)) -H "Authorization: Bearer $bobs" "$member/v1/watch
 [ $((SECONDS - begun)) -le $((seconds + 5)) ] || { echo 'a watch outlived its token' >&2; exit 1; }
 expect 'has run out' curl -s -H "Authorization: Bearer $bobs" "$member/v1/kv/app/a"
 
-# A new one is got without a browser; and without the provider, who has one is still known, also to a new process.
+# The token is renewed without a browser. A valid token still works while the provider is down, even after the member
+# restarts.
 expect 1 "$TENURE_BIN" get app/a
 [ "$(token)" != "$bobs" ] || { echo 'the token was not renewed' >&2; exit 1; }
 stop provider

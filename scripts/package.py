@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""What is published of this checkout: an archive with a static binary, a Debian package, a container image.
+"""Builds the release packages: an archive with a static binary, a Debian package and a container image.
 
-Builds the binary for this machine's architecture and writes what is asked for, or all three, with a software bill of
-materials beside it. The same commit gives the same bytes: times are the commit's, or SOURCE_DATE_EPOCH.
+It builds the binary for this machine's architecture, and writes the packages that you name (all three by default) and
+a software bill of materials. The build is reproducible: timestamps come from the commit, or from SOURCE_DATE_EPOCH.
 
 Published packages are built with --pgo, which compiles everything twice. Its training run differs each time, so it
 also writes the recorded profile. To repeat a build, give that file to --pgo-data.
 
-Takes the Rust target for musl, which rustup adds, and musl-gcc (Debian: musl-tools).
+Needs Rust's musl target, which it adds with rustup, and musl-gcc (Debian: musl-tools).
 """
 
 import argparse
@@ -25,7 +25,7 @@ SHELLS = {"bash": "tenure.bash", "zsh": "_tenure", "fish": "tenure.fish"}
 
 
 def texts(release: Release, program: Path) -> Content:
-    """What the program says of itself: manual pages and completion."""
+    """Returns the man pages and shell completions that the program generates, and the licence."""
     with tempfile.TemporaryDirectory() as made:
         subprocess.run([program, "man", made], check=True, stdout=subprocess.DEVNULL)
         pages = gathered(Path(made), "man/man1")
@@ -37,7 +37,7 @@ def texts(release: Release, program: Path) -> Content:
 
 
 def archive(release: Release, program: Path, common: Content) -> bytes:
-    """To be unpacked anywhere."""
+    """Returns the .tar.gz archive, which can be unpacked and run in any directory."""
     content = Content().with_all(common).add("tenure", program.read_bytes(), mode=0o755)
     for name, source in {
         "README.md": "README.md",
@@ -51,10 +51,10 @@ def archive(release: Release, program: Path, common: Content) -> bytes:
 
 
 def main() -> int:
-    """Builds, then writes each package and its checksum."""
+    """Builds the binary, then writes each package and its checksum."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--out", type=Path, metavar="DIR", help="where to (target/packages)")
-    parser.add_argument("--profile", default="dist", metavar="NAME", help="of Cargo (dist)")
+    parser.add_argument("--out", type=Path, metavar="DIR", help="the output directory (default: target/packages)")
+    parser.add_argument("--profile", default="dist", metavar="NAME", help="the Cargo profile (default: dist)")
     guided = parser.add_mutually_exclusive_group()
     guided.add_argument("--pgo", action="store_true", help="record a profile on a local cluster, and optimise with it")
     guided.add_argument("--pgo-data", type=Path, metavar="FILE", help="optimise with a profile that --pgo has written")

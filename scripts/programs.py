@@ -213,7 +213,7 @@ def find_put_and_delete(node: Node, prefix: str, after: int) -> tuple[Json, Json
 def check_registration(node: Node, after: int) -> None:
     put, delete = find_put_and_delete(node, "services/", after)
     check(delete["reason"] == "lease_revoked", f"the registration did not end with its lease: {delete}")
-    # The program has ended, so write its value again to see what `discover` makes of it.
+    # The program has ended, so write its value again to check how `discover` shows it.
     node.call("PUT", f"kv/{put['key']}", put["value"])
     shown = run(ROOT, TENURE, "discover", "web", "--endpoints", node.endpoint)
     node.call("DELETE", f"kv/{put['key']}")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The command line and every streaming endpoint through real nginx and HAProxy, each with Debian's defaults and with the
-# configuration in docs/production.md. It takes over a minute, because streams must outlast the proxies' idle timeouts.
+# Tests the command line and every streaming endpoint through real nginx and HAProxy, each with Debian's defaults and
+# with the configuration in docs/production.md. It takes over a minute, because streams must outlast the idle timeouts.
 #
 # usage: TENURE_BIN=... scripts/with-node.sh scripts/proxies.sh
 set -euo pipefail
@@ -21,7 +21,7 @@ stop_jobs() {
 }
 trap 'stop_jobs; rm -rf "$work"' EXIT
 
-# documented LANGUAGE PORT: the manual's configuration, with this machine's addresses.
+# documented LANGUAGE PORT: prints the manual's proxy configuration, with this machine's addresses.
 documented() {
     sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/p" "$manual" |
         sed -E "/^\`\`\`/d; s/10\.0\.0\.[123]:2379/$member/; s/(listen |bind ):?2379/\1127.0.0.1:$2/"
@@ -54,7 +54,7 @@ END
 nginx -p "$work" -c nginx.conf -e nginx.log &
 haproxy -q -db -f haproxy.cfg &
 
-# expect PATTERN COMMAND...: the command's output, followed by its exit code, matches the pattern.
+# expect PATTERN COMMAND...: fails unless the command's output, followed by its exit code, matches the pattern.
 expect() {
     local pattern=$1 output
     shift
@@ -62,7 +62,7 @@ expect() {
     [[ $output =~ $pattern ]] || { echo "${TENURE_NAMESPACE:-}: $*: expected /$pattern/, got: $output" >&2; exit 1; }
 }
 
-# arrives TEXT FILE...: a stream delivers the text while it is still open.
+# arrives TEXT FILE...: waits until each stream has written the text to its file, while the stream is still open.
 arrives() {
     local text=$1 file
     shift
@@ -145,7 +145,7 @@ try_proxy() {
     export TENURE_NAMESPACE=$1 TENURE_ENDPOINTS=127.0.0.1:$2
     curl -sf --retry 10 --retry-connrefused -o /dev/null "$TENURE_ENDPOINTS/readyz"
     try_names
-    # A member takes one restore at a time.
+    # A member runs only one restore at a time.
     (flock 9 && try_transfers) 9>../restore.lock
     try_streams
     echo "proxies: $1 passed"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the paths of the released binaries, separated by colons, as TENURE_RELEASED takes them.
+# Prints the paths of the released binaries, separated by colons, for use as TENURE_RELEASED.
 #
 # They are kept in target/ci/released. A missing one is unpacked from ../shared/released/COMMIT if it is there, and is
 # otherwise built from the commit that tests/released/VERSION/commit names.
@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$(readlink -f "$0")")/.."
 
 released=$(readlink -m "${CARGO_TARGET_DIR:-target}/ci/released")
-# Below this project, Cargo would take old sources for a part of today's workspace.
+# Build outside the repository, or Cargo would treat the old sources as part of the current workspace.
 scratch=$(mktemp -d "${TMPDIR:-/tmp}/tenure-released.XXXXXX")
 trap 'rm -rf "$scratch"' EXIT
 

@@ -89,7 +89,7 @@ class Writer:
         return sum(load.failed for load in self.loads.values())
 
     def request(self, host: str, method: str, path: str, body: str = "", namespace: str = "default") -> int:
-        """Returns the status, or 0 if there was no answer."""
+        """Returns the HTTP status, or 0 if there was no response."""
         load = self.loads[namespace]
         connection = http.client.HTTPConnection(host, 2379, timeout=2)
         if self.tls:
@@ -143,7 +143,7 @@ class Writer:
 
 
 class Cluster:
-    """The members, each with a directory of its name in the current one."""
+    """The members. Each has a directory with its name in the working directory."""
 
     def __init__(self, hosts: dict[str, str], current: Path, former: Path | None, has_groups: bool) -> None:
         self.hosts = hosts

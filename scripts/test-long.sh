@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What `cargo test` leaves out: the tests that are marked slow, and the long form of every campaign and random test.
+# Runs what `cargo test` leaves out: the tests marked as slow, and the long form of every campaign and random test.
 set -uo pipefail
 
 usage() {
@@ -24,21 +24,21 @@ done
 
 cd "$(dirname "$(readlink -f "$0")")/.." || exit 1
 failed=
-# The long forms keep a core busy each.
+# Each long test keeps one core busy.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(getconf _NPROCESSORS_ONLN)}
 
 run() {
     TENURE_LONG=1 cargo test --locked --no-fail-fast "$@" || failed="$failed $suite"
 }
 
-# The tests that are skipped by name are ignored for other reasons: they measure, record, or are started by another test.
+# The tests skipped by name are not ignored for being slow. They measure, record, or are started by another test.
 for suite in "$@"; do
     case $suite in
         unit) run --lib -- --include-ignored --skip machine::tests::cost::of_ --skip ::speed:: \
             --skip a_long_flood --skip ::isolated_closed_engine ;;
         it)
             run --test it -- --ignored --skip released_record::
-            # Only modules that ask for their size have a long form.
+            # Only the modules that read their size from `settings` have a long form.
             mapfile -t modules < <(grep -rlE 'settings::.*(size|short_or_long)' tests/it | sed -E 's|tests/it/([a-z0-9_]+).*|\1::|')
             run --test it -- "${modules[@]}"
             ;;

@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
-# Tries what scripts/package.py made as those do who get it, away from the checkout.
+# Tests the packages from scripts/package.py the way a user would install them, outside the checkout.
 set -euo pipefail
 
 usage() {
     cat <<'HELP'
 usage: scripts/try-packages.sh DIR
 
-Checks the sums; unpacks the archive and serves from it; runs the image (podman, runc); installs the Debian package on a copy of this system that
-is gone afterwards (systemd-nspawn), starts it, upgrades and removes it. Takes root.
+Tests the packages that scripts/package.py has written to DIR. Needs root.
+
+  1. Verifies the checksums.
+  2. Unpacks the archive and runs a member from it.
+  3. Runs the container image with podman and runc.
+  4. Installs, starts, upgrades and removes the Debian package in a temporary copy of this system (systemd-nspawn).
 HELP
 }
 
@@ -19,7 +23,7 @@ made=$(readlink -f "$1")
 here=$(dirname "$(readlink -f "$0")")
 port=23791
 url=http://127.0.0.1:$port
-# On a file system of its own: none can lie over itself.
+# Work on a separate file system, because an overlay's upper directory cannot be inside its lower one, which is /.
 away=$(mktemp -d)
 mount -t tmpfs tmpfs "$away"
 trap 'stop; umount -lR "$away" && rmdir "$away"' EXIT
@@ -36,7 +40,7 @@ fail() {
     exit 1
 }
 
-# That what was just started takes a write and gives it back.
+# serves NAME: checks that the member that was just started accepts a write and reads it back.
 serves() {
     for _ in $(seq 150); do
         curl -sf "$url/readyz" >/dev/null && break
@@ -68,7 +72,7 @@ echo '== image'
 export CONTAINERS_STORAGE_CONF=$away/storage.conf
 printf '[storage]\ndriver = "vfs"\ngraphroot = "%s/images"\nrunroot = "%s/run"\n' "$away" "$away" >"$CONTAINERS_STORAGE_CONF"
 image=$(podman load --quiet --input "$made"/tenure-*.oci.tar | sed 's/^Loaded image: //')
-# Within the limits of whoever runs this, and by the runtime that takes every arrangement of control groups.
+# The ulimits stay within those of the calling user. runc is used because it supports every cgroup layout.
 podman --runtime runc run --rm --name tenure-tried --network host --ulimit nofile=4096:4096 --ulimit nproc=4096:4096 \
     --env "TENURE_LISTEN_CLIENT=127.0.0.1:$port" --env TENURE_LISTEN_PEER=127.0.0.1:0 "$image" >image.log 2>&1 &
 started=$!
@@ -83,7 +87,7 @@ mkdir above work system
 mount -t overlay overlay -o lowerdir=/,upperdir=above,workdir=work system
 install -D "$here/packages/installed.sh" system/try/installed.sh
 cp "$made"/tenure_*.deb system/try/new.deb
-# An older one to upgrade from, of the same files.
+# Repack the same files with a lower version number, to have a package to upgrade from.
 dpkg-deb --raw-extract system/try/new.deb older
 sed -i 's/^Version: .*/Version: 0.0.1/' older/DEBIAN/control
 dpkg-deb -Znone --build older system/try/old.deb >/dev/null

@@ -6,7 +6,7 @@ source .ci/steps/etcd.sh
 prepare() {
     require_program etcdctl etcd-client
     build_binary
-    # Without protoc, scripts/etcd-clients.sh compiles a replacement, and then the library.
+    # Without protoc, scripts/etcd-clients.sh later builds a replacement for it, and then the Rust library.
     if install_program protoc protobuf-compiler; then
         CARGO_TARGET_DIR=$TOOLS/etcd/rust cargo build --quiet --locked --examples \
             --manifest-path tests/interop/etcd/rust/Cargo.toml

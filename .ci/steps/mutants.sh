@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The tests find every planted bug. For changes to the tests' checkers or to the code that has such a bug.
+# The tests find every planted bug. For changes to the tests' checkers or to code that contains a planted bug.
 
 prepare() {
     is_root || skip_step 'the whole step' 'cutting the power takes root'

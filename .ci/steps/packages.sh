@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The Debian package, the image and the archive, installed and used. For changes to deploy/ or to the build.
+# Installs and runs the Debian package, the image and the archive. For changes to deploy/ or to the build.
 
 prepare() {
     is_root || skip_step 'the whole step' 'installing a package takes root'

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The Rust client's scenarios and examples, on three members that fail.
+# The Rust client's scenarios and examples, on three members with injected faults.
 
 prepare() {
     require_program python3 python3

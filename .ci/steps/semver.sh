@@ -4,7 +4,7 @@
 # cargo-semver-checks compares the rustdoc JSON of each release with today's. It finds items, fields, variants and trait
 # implementations that were removed or must not be added. It does not compare the types of parameters and fields.
 
-# It must be able to read the JSON of the installed rustdoc. Raise it when it reports an unsupported format.
+# This version must be able to read the installed rustdoc's JSON. Raise it if the tool reports an unsupported format.
 SEMVER_VERSION=0.51.0
 SEMVER_DIR=$TOOLS/cargo-semver-checks-$SEMVER_VERSION
 # 0.1.0 was a single crate. Its `cli` and `client` moved to a crate of their own in 0.2.0.

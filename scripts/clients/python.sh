@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks the Python client. It uses python3.9, the oldest supported version, if PATH or pyenv has it.
-# PYTHON names another.
+# Set PYTHON to use another interpreter.
 #
 #   python.sh --build   lints, checks types, builds the wheel and installs it into a fresh environment
 #   python.sh           builds if something has changed, then runs the tests and the scenarios against that environment

@@ -49,7 +49,7 @@ build() {
         cd installed
         echo '{"type": "module"}' >package.json
         npm install --offline --no-audit --no-fund --silent ../tenure-client-*.tgz
-        # A user's strict compiler must accept the types, by `import` and by `require`, without those of Node.
+        # The types must compile in a user's strict project, with both `import` and `require`, and without Node's types.
         cp ../examples/tour.ts .
         echo "import { Tenure } from '@tenure/client'; export const n: Promise<bigint> = new Tenure('a').add('n', 1n);" >user.cts
         echo '{"compilerOptions": {"strict": true, "noEmit": true, "module": "node16", "target": "es2022", "types": []},

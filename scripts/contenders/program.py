@@ -20,7 +20,7 @@ WRITERS = 8
 KEYS = 50
 REQUEST_TIMEOUT = 1.0
 WAITS = (0.5, 1.0, 5.0)
-# A writer gives up after this many accepted writes for a claim that has ended. Only a missing fence gets it there.
+# A writer gives up after this many accepted writes for a claim that has ended. That happens only without fences.
 STALE_WRITES_MAX = 50
 
 serials = itertools.count()
@@ -110,7 +110,7 @@ class Contender:
             path += f"&token={token}" if token else f"&wait={wait * 1000:.0f}ms"
             path += f"&value={self.options.id}" if self.resource.startswith("elections/") else ""
         name = f"{self.options.id} {next(serials)}"
-        # The start has its own record, because the program may not live to see the answer.
+        # Record the request before sending it, because the program may be killed before the response arrives.
         record(
             type="call",
             name=name,

@@ -1,4 +1,4 @@
-"""What schemathesis does not know by itself: how lines of JSON are written."""
+"""Schemathesis hooks that serialize NDJSON bodies and keep waits short."""
 
 import json
 
@@ -15,7 +15,7 @@ def lines(_context, value):
 
 @schemathesis.hook
 def map_body(_context, body):
-    """Waits in a body are kept short like those in a query."""
+    """Shortens a `wait` in the request body, as schemathesis.toml does for the query parameter."""
     if isinstance(body, dict) and isinstance(body.get("wait"), (str, int)):
         return {**body, "wait": "10ms"}
     return body

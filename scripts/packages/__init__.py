@@ -1,1 +1,1 @@
-"""How the packages of `scripts/package.py` are made."""
+"""The modules that `scripts/package.py` uses to build the release packages."""

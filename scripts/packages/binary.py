@@ -1,4 +1,4 @@
-"""The static binary."""
+"""Builds the static binary."""
 
 import hashlib
 import os
@@ -12,7 +12,7 @@ from .release import Release
 
 
 class Missing(Exception):
-    """Something that has to be installed first."""
+    """A tool that the build needs is not installed."""
 
 
 def find_sysroot() -> Path:
@@ -31,7 +31,7 @@ def find_profdata_tool() -> Path:
 
 
 def record_profile(release: Release, profile: str, output: Path) -> None:
-    """Builds an instrumented binary, runs the training workload on it, and writes what it counted to `output`."""
+    """Builds an instrumented binary, runs the training workload on it, and writes the profile to `output`."""
     tool = find_profdata_tool()
     program = build(release, profile, "-Cprofile-generate")
     with tempfile.TemporaryDirectory() as counters:
@@ -51,7 +51,7 @@ def build_with_profile(release: Release, profile: str, recorded: Path) -> Path:
 
 
 def build(release: Release, profile: str, compiler_flag: str | None = None) -> Path:
-    """Builds it, stripped, and gives its path."""
+    """Builds the stripped binary and returns its path."""
     if not (find_sysroot() / "lib/rustlib" / release.triple).is_dir():
         if not shutil.which("rustup"):
             raise Missing(f"Rust's target {release.triple} is missing, and there is no rustup to add it")

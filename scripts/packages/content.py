@@ -1,4 +1,4 @@
-"""Files of a package, and the same bytes for the same files."""
+"""Holds a package's files in memory, and packs them into reproducible tar archives."""
 
 import gzip
 import io
@@ -9,7 +9,7 @@ from pathlib import Path, PurePosixPath
 
 @dataclass(frozen=True)
 class File:
-    """A file, or a folder if it has no bytes."""
+    """A file, or a directory if `content` is None."""
 
     content: bytes | None
     mode: int
@@ -17,29 +17,29 @@ class File:
 
 
 class Content(dict[str, File]):
-    """Files by their paths, without a slash in front."""
+    """Maps paths to files. Paths have no leading slash."""
 
     def add(self, path: str, content: bytes | None, *, mode: int = 0o644, owner: int = 0) -> "Content":
-        """One more."""
+        """Adds a file and returns self."""
         self[path] = File(content, mode, owner)
         return self
 
     def with_all(self, others: "Content") -> "Content":
-        """All of others, too."""
+        """Adds all files of `others` and returns self."""
         self.update(others)
         return self
 
     def under(self, folder: str) -> "Content":
-        """The same, in a folder."""
+        """Returns a copy with every path moved into `folder`."""
         return Content({f"{folder}/{path}": file for path, file in self.items()})
 
     def within(self, folder: str) -> "Content":
-        """What is in a folder, without it."""
+        """Returns the files in `folder`, with paths relative to it."""
         return Content({p.removeprefix(f"{folder}/"): f for p, f in self.items() if p.startswith(f"{folder}/")})
 
 
 def gathered(source: Path, folder: str) -> Content:
-    """The files of a folder on disk."""
+    """Reads the files in the directory `source`, and returns them with paths in `folder`."""
     found = Content()
     for path in sorted(source.iterdir()):
         found.add(f"{folder}/{path.name}", path.read_bytes())
@@ -47,7 +47,7 @@ def gathered(source: Path, folder: str) -> Content:
 
 
 def directories(content: Content) -> Content:
-    """With each folder that a file is in."""
+    """Returns a copy with an entry for every parent directory."""
     found = Content(content)
     for path in content:
         for parent in PurePosixPath(path).parents:
@@ -57,7 +57,7 @@ def directories(content: Content) -> Content:
 
 
 def tarred(content: Content, epoch: int, *, root: str = "", packed: bool = True) -> bytes:
-    """As a tar archive, in the order of the paths."""
+    """Returns a tar archive, sorted by path. It is compressed with gzip if `packed` is true."""
     held = io.BytesIO()
     with tarfile.open(fileobj=held, mode="w", format=tarfile.GNU_FORMAT) as archive:
         for path, file in sorted(content.items()):

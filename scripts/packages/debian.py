@@ -1,4 +1,4 @@
-"""The Debian package: an `ar` archive of two tar archives."""
+"""Builds the Debian package, which is an `ar` archive that holds two tar archives."""
 
 import gzip
 import hashlib
@@ -19,14 +19,14 @@ SETTINGS = "etc/tenure/tenure.toml"
 
 
 def name(release: Release) -> str:
-    """As Debian's tools name it."""
+    """Returns the package's file name, following Debian's convention."""
     return f"tenure_{release.version}_{release.platform}.deb"
 
 
 def _files(release: Release, program: Path, common: Content) -> Content:
     files = Content().add("usr/bin/tenure", program.read_bytes(), mode=0o755)
     files.add(SETTINGS, (release.root / "deploy/debian/tenure.toml").read_bytes())
-    # Its head says how to install it by hand.
+    # Drop the comment before [Unit], which explains how to install the unit by hand.
     unit = (release.root / "deploy/systemd/tenure.service").read_text().partition("[Unit]")
     service = f"{unit[1]}{unit[2]}".replace("/usr/local/bin/", "/usr/bin/")
     files.add("usr/lib/systemd/system/tenure.service", service.encode())
@@ -69,7 +69,7 @@ def _ar(members: dict[str, bytes], epoch: int) -> bytes:
 
 
 def package(release: Release, program: Path, common: Content) -> bytes:
-    """The package."""
+    """Returns the contents of the .deb file."""
     files = _files(release, program, common)
     members = {
         "debian-binary": b"2.0\n",

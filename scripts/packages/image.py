@@ -1,4 +1,4 @@
-"""The container image: an OCI layout in a tar archive, which `docker load`, `podman load` and `skopeo` read."""
+"""Builds the container image as an OCI layout in a tar archive, for `docker load`, `podman load` and `skopeo`."""
 
 import gzip
 import hashlib
@@ -9,7 +9,7 @@ from typing import Any
 from .content import Content, directories, tarred
 from .release import Release
 
-# Nobody in particular: as in other images that run without root.
+# The conventional `nonroot` user id, which distroless images also use.
 USER = 65532
 DATA = "/var/lib/tenure"
 
@@ -25,7 +25,7 @@ def _root(program: Path, common: Content) -> Content:
 
 
 def archive(release: Release, program: Path, common: Content) -> bytes:
-    """The image."""
+    """Returns the image as a tar archive."""
     layer = tarred(_root(program, common), release.epoch, packed=False)
     about = {
         "org.opencontainers.image.title": "tenure",

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Within the system that scripts/try-packages.sh starts: installs, starts, upgrades and removes the Debian package.
+# Installs, starts, upgrades and removes the Debian package. scripts/try-packages.sh runs this inside a container.
 set -euxo pipefail
 export DEBIAN_FRONTEND=noninteractive
 
@@ -8,7 +8,7 @@ id tenure
 if systemctl is-active tenure; then exit 1; fi
 echo 'quota-bytes = "1GiB"' >>/etc/tenure/tenure.toml
 
-# `start` returns once it serves.
+# systemctl returns only once the member serves requests.
 systemctl enable --now tenure
 curl -sfX PUT localhost:2379/v1/kv/kept -d yes
 [ "$(stat -c %U:%a /var/lib/tenure)" = tenure:700 ]

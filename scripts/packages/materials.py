@@ -1,4 +1,4 @@
-"""The software bill of materials, in CycloneDX's form: every crate that is in the binary."""
+"""Builds the software bill of materials in CycloneDX format. It lists every crate in the binary."""
 
 import json
 import tomllib
@@ -9,7 +9,7 @@ from .release import Release
 
 
 def _linked(release: Release) -> dict[str, list[str]]:
-    """What each crate is linked with, from our own on: neither what only builds nor what only tests."""
+    """Maps each crate that the root package needs to its dependencies, without build and dev dependencies."""
     nodes = {node["id"]: node for node in release.metadata["resolve"]["nodes"]}
     found: dict[str, list[str]] = {}
     open_ids = [release.metadata["resolve"]["root"]]
@@ -24,7 +24,7 @@ def _linked(release: Release) -> dict[str, list[str]]:
 
 
 def bill(release: Release) -> bytes:
-    """The document."""
+    """Returns the bill of materials as JSON."""
     linked = _linked(release)
     packages = {package["id"]: package for package in release.metadata["packages"]}
     locked = tomllib.loads((release.root / "Cargo.lock").read_text())["package"]
@@ -37,7 +37,7 @@ def bill(release: Release) -> bytes:
         package = packages[crate]
         told: dict[str, Any] = {"type": "library", "bom-ref": reference(crate), "name": package["name"]}
         told["version"] = package["version"]
-        # Our own packages are in no registry.
+        # Our own crates are not in a registry, so they have no package URL.
         if package["source"]:
             told["purl"] = reference(crate)
         if checksum := checksums.get((package["name"], package["version"])):

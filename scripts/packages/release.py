@@ -1,4 +1,4 @@
-"""What is packaged: names, version and time of a checkout."""
+"""The names, version and timestamp of the release that is being packaged."""
 
 import json
 import os
@@ -27,7 +27,7 @@ class Release:
 
     @classmethod
     def of(cls, root: Path) -> "Release":
-        """Reads it from the checkout."""
+        """Reads the release's details from the checkout at `root`."""
         architecture = platform.machine()
         command = ["cargo", "metadata", "--locked", "--format-version=1"]
         command.append(f"--filter-platform={architecture}-unknown-linux-musl")
@@ -49,20 +49,20 @@ class Release:
 
     @property
     def time(self) -> str:
-        """Of all files, as documents tell it."""
+        """The timestamp of all packaged files, in RFC 3339 format."""
         return datetime.fromtimestamp(self.epoch, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
     @property
     def platform(self) -> str:
-        """The architecture, as Debian and images name it."""
+        """The architecture's name in Debian packages and container images."""
         return PLATFORMS.get(self.architecture, self.architecture)
 
     @property
     def triple(self) -> str:
-        """Rust's name of what it is built for."""
+        """The Rust target triple."""
         return f"{self.architecture}-unknown-linux-musl"
 
     @property
     def name(self) -> str:
-        """Of its files."""
+        """The base name of the release's files."""
         return f"tenure-{self.version}-{self.architecture}-linux"

@@ -29,7 +29,7 @@ class ScenarioError(Exception):
 
 
 async def poll(seconds: float = PATIENCE, interval: float = POLL_INTERVAL) -> AsyncIterator[None]:
-    """Yields until the time is over. The last round begins after that, so that a stall of this script fails nothing."""
+    """Yields until the deadline and once more after it, so that a stall of this script cannot cause a failure."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         yield
@@ -72,7 +72,7 @@ class Answer:
 
 
 class Cluster:
-    """Without `can_isolate` the members talk to each other directly, so heartbeats do not wait for this script."""
+    """Three members. Without `can_isolate` they connect directly, so that this script cannot delay heartbeats."""
 
     def __init__(self, binary: Path, group: ProcessGroup, directory: Path, can_isolate: bool) -> None:
         self.binary, self.group, self.directory, self.can_isolate = binary, group, directory, can_isolate
@@ -180,7 +180,7 @@ class Cluster:
         return [name for name in MEMBERS if name in self.processes and name not in (*self.paused, *isolated)]
 
     async def send_to(self, member: str, request: str, body: str = "", headers: str = "") -> Answer:
-        """Sends a request such as `GET /v1/status` past the proxies. With HTTP/1.0 the answer is not chunked."""
+        """Sends a request such as `GET /v1/status` directly, not through a proxy. HTTP/1.0 avoids chunked responses."""
         content = body.encode()
         head = f"{request} HTTP/1.0\r\nHost: {HOST}\r\nContent-Length: {len(content)}\r\n{headers}\r\n"
         try:
@@ -194,7 +194,7 @@ class Cluster:
             return Answer(0, {})
 
     async def send(self, request: str, body: str = "") -> Answer:
-        """Repeats a request until a member serves it. A delete, or a write of keys, is applied once."""
+        """Retries a request until a member serves it. Deletes and key writes are applied only once."""
         is_write = request.startswith(("PUT /v1/kv", "DELETE", "POST /v1/txn"))
         headers = f"Idempotency-Key: {uuid.uuid4()}\r\n" if is_write else ""
         if request.startswith("POST /v1/txn"):

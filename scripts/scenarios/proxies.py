@@ -1,7 +1,7 @@
 """TCP proxies in front of the members' ports, which inject network faults.
 
-Each client has proxies of its own, so a fault hits one client. Every fault counts its hits, because a fault that no
-traffic met proves nothing. This module must not know what a scenario is.
+Each client has its own proxies, so a fault affects only one client. Every fault counts its hits, because a fault that
+affected no traffic tests nothing. This module must not know what a scenario is.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ STATUS_LINE = re.compile(rb"HTTP/1\.1 (\d{3})")
 CONNECTION_FAULTS = ("refuse", "stall")
 REQUEST_FAULTS = ("delay", "drop-answer", "withhold-answer")
 
-# Sees each chunk before it is forwarded, and an empty one at the end. It may wait, or raise `ConnectionError`.
+# A filter gets each chunk before it is forwarded, and an empty one at the end. It may wait, or raise `ConnectionError`.
 Filter = Callable[[bytes], Awaitable[None]]
 
 
@@ -52,7 +52,7 @@ async def forward(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, in
 
 
 class Proxy:
-    """Forwards connections to `target`. `make_filters` gets the caller's port, and returns a filter for each way."""
+    """Forwards connections to `target`. `make_filters` maps the caller's port to a filter for each direction."""
 
     def __init__(self, target: Port, make_filters: Callable[[int], tuple[Filter, Filter]]) -> None:
         self.port, self.target, self.make_filters = Port(), target, make_filters
@@ -118,7 +118,7 @@ class Fault:
 
 @dataclass
 class Exchange:
-    """A request such as `GET /v1/status`, and the status with which the member answered. That is 0 until it has."""
+    """A request such as `GET /v1/status`, and the member's response status, which is 0 until it responds."""
 
     member: str
     request: str
@@ -194,7 +194,7 @@ class ClientNetwork:
 
 
 def find_socket_name(local_port: int, remote_port: int) -> str | None:
-    """Returns what a link in `/proc/PID/fd` reads for this connection."""
+    """Returns the target of this connection's link in `/proc/PID/fd`."""
     row = re.search(rf":{local_port:04X} \w+:{remote_port:04X}(?: +\S+){{6}} +(\d+)", Path("/proc/net/tcp").read_text())
     return f"socket:[{row[1]}]" if row else None
 
@@ -208,7 +208,7 @@ def has_open_file(pid: int, name: str) -> bool:
 
 
 class PeerNetwork:
-    """The proxies between members. Their traffic is encrypted, so the kernel's tables have to tell who is calling."""
+    """The proxies between members. Their traffic is encrypted, so the caller is looked up in `/proc`."""
 
     def __init__(self, members: dict[str, Port]) -> None:
         self.proxies = {name: self.make_proxy(name, port) for name, port in members.items()}

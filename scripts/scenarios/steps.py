@@ -47,7 +47,7 @@ class Steps:
         self.events: list[Json] = []
         # For each call, the position in `events` of the last event that a step has taken.
         self.positions: dict[str, int] = {}
-        # For each output of examples, how many lines the steps have taken.
+        # For each example's output file, how many lines the steps have consumed.
         self.lines_taken: Counter[str] = Counter()
         self.variables: Json = {}
         self.call_numbers = itertools.count(1)

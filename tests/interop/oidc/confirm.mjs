@@ -1,9 +1,9 @@
-// Somebody who opens a device's page in a browser, logs in and agrees, for scripts/oidc.sh.
+// Plays the user for scripts/oidc.sh: opens the device flow's verification page, logs in and gives consent.
 // usage: node confirm.mjs URL NAME
 const [start, name] = process.argv.slice(2);
 const cookies = new Map();
 
-/** Fetches a page with what was kept of earlier ones, and follows where it sends on. */
+/** Fetches a page with the cookies from earlier responses, and follows redirects. */
 async function open(url, form) {
   for (let request = { url, form }; ; ) {
     const answer = await fetch(request.url, {

@@ -1,4 +1,4 @@
-// An identity provider on this host, for scripts/oidc.sh: whoever logs in is believed, and `platform` is ann's group.
+// A local identity provider for scripts/oidc.sh. It accepts any name and password. Only ann is in the group `platform`.
 // usage: node provider.mjs PORT TOKEN-SECONDS
 import Provider from 'oidc-provider';
 
@@ -18,7 +18,7 @@ const provider = new Provider(issuer, {
   ],
   scopes: ['openid', 'offline_access', 'profile', 'groups'],
   claims: { openid: ['sub'], profile: ['preferred_username'], groups: ['groups'] },
-  // The claims are in the token itself, as those who read it without asking back need them.
+  // Put the claims in the ID token, because members read them from there and do not call the userinfo endpoint.
   conformIdTokenClaims: false,
   features: { deviceFlow: { enabled: true }, devInteractions: { enabled: true } },
   ttl: { IdToken: seconds, AccessToken: seconds, DeviceCode: 60, Grant: 600, Interaction: 60, RefreshToken: 600, Session: 600 },

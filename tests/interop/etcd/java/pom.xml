@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- jetcd against a running member: scripts/etcd-clients.sh runs it. -->
+<!-- Tests a running member with jetcd. scripts/etcd-clients.sh builds and runs it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tenure</groupId>
@@ -31,7 +31,7 @@
         <configuration>
           <compilerArgs>
             <arg>-Xlint:all</arg>
-            <!-- The jars name others that are not there. -->
+            <!-- The jars refer to other jars that are not installed, which these two lints would warn about. -->
             <arg>-Xlint:-path,-classfile</arg>
             <arg>-Werror</arg>
           </compilerArgs>

@@ -20,18 +20,18 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Drives an endpoint with jetcd, which opens a stream for each watch and for each lock that is
- * waited for. Over TLS, with the files that ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY name.
+ * Tests an endpoint with jetcd, which opens a stream for each watch and each pending lock request.
+ * Uses TLS if ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY name the certificate and key files.
  */
 public final class Clients {
   private static final String PREFIX = "java/" + ProcessHandle.current().pid() + "/";
 
-  /** More than the streams that servers allow on a connection by default. */
+  /** More streams than servers allow on one connection by default. */
   private static final int MANY = 300;
 
   private Clients() {}
 
-  /** Takes the endpoint, HOST:PORT. */
+  /** Runs all checks. The only argument is the endpoint, as HOST:PORT. */
   public static void main(String[] arguments) throws Exception {
     try (Client client = connect(arguments[0])) {
       keysAndLeases(client);
@@ -85,7 +85,7 @@ public final class Clients {
     watchers.forEach(Watch.Watcher::close);
   }
 
-  /** Who holds a lock gives it back while many wait for it on the same connection. */
+  /** Checks that a holder can unlock while many requests wait on the same connection. */
   private static void locks(Client client) throws Exception {
     ByteSequence name = bytes(PREFIX + "lock");
     long lease = done(client.getLeaseClient().grant(60)).getID();
@@ -97,7 +97,7 @@ public final class Clients {
       waiting.add(client.getLockClient().lock(name, leases.get(at)));
     }
     done(client.getLockClient().unlock(held));
-    // They hold it in the order in which their requests came, which is not that of the threads.
+    // Waiters get the lock in the order in which their requests arrived, so any may be first.
     var first = CompletableFuture.anyOf(waiting.toArray(CompletableFuture[]::new));
     done(first);
     long holders = waiting.stream().filter(CompletableFuture::isDone).count();
