@@ -1,11 +1,11 @@
 // The Keys page's addresses, listings and excerpts, without a browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { nameOf } from "../core/entries.js";
-import { folderLink, keyLink, newKeyLink, parseTarget } from "../core/key-links.js";
-import { Listing } from "../pages/keys/tree/listing.js";
-import { applyEdits, folderRow, keyRow } from "../pages/keys/tree/rows.js";
-import { findExcerpt } from "../pages/keys/tree/search.js";
+import { nameOf } from "../../core/entries.js";
+import { folderLink, keyLink, newKeyLink, parseTarget } from "../../core/key-links.js";
+import { Listing } from "../../pages/keys/tree/listing.js";
+import { applyEdits, folderRow, keyRow } from "../../pages/keys/tree/rows.js";
+import { findExcerpt } from "../../pages/keys/tree/search.js";
 
 const follow = (link) => parseTarget(decodeURIComponent(link.slice("#/keys/".length)));
 const row = (key) => keyRow({ key }, "");

@@ -1,7 +1,7 @@
 // How keys become services, and how their health is judged.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { groupServices, parseRegistration } from "../pages/services/model.js";
+import { groupServices, parseRegistration } from "../../pages/services/model.js";
 
 const parse = (value, key = "services/web/1") => parseRegistration({ key, value });
 

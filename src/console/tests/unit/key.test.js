@@ -1,7 +1,7 @@
 // What the editor does to a value's text.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { editableText, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine } from "../pages/keys/key/text.js";
+import { editableText, formatJson, looksLikeJson, restoreLineEnds, splitJsonLine } from "../../pages/keys/key/text.js";
 
 test("formatting JSON changes only white space", () => {
   const text = String.raw`{"b":9007199254740993,"2":1.10,"b":"\u00e9 \" , {","e":[ ],"n":[1e400,{}]}`;

@@ -1,8 +1,8 @@
 // What the console says about Raft groups, without a browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { describeMove, describeReplica, listHeldGroups, listMoveTargets } from "../pages/members/groups.js";
-import { judgeCluster, judgeQuorum } from "../pages/members/health.js";
+import { describeMove, describeReplica, listHeldGroups, listMoveTargets } from "../../pages/members/groups.js";
+import { judgeCluster, judgeQuorum } from "../../pages/members/health.js";
 
 const CLUSTER = { leader: "n1", quorum: 1, members: [{ role: "voter", state: "leader" }] };
 const SERVING = "good Group 0 has 1 of 1 voter up: serving, the next loss stops it";

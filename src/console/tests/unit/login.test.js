@@ -1,8 +1,8 @@
 // The pace of the device flow, and the links that it trusts.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ApiError } from "../core/api.js";
-import { toWebLink, waitForConfirmation } from "../pages/login/device-flow.js";
+import { ApiError } from "../../core/api.js";
+import { toWebLink, waitForConfirmation } from "../../pages/login/device-flow.js";
 
 const failure = (status) => new ApiError({ code: "failure", title: `status ${status}`, status });
 

@@ -1,9 +1,9 @@
 // What the cluster's pages compute, without a browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { judgeQuorum, listAlarms } from "../pages/members/health.js";
-import { addSamples, nextAfter, rateOf, toLines } from "../pages/metrics/samples.js";
-import { axisTop } from "../parts/chart.js";
+import { judgeQuorum, listAlarms } from "../../pages/members/health.js";
+import { addSamples, nextAfter, rateOf, toLines } from "../../pages/metrics/samples.js";
+import { axisTop } from "../../parts/chart.js";
 
 test("the quorum sentence counts voters and says what the next loss does", () => {
   const judge = (up, down, { leader = "n1", learners = [] } = {}) => {

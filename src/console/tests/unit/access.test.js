@@ -1,7 +1,7 @@
 // The role editor's conversion between rules and drafts.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { findChanges, isEditable, toDraft, toRule } from "../pages/access/rules.js";
+import { findChanges, isEditable, toDraft, toRule } from "../../pages/access/rules.js";
 
 const RULES = [
   { actions: ["read", "write"], prefix: "app/" },

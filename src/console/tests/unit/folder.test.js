@@ -1,7 +1,7 @@
 // How the previews of a folder show stored values.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { byteLength, isSameContent, nameWithin, toChange } from "../pages/keys/folder/values.js";
+import { byteLength, isSameContent, nameWithin, toChange } from "../../pages/keys/folder/values.js";
 
 const binary = (bytes) => ({ value_base64: Buffer.from(bytes).toString("base64") });
 

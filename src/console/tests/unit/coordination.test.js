@@ -1,9 +1,9 @@
 // Since when a claim is held, how long leases have left, and which names a user may see.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { KINDS, visibleScopes } from "../pages/coordination/kinds.js";
-import { LeaseTimes } from "../core/lease-times.js";
-import { findSince } from "../pages/coordination/since.js";
+import { KINDS, visibleScopes } from "../../pages/coordination/kinds.js";
+import { LeaseTimes } from "../../core/lease-times.js";
+import { findSince } from "../../pages/coordination/since.js";
 
 /**
  * Plays steps such as "+a", "+b:2" (two permits) and "-a" at the revisions 1, 2 and so on. Returns the queue, and for

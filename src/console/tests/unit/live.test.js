@@ -1,7 +1,7 @@
 // The bounds, the filter and the rate of the feed of changes.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { CHANGES_MAX, CHARACTERS_MAX, Feed } from "../pages/live/feed.js";
+import { CHANGES_MAX, CHARACTERS_MAX, Feed } from "../../pages/live/feed.js";
 
 const put = (revision, key = "k", value = "") => ({ type: "put", revision, key, value });
 const revisions = (feed) => feed.takeSnapshot().changes.map(({ revision }) => revision);

@@ -1,7 +1,7 @@
 // How a watch is followed through breaks, with scripted responses instead of a member.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { watch } from "../core/watch.js";
+import { watch } from "../../core/watch.js";
 
 /** @param {number} revision @param {string} text */
 const stream = (revision, text) => new Response(text, { headers: { "tenure-revision": String(revision) } });

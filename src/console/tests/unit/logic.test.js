@@ -1,8 +1,8 @@
 // What the page computes, without a browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { diff, foldUnchanged, merge } from "../core/diff.js";
-import { containsPattern, duration, hex, size } from "../core/format.js";
+import { diff, foldUnchanged, merge } from "../../core/diff.js";
+import { containsPattern, duration, hex, size } from "../../core/format.js";
 
 test("a diff tells both texts", () => {
   const texts = ["", "a", "a\nb\nc", "b\nc\nd", "x\na\nb\ny\nc", "c\nb\na", "a\n", "\n\n"];

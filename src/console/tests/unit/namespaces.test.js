@@ -1,7 +1,7 @@
 // The form for a namespace's limits.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseChanges, toTexts } from "../pages/namespaces/limits.js";
+import { parseChanges, toTexts } from "../../pages/namespaces/limits.js";
 
 const LIMITS = { max_keys: 10, max_bytes: 64 << 20, max_leases: null, max_history: "7d", max_requests: null, max_watches: 5, hosts: ["a.example"] };
 const before = toTexts(LIMITS);

@@ -1,8 +1,8 @@
 // The commands that the console suggests, without a browser.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { clusterCommand, completeCommand, tenureCommand } from "../core/commands.js";
-import { identity } from "../core/session.js";
+import { clusterCommand, completeCommand, tenureCommand } from "../../core/commands.js";
+import { identity } from "../../core/session.js";
 
 const openAt = (/** @type {string} */ address) => Object.assign(globalThis, { location: new URL(address) });
 

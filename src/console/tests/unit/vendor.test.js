@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { ICONS } from "../vendor/icons.js";
+import { ICONS } from "../../vendor/icons.js";
 
 const read = (path) => readFileSync(new URL(path, import.meta.url), "utf8");
 
@@ -14,12 +14,12 @@ test("vendored files are those of their packages", () => {
     ["uplot.js", "uplot/dist/uPlot.iife.min.js", "export default uPlot;"],
     ["uplot.css", "uplot/dist/uPlot.min.css"],
   ]) {
-    const published = read(`../node_modules/${theirs}`).replace('from"preact"', 'from"./preact.js"') + added;
-    assert.equal(read(`../vendor/${ours}`).trim(), published.replace(/^\/\/# sourceMappingURL.*$/m, "").trim(), ours);
+    const published = read(`../../node_modules/${theirs}`).replace('from"preact"', 'from"./preact.js"') + added;
+    assert.equal(read(`../../vendor/${ours}`).trim(), published.replace(/^\/\/# sourceMappingURL.*$/m, "").trim(), ours);
   }
 });
 
 test("the icons are those of their package", () => {
-  const published = JSON.parse(read("../node_modules/lucide-static/icon-nodes.json"));
+  const published = JSON.parse(read("../../node_modules/lucide-static/icon-nodes.json"));
   for (const [name, shapes] of Object.entries(ICONS)) assert.deepEqual(shapes, published[name], name);
 });
