@@ -22,8 +22,8 @@ import { NAMES_MAX, claimsOf, endClaim, loadQueues, removeSemaphore } from "./qu
 
 /**
  * @typedef {import("./kinds.js").Kind} Kind
- * @typedef {import("./queues.js").Claim} Claim
- * @typedef {import("./queues.js").Queue} Queue
+ * @typedef {import("./kinds.js").Claim} Claim
+ * @typedef {import("./kinds.js").Queue} Queue
  * @typedef {{ queue: Queue, claim?: Claim, isFirst?: boolean, place?: number, isShowMore?: boolean }} Row
  *   `place` is a waiter's place in line. `hidden` counts the claims that the row stands for.
  */

@@ -4,6 +4,10 @@
  * @typedef {{ path: "locks" | "semaphores" | "elections", noun: string, title: string, icon: import("../../parts/icon.js").IconName,
  *   holds: string, end: string, about: string, example: string }} Kind
  * @typedef {{ name: string, isPrefix: boolean }} Scope One name, or all names that begin with it.
+ * @typedef {import("../../core/entries.js").Valued & { name: string, state: "held" | "waiting", token: number, lease: string,
+ *   owner?: string, permits?: number, metadata?: Record<string, unknown>, ttl_ms: number, remaining_ms?: number,
+ *   since?: import("../../parts/leases.js").Since | null }} Claim
+ * @typedef {{ name: string, revision: number, limit?: number, used?: number, holders: Claim[], waiters: Claim[] }} Queue
  */
 
 /** @type {Kind[]} */

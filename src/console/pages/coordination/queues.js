@@ -8,10 +8,8 @@ import { findSince } from "./since.js";
  * @typedef {import("./kinds.js").Kind} Kind
  * @typedef {import("./kinds.js").Scope} Scope
  * @typedef {import("../../parts/leases.js").Since} Since
- * @typedef {import("../../core/entries.js").Valued & { name: string, state: "held" | "waiting", token: number, lease: string,
- *   owner?: string, permits?: number, metadata?: Record<string, unknown>, ttl_ms: number, remaining_ms?: number,
- *   since?: Since | null }} Claim
- * @typedef {{ name: string, revision: number, limit?: number, used?: number, holders: Claim[], waiters: Claim[] }} Queue
+ * @typedef {import("./kinds.js").Claim} Claim
+ * @typedef {import("./kinds.js").Queue} Queue
  * @typedef {Partial<Queue> & { name: string, revision: number, holder?: Claim, leader?: Claim | null, candidates?: Claim[] }} QueueAnswer
  * @typedef {Map<string, Since | null>} SinceCache
  */

@@ -2,14 +2,14 @@
 
 /**
  * @typedef {{ key?: string, type: "put" | "delete", revision: number, version: number, value?: string, at?: string }} LoggedChange
- * @typedef {import("./queues.js").Claim} Claim
+ * @typedef {import("./kinds.js").Claim} Claim
  */
 
 /**
  * A claim waits from the revision that is its token. It is held from then, or from the end of the last earlier claim
  * that kept it out. If the log does not reach back far enough, the result is a lower bound.
  * @param {Claim} claim
- * @param {import("./queues.js").Queue} queue
+ * @param {import("./kinds.js").Queue} queue
  * @param {LoggedChange[]} log The newest changes of this queue's keys and maybe of others, newest first and without a gap.
  * @param {string} prefix The prefix of this queue's keys.
  * @returns {import("../../parts/leases.js").Since | null}
