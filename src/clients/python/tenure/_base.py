@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from ._core.blocks import Turns
 from ._core.calls import Fences
 from ._core.claim import Claim, ClaimPlan
 from ._core.engine import Engine, Job
 from ._core.register import Registrar
 from ._core.settings import File, load_settings
 from ._core.timing import Deadline, now
+from ._core.with_blocks import Turns
 from ._errors import Fenced, Held
 
 DEFAULT_TTL = 15

@@ -23,14 +23,14 @@ from ._base import (
     Scope,
 )
 from ._core import calls
-from ._core.blocks import OpenBlocks
 from ._core.calls import Body
 from ._core.claim import Claim, ClaimPlan
 from ._core.engine import Engine, Job, log
-from ._core.follow import Backlog
 from ._core.live import ConfigSource, Subscription, follow_services
 from ._core.settings import File
 from ._core.timing import Signal, now
+from ._core.watch import Backlog
+from ._core.with_blocks import OpenBlocks
 from ._errors import Fenced, Invalid, TenureError, Unavailable
 from ._values import Compare, Data, Entry, Instance, Op, Revision, TxnResult, to_bytes
 

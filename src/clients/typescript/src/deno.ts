@@ -1,7 +1,7 @@
 // The entry point for Deno, whose `fetch` takes certificates through an HTTP client.
 
 import { describeError } from './internal/encoding.js';
-import { host } from './internal/host.js';
+import { host } from './internal/operating-system.js';
 import { NotSent, platform, sendByFetch, type Tls, type Transport } from './internal/platform.js';
 
 export * from './index.js';

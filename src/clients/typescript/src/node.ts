@@ -5,7 +5,7 @@ import * as http from 'node:http';
 import * as https from 'node:https';
 import { createSecureContext } from 'node:tls';
 import { describeError } from './internal/encoding.js';
-import { host } from './internal/host.js';
+import { host } from './internal/operating-system.js';
 import { type Incoming, NotSent, type Outgoing, platform, type Tls, type Transport } from './internal/platform.js';
 import { ignore, onAbort } from './internal/time.js';
 

@@ -19,14 +19,14 @@ from typing import Generic, TypeVar
 from .._errors import Invalid
 from .._values import Instance, Revision, to_bytes
 from .calls import Body
+from .config_schema import check_schema, read_tree
 from .engine import Engine, Job, log, run_blocking
 from .failure import Failure, Kind
-from .follow import Deliver, Follower
 from .instance import decode_instance, service_prefix
 from .settings import File
 from .timing import race
 from .transport import Transport, parse_object
-from .tree import check_schema, read_tree
+from .watch import Deliver, Follower
 
 T = TypeVar("T")
 

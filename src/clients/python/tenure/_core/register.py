@@ -23,7 +23,7 @@ from .claim import before_expiry
 from .engine import Job, log
 from .failure import Failure, Kind, Redirected
 from .instance import PREFIX, split_address, split_name
-from .process import describe_process, is_alive
+from .process_identity import describe_process, is_alive
 from .request import Request, format_duration, key_request
 from .timing import Deadline, check_seconds, now, race, sleep_until, time_limit
 from .transport import ONE_ROUND, Patience, Stream, Transport, parse_object
