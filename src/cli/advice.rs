@@ -5,7 +5,7 @@ use crate::client::Problem;
 use std::ffi::OsStr;
 
 /// Returns the problem's summary, with each API parameter replaced by the flag that the user typed for it.
-pub(super) fn reword_problem(problem: &Problem, typed: &[impl AsRef<OsStr>]) -> String {
+pub(crate) fn reword_problem(problem: &Problem, typed: &[impl AsRef<OsStr>]) -> String {
     let parameter = problem.more.get("parameter").and_then(serde_json::Value::as_str).unwrap_or_default();
     let summary = problem.summary();
     let mut text = String::with_capacity(summary.len());
@@ -31,7 +31,7 @@ fn was_flag_typed(flag: &str, typed: &[impl AsRef<OsStr>]) -> bool {
 }
 
 /// Returns the command-line hint for a problem, falling back to the server's hint.
-pub(super) fn hint_for_problem(problem: &Problem) -> Option<String> {
+pub(crate) fn hint_for_problem(problem: &Problem) -> Option<String> {
     let hint = match problem.code.as_str() {
         // The message already says what was wrong.
         "revision-in-future" | "precondition-failed" | "invalid-parameter" => return None,

@@ -27,12 +27,12 @@ const FORWARDED_OPTIONS: [&str; 11] = [
 ];
 
 /// If a shell is requesting completions, prints them and exits.
-pub(super) fn complete_if_requested(definition: fn() -> clap::Command) {
+pub(crate) fn complete_if_requested(definition: fn() -> clap::Command) {
     CompleteEnv::with_factory(definition).var(COMPLETE_VARIABLE).complete();
 }
 
 /// Returns the script that registers completion with a shell.
-pub(super) fn registration_script(shell: clap_complete::Shell) -> Result<Vec<u8>, CliError> {
+pub(crate) fn registration_script(shell: clap_complete::Shell) -> Result<Vec<u8>, CliError> {
     let (shells, name) = (Shells::builtins(), shell.to_string());
     let shell =
         shells.completer(&name).ok_or_else(|| CliError::other(format!("completion is not available for {name}")))?;
@@ -41,7 +41,7 @@ pub(super) fn registration_script(shell: clap_complete::Shell) -> Result<Vec<u8>
     written.map_err(|error| CliError::io("write the completion script", &error)).map(|()| script)
 }
 
-pub(super) fn key_completer() -> ArgValueCompleter {
+pub(crate) fn key_completer() -> ArgValueCompleter {
     ArgValueCompleter::new(complete_key)
 }
 

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// The environment variable that overrides the file's path.
-pub(super) const FILE_VARIABLE: &str = "TENURE_CLIENT_CONFIG";
+pub(crate) const FILE_VARIABLE: &str = "TENURE_CLIENT_CONFIG";
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -25,25 +25,25 @@ struct File {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Context {
+pub(crate) struct Context {
     /// `None` if no context is in use.
     #[serde(skip)]
-    pub(super) name: Option<String>,
-    pub(super) endpoints: Option<Vec<String>>,
-    pub(super) timeout: Option<String>,
-    pub(super) output: Option<Mode>,
-    pub(super) namespace: Option<String>,
+    pub(crate) name: Option<String>,
+    pub(crate) endpoints: Option<Vec<String>>,
+    pub(crate) timeout: Option<String>,
+    pub(crate) output: Option<Mode>,
+    pub(crate) namespace: Option<String>,
     /// The user name. The password comes from `password_file` or a prompt.
-    pub(super) user: Option<String>,
-    pub(super) password_file: Option<PathBuf>,
+    pub(crate) user: Option<String>,
+    pub(crate) password_file: Option<PathBuf>,
     /// CA certificates to trust. `cert` and `key` are the client certificate and its private key.
-    pub(super) ca: Option<PathBuf>,
-    pub(super) cert: Option<PathBuf>,
-    pub(super) key: Option<PathBuf>,
+    pub(crate) ca: Option<PathBuf>,
+    pub(crate) cert: Option<PathBuf>,
+    pub(crate) key: Option<PathBuf>,
 }
 
 /// Loads the named context, falling back to the current one and then to an empty one.
-pub(super) fn load(name: Option<&str>) -> Result<Context, CliError> {
+pub(crate) fn load(name: Option<&str>) -> Result<Context, CliError> {
     let Some(path) = config_file_path() else {
         return select_context(File::default(), name, "the client configuration file");
     };
@@ -59,7 +59,7 @@ pub(super) fn load(name: Option<&str>) -> Result<Context, CliError> {
 ///
 /// A context with endpoints names a cluster. The environment's namespace and credentials were meant for another one, so
 /// they are dropped even if the context has none. A context without endpoints overrides only what it sets.
-pub(super) fn override_environment(global: &mut Global, matches: &ArgMatches) {
+pub(crate) fn override_environment(global: &mut Global, matches: &ArgMatches) {
     global.is_context_typed = matches.value_source("context") == Some(ValueSource::CommandLine);
     let Some(name) = global.context.clone().filter(|_| global.is_context_typed) else { return };
     // A command that needs the context reports this error when it opens its session.
@@ -101,7 +101,7 @@ fn strip_endpoints(endpoints: Option<&[String]>) -> Vec<&str> {
     endpoints.map(|endpoint| endpoint.trim().trim_start_matches("http://").trim_end_matches('/')).collect()
 }
 
-pub(super) fn config_file_path() -> Option<PathBuf> {
+pub(crate) fn config_file_path() -> Option<PathBuf> {
     if let Some(named) = std::env::var_os(FILE_VARIABLE) {
         return Some(named.into());
     }
@@ -109,7 +109,7 @@ pub(super) fn config_file_path() -> Option<PathBuf> {
 }
 
 /// Returns the client's configuration directory.
-pub(super) fn config_dir() -> Option<PathBuf> {
+pub(crate) fn config_dir() -> Option<PathBuf> {
     let base = match std::env::var_os("XDG_CONFIG_HOME").filter(|dir| !dir.is_empty()) {
         Some(dir) => PathBuf::from(dir),
         None => PathBuf::from(std::env::var_os("HOME")?).join(".config"),

@@ -23,7 +23,7 @@ const SIGINT_EXIT_CODE: u8 = 130;
 
 /// Returns the credentials from flags and variables, or else from the context. With `--curl` there is no password
 /// prompt, since no password is printed.
-pub(super) fn resolve_credentials(
+pub(crate) fn resolve_credentials(
     global: &Global,
     context_user: Option<&str>,
     context_file: Option<PathBuf>,
@@ -62,16 +62,16 @@ pub(super) fn resolve_credentials(
 }
 
 /// A user's name and password.
-pub(super) struct Login {
-    pub(super) name: String,
+pub(crate) struct Login {
+    pub(crate) name: String,
     /// The password, without the byte-order mark and blank lines that editors add to a file.
-    pub(super) password: String,
+    pub(crate) password: String,
     /// The password as 0.2.0 read it from a file and stored it, if that differs.
-    pub(super) untrimmed: Option<String>,
+    pub(crate) untrimmed: Option<String>,
 }
 
 /// Prompts on the terminal for a user's current password.
-pub(super) fn ask_current_password(user: &str) -> Result<String, CliError> {
+pub(crate) fn ask_current_password(user: &str) -> Result<String, CliError> {
     prompt_password("current password", user, "--user NAME with --password-file FILE")
 }
 
@@ -80,7 +80,7 @@ fn user_name_part(user: &str) -> &str {
 }
 
 /// Parses `NAME[:PASSWORD]`. A missing password is read from the file, or else asked for at the terminal.
-pub(super) fn read_login(user: &str, file: Option<&Path>, instead: &str) -> Result<Login, CliError> {
+pub(crate) fn read_login(user: &str, file: Option<&Path>, instead: &str) -> Result<Login, CliError> {
     if user_name_part(user).is_empty() {
         return Err(CliError::Usage("a user must be NAME or NAME:PASSWORD, and the name cannot be empty".to_owned()));
     }
@@ -98,7 +98,7 @@ pub(super) fn read_login(user: &str, file: Option<&Path>, instead: &str) -> Resu
 }
 
 /// Like `read_login`, for a new password: the terminal asks for it twice.
-pub(super) fn read_new_login(user: &str, file: Option<&Path>, instead: &str) -> Result<Login, CliError> {
+pub(crate) fn read_new_login(user: &str, file: Option<&Path>, instead: &str) -> Result<Login, CliError> {
     if file.is_none() && !user.contains(':') && !user.is_empty() {
         let password = prompt_password("new password", user, instead)?;
         if prompt_password("repeat the new password", user, instead)? != password {

@@ -38,7 +38,7 @@ const CLUSTER_COMMANDS: [&str; 8] = ["namespace", "ns", "member", "leader", "gro
 static DESTINATION: OnceLock<Destination> = OnceLock::new();
 
 #[derive(Debug, Default)]
-pub(super) struct Destination {
+pub(crate) struct Destination {
     /// The options that select the cluster, quoted for a shell, each followed by a space.
     cluster_options: String,
     /// The value for `--ns`. It is empty if the user turned a namespace off with `--ns ''`.
@@ -81,7 +81,7 @@ impl ChildVariables {
 
 impl Destination {
     /// Describes a session's settings. The paths in `files` must be absolute.
-    pub(super) fn new(
+    pub(crate) fn new(
         global: &Global,
         context: &Context,
         endpoints: &[Endpoint],
@@ -119,7 +119,7 @@ impl Destination {
     }
 
     /// Makes this the destination of the process, unless it already has one.
-    pub(super) fn install(self) {
+    pub(crate) fn install(self) {
         DESTINATION.get_or_init(|| self);
     }
 
@@ -161,22 +161,22 @@ fn format_option(name: &str, value: &str) -> String {
 }
 
 /// Returns a path that means the same file in any directory. Symbolic links are kept, because secrets rotate that way.
-pub(super) fn make_absolute(path: &Path) -> PathBuf {
+pub(crate) fn make_absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
 /// Adds the options that select this cluster and namespace to each `tenure` command that `text` suggests.
-pub(super) fn qualify_commands(text: &str) -> String {
+pub(crate) fn qualify_commands(text: &str) -> String {
     DESTINATION.get().map_or_else(|| text.to_owned(), |to| to.qualify_commands(text, to.namespace.as_deref()))
 }
 
 /// Like `qualify_commands`, for advice about the whole cluster. If a namespace is selected, `--ns ''` turns it off.
-pub(super) fn qualify_cluster_commands(text: &str) -> String {
+pub(crate) fn qualify_cluster_commands(text: &str) -> String {
     DESTINATION.get().map_or_else(|| text.to_owned(), |to| to.qualify_commands(text, to.namespace.as_ref().map(|_| "")))
 }
 
 /// Gives a child this cluster, namespace and credentials, in place of any that it would inherit.
-pub(super) fn pass_to_child(child: &mut std::process::Command) {
+pub(crate) fn pass_to_child(child: &mut std::process::Command) {
     if let Some(destination) = DESTINATION.get() {
         remove_variables(child);
         child.envs(destination.variables.0.iter().map(|(name, value)| (name, value)));
@@ -184,7 +184,7 @@ pub(super) fn pass_to_child(child: &mut std::process::Command) {
 }
 
 /// Keeps the user's variables and contexts from a `tenure` command that is meant for another cluster.
-pub(super) fn isolate_child(child: &mut std::process::Command) {
+pub(crate) fn isolate_child(child: &mut std::process::Command) {
     remove_variables(child);
     child.env(context::FILE_VARIABLE, "/dev/null");
 }

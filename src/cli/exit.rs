@@ -10,26 +10,26 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use thiserror::Error;
 
-pub(super) const DONE: u8 = 0;
-pub(super) const OTHER: u8 = 1;
-pub(super) const USAGE: u8 = 2;
-pub(super) const NOT_FOUND: u8 = 3;
-pub(super) const CONDITION_FAILED: u8 = 4;
-pub(super) const HELD: u8 = 5;
-pub(super) const DENIED: u8 = 6;
-pub(super) const UNAVAILABLE: u8 = 7;
-pub(super) const OUTCOME_UNKNOWN: u8 = 8;
-pub(super) const COMPACTED: u8 = 9;
-pub(super) const UNHEALTHY: u8 = 10;
+pub(crate) const DONE: u8 = 0;
+pub(crate) const OTHER: u8 = 1;
+pub(crate) const USAGE: u8 = 2;
+pub(crate) const NOT_FOUND: u8 = 3;
+pub(crate) const CONDITION_FAILED: u8 = 4;
+pub(crate) const HELD: u8 = 5;
+pub(crate) const DENIED: u8 = 6;
+pub(crate) const UNAVAILABLE: u8 = 7;
+pub(crate) const OUTCOME_UNKNOWN: u8 = 8;
+pub(crate) const COMPACTED: u8 = 9;
+pub(crate) const UNHEALTHY: u8 = 10;
 /// Exit codes as in shells and docker: the wrapper failed; its command is not executable, was not found, or was killed
 /// by a signal.
-pub(super) const WRAPPER_FAILED: u8 = 125;
+pub(crate) const WRAPPER_FAILED: u8 = 125;
 const NOT_EXECUTABLE: u8 = 126;
 const COMMAND_NOT_FOUND: u8 = 127;
-pub(super) const SIGNALLED: u8 = 128;
+pub(crate) const SIGNALLED: u8 = 128;
 
 #[derive(Debug, Error)]
-pub(super) enum CliError {
+pub(crate) enum CliError {
     #[error(transparent)]
     Client(#[from] client::Error),
     #[error("{0}")]
@@ -53,34 +53,34 @@ pub(super) enum CliError {
 }
 
 impl CliError {
-    pub(super) fn new(code: u8, message: impl Into<String>) -> Self {
+    pub(crate) fn new(code: u8, message: impl Into<String>) -> Self {
         Self::Failed { message: message.into(), hint: None, code }
     }
 
-    pub(super) fn other(message: impl Into<String>) -> Self {
+    pub(crate) fn other(message: impl Into<String>) -> Self {
         Self::new(OTHER, message)
     }
 
-    pub(super) fn unavailable(message: impl ToString) -> Self {
+    pub(crate) fn unavailable(message: impl ToString) -> Self {
         Self::new(UNAVAILABLE, message.to_string())
     }
 
-    pub(super) fn io(context: &str, error: &std::io::Error) -> Self {
+    pub(crate) fn io(context: &str, error: &std::io::Error) -> Self {
         Self::other(format!("{context}: {error}"))
     }
 
     /// Returns the error for a command that could not be started.
-    pub(super) fn from_spawn_error(program: &OsStr, error: &std::io::Error) -> Self {
+    pub(crate) fn from_spawn_error(program: &OsStr, error: &std::io::Error) -> Self {
         let code = if error.kind() == std::io::ErrorKind::NotFound { COMMAND_NOT_FOUND } else { NOT_EXECUTABLE };
         Self::new(code, format!("{}: {error}", program.display()))
     }
 
-    pub(super) fn with_message(self, message: String) -> Self {
+    pub(crate) fn with_message(self, message: String) -> Self {
         Self::Reworded { error: Box::new(self), message }
     }
 
     /// Returns the text to print after `error:`.
-    pub(super) fn message(&self) -> String {
+    pub(crate) fn message(&self) -> String {
         match self {
             Self::Client(client::Error::Refused(problem)) => {
                 advice::reword_problem(problem, &std::env::args_os().collect::<Vec<_>>())
@@ -90,19 +90,19 @@ impl CliError {
         }
     }
 
-    pub(super) fn with_hint(self, hint: String) -> Self {
+    pub(crate) fn with_hint(self, hint: String) -> Self {
         Self::WithHint { error: Box::new(self), hint }
     }
 
     /// Converts an error from writing to standard output.
-    pub(super) fn from_stdout_error(error: &std::io::Error) -> Self {
+    pub(crate) fn from_stdout_error(error: &std::io::Error) -> Self {
         match error.kind() {
             std::io::ErrorKind::BrokenPipe => Self::PipeClosed,
             _ => Self::io("standard output", error),
         }
     }
 
-    pub(super) fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Client(error) => match error.kind() {
                 Kind::NotFound => NOT_FOUND,
@@ -123,7 +123,7 @@ impl CliError {
         }
     }
 
-    pub(super) fn hint(&self) -> Option<String> {
+    pub(crate) fn hint(&self) -> Option<String> {
         match self {
             Self::Failed { hint, .. } => hint.clone(),
             Self::WithHint { hint, .. } => Some(hint.clone()),
@@ -165,7 +165,7 @@ impl CliError {
     }
 
     /// Returns the member's problem document, or builds one in the same format for other failures.
-    pub(super) fn to_problem_json(&self) -> String {
+    pub(crate) fn to_problem_json(&self) -> String {
         if let Self::WithHint { error, .. } | Self::Reworded { error, .. } = self {
             return error.to_problem_json();
         }
@@ -216,7 +216,7 @@ fn applied_field_text(error: &client::Error) -> &'static str {
 }
 
 /// Converts a command's exit status into an exit code, as shells do.
-pub(super) fn status_to_exit_code(status: ExitStatus) -> u8 {
+pub(crate) fn status_to_exit_code(status: ExitStatus) -> u8 {
     let signalled = status.signal().map(|signal| i32::from(SIGNALLED) + signal);
     status.code().or(signalled).and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
 }

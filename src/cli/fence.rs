@@ -5,7 +5,7 @@ use crate::client::Request;
 use clap::Args;
 
 #[derive(Debug, Clone, Args)]
-pub(super) struct Fence {
+pub(crate) struct Fence {
     /// Write only if the lock NAME is still held with the fencing token TOKEN, as in `--fence deploy=42`; otherwise
     /// exit with code 4. Use `sem:NAME` for a semaphore and `election:NAME` for an election. `tenure lock` gives its
     /// command the token in TENURE_FENCING_TOKEN. `--fence ''` turns the check off
@@ -15,11 +15,11 @@ pub(super) struct Fence {
 
 impl Fence {
     /// Returns the claims as typed. An empty value counts as unset, for places where the variable cannot be removed.
-    pub(super) fn header_value(&self) -> Option<&str> {
+    pub(crate) fn header_value(&self) -> Option<&str> {
         self.fence.as_deref().filter(|fence| !fence.trim().is_empty())
     }
 
-    pub(super) fn add_to_request(&self, request: Request) -> Request {
+    pub(crate) fn add_to_request(&self, request: Request) -> Request {
         request.with_fence(self.header_value())
     }
 }

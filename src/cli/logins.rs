@@ -22,9 +22,9 @@ type Logins = BTreeMap<String, Login>;
 
 /// The endpoints and namespace that a login applies to.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct LoginScope<'a> {
-    pub(super) endpoints: &'a [Endpoint],
-    pub(super) namespace: Option<&'a str>,
+pub(crate) struct LoginScope<'a> {
+    pub(crate) endpoints: &'a [Endpoint],
+    pub(crate) namespace: Option<&'a str>,
 }
 
 impl LoginScope<'_> {
@@ -43,7 +43,7 @@ const RENEW_MARGIN_S: u64 = 30;
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
-pub(super) enum Login {
+pub(crate) enum Login {
     /// A token issued by the cluster itself.
     Token(String),
     /// A token issued by an identity provider.
@@ -105,7 +105,7 @@ fn find_shared_login(logins: &Logins, of: LoginScope<'_>) -> Option<Login> {
 }
 
 /// Returns the stored credentials, renewed if necessary. A namespace without a login falls back to the cluster's.
-pub(super) fn load_credentials(wanted: LoginScope<'_>) -> Result<Credentials, CliError> {
+pub(crate) fn load_credentials(wanted: LoginScope<'_>) -> Result<Credentials, CliError> {
     let Some(path) = logins_file_path() else { return Ok(Credentials::default()) };
     let (logins, of_cluster) = (load(&path)?, LoginScope { namespace: None, ..wanted });
     let found = [wanted, of_cluster].into_iter().find_map(|of| Some((of, find_shared_login(&logins, of)?)));
@@ -115,7 +115,7 @@ pub(super) fn load_credentials(wanted: LoginScope<'_>) -> Result<Credentials, Cl
 }
 
 /// Returns the namespaces that have a login for these endpoints.
-pub(super) fn list_namespaces(endpoints: &[Endpoint]) -> Vec<String> {
+pub(crate) fn list_namespaces(endpoints: &[Endpoint]) -> Vec<String> {
     let logins = logins_file_path().and_then(|path| load(&path).ok()).unwrap_or_default();
     let is_here = |url: &str| endpoints.first().is_some_and(|endpoint| endpoint.base_url() == url);
     logins
@@ -140,7 +140,7 @@ fn renew_under_lock(path: &Path, of: LoginScope<'_>) -> Result<Login, CliError> 
 }
 
 /// Stores a login for these endpoints, or with `None` removes it.
-pub(super) fn store_or_remove(of: LoginScope<'_>, login: Option<&Login>) -> Result<(), CliError> {
+pub(crate) fn store_or_remove(of: LoginScope<'_>, login: Option<&Login>) -> Result<(), CliError> {
     let Some(path) = logins_file_path() else {
         return Err(CliError::Usage("cannot store the token: set HOME or XDG_CONFIG_HOME".to_owned()));
     };

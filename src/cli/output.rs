@@ -10,7 +10,7 @@ use std::io::{BufWriter, IsTerminal as _, Stdout, Write as _};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Mode {
+pub(crate) enum Mode {
     /// Human-readable text
     #[default]
     Human,
@@ -30,12 +30,12 @@ pub(super) enum Mode {
 
 impl Mode {
     /// The modes that most commands support.
-    pub(super) const BASIC: &[Self] = &[Self::Human, Self::Json, Self::Ndjson];
+    pub(crate) const BASIC: &[Self] = &[Self::Human, Self::Json, Self::Ndjson];
     /// The modes of a command whose result is also a bare value.
-    pub(super) const WITH_VALUE: &[Self] = &[Self::Human, Self::Json, Self::Ndjson, Self::Value];
+    pub(crate) const WITH_VALUE: &[Self] = &[Self::Human, Self::Json, Self::Ndjson, Self::Value];
 
     /// Rejects a mode that the command does not support.
-    pub(super) fn require_one_of(self, modes: &[Mode]) -> Result<Self, CliError> {
+    pub(crate) fn require_one_of(self, modes: &[Mode]) -> Result<Self, CliError> {
         if modes.contains(&self) {
             return Ok(self);
         }
@@ -53,13 +53,13 @@ impl Mode {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Colour {
+pub(crate) enum Colour {
     Auto,
     Always,
     Never,
 }
 
-pub(super) fn should_colour_stderr(colour: Colour) -> bool {
+pub(crate) fn should_colour_stderr(colour: Colour) -> bool {
     should_use_colour(colour, || AutoStream::choice(&std::io::stderr()))
 }
 
@@ -73,64 +73,64 @@ fn should_use_colour(colour: Colour, auto: impl Fn() -> ColorChoice) -> bool {
 }
 
 #[derive(Debug)]
-pub(super) struct Printer {
+pub(crate) struct Printer {
     stdout: BufWriter<Stdout>,
     is_terminal: bool,
     use_colour: bool,
 }
 
 impl Printer {
-    pub(super) fn new(colour: Colour) -> Self {
+    pub(crate) fn new(colour: Colour) -> Self {
         let stdout = std::io::stdout();
         let terminal = stdout.is_terminal();
         let colour = should_use_colour(colour, || AutoStream::choice(&std::io::stdout()));
         Self { stdout: BufWriter::new(stdout), is_terminal: terminal, use_colour: colour }
     }
 
-    pub(super) fn is_terminal(&self) -> bool {
+    pub(crate) fn is_terminal(&self) -> bool {
         self.is_terminal
     }
 
     /// Writes bytes unchanged.
-    pub(super) fn write_raw(&mut self, bytes: &[u8]) -> Result<(), CliError> {
+    pub(crate) fn write_raw(&mut self, bytes: &[u8]) -> Result<(), CliError> {
         self.stdout.write_all(bytes).map_err(|error| CliError::from_stdout_error(&error))
     }
 
     /// Clears the terminal and moves the cursor to its top.
-    pub(super) fn clear_screen(&mut self) -> Result<(), CliError> {
+    pub(crate) fn clear_screen(&mut self) -> Result<(), CliError> {
         self.write_raw(b"\x1b[H\x1b[2J")
     }
 
     /// Writes a stored value. A pipe gets the exact bytes. For a terminal, control characters are escaped.
-    pub(super) fn print_value(&mut self, bytes: &[u8]) -> Result<(), CliError> {
+    pub(crate) fn print_value(&mut self, bytes: &[u8]) -> Result<(), CliError> {
         if self.is_terminal { self.write_raw(escape_multiline_bytes(bytes).as_bytes()) } else { self.write_raw(bytes) }
     }
 
     /// Prints one line of text. Control characters are escaped, so the text may be untrusted.
-    pub(super) fn print_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
+    pub(crate) fn print_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
         self.print_raw_line(escape_bytes(text.as_ref().as_bytes()))
     }
 
     /// Like `print_line`, but keeps newlines and tabs.
-    pub(super) fn print_lines(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
+    pub(crate) fn print_lines(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
         self.print_raw_line(escape_multiline(text.as_ref()))
     }
 
     /// Like `print_value`, followed by a newline.
-    pub(super) fn print_value_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
+    pub(crate) fn print_value_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
         self.print_value(text.as_ref().as_bytes())?;
         self.write_raw(b"\n")
     }
 
     /// Prints a line that may have colour codes. Untrusted text in it must have gone through `escape_bytes` or
     /// `colourize`.
-    pub(super) fn print_raw_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
+    pub(crate) fn print_raw_line(&mut self, text: impl AsRef<str>) -> Result<(), CliError> {
         self.write_raw(text.as_ref().as_bytes())?;
         self.write_raw(b"\n")
     }
 
     /// Prints a JSON document: indented on a terminal, otherwise on one line.
-    pub(super) fn print_json(&mut self, document: &impl Serialize) -> Result<(), CliError> {
+    pub(crate) fn print_json(&mut self, document: &impl Serialize) -> Result<(), CliError> {
         let text = serde_json::to_string(document).map_err(|error| CliError::other(error.to_string()))?;
         if self.is_terminal {
             self.print_raw_line(escape_json_controls(&indent_json(&text)))
@@ -140,18 +140,18 @@ impl Printer {
     }
 
     /// Prints a JSON document on one line, even on a terminal.
-    pub(super) fn print_json_line(&mut self, document: &impl Serialize) -> Result<(), CliError> {
+    pub(crate) fn print_json_line(&mut self, document: &impl Serialize) -> Result<(), CliError> {
         let text = serde_json::to_string(document).map_err(|error| CliError::other(error.to_string()))?;
         self.print_raw_json_line(text.as_bytes())
     }
 
-    pub(super) fn print_raw_json_line(&mut self, document: &[u8]) -> Result<(), CliError> {
+    pub(crate) fn print_raw_json_line(&mut self, document: &[u8]) -> Result<(), CliError> {
         let text = String::from_utf8_lossy(document.trim_ascii_end());
         if self.is_terminal { self.print_raw_line(escape_json_controls(&text)) } else { self.print_raw_line(text) }
     }
 
     /// Prints JSON as the member sent it, keeping unknown fields and the field order.
-    pub(super) fn print_raw_json(&mut self, document: &[u8]) -> Result<(), CliError> {
+    pub(crate) fn print_raw_json(&mut self, document: &[u8]) -> Result<(), CliError> {
         match std::str::from_utf8(document) {
             Ok(text) if self.is_terminal => self.print_raw_line(escape_json_controls(&indent_json(text))),
             _ => self.print_raw_json_line(document),
@@ -159,14 +159,14 @@ impl Printer {
     }
 
     /// Colours one line of text, and escapes its control characters except tabs.
-    pub(super) fn colourize(&self, text: &str, style: Style) -> String {
+    pub(crate) fn colourize(&self, text: &str, style: Style) -> String {
         let text = text.split('\t').map(|cell| escape_bytes(cell.as_bytes())).collect::<Vec<_>>().join("\t");
         if self.use_colour { text.style(style).to_string() } else { text }
     }
 
     /// Prints a table without borders. A pipe gets it in full. If a terminal is too narrow, the last column is
     /// truncated. If that is not enough, each row is printed as a list.
-    pub(super) fn print_table(&mut self, header: &[&str], mut rows: Vec<Vec<String>>) -> Result<(), CliError> {
+    pub(crate) fn print_table(&mut self, header: &[&str], mut rows: Vec<Vec<String>>) -> Result<(), CliError> {
         rows.iter_mut().flatten().for_each(|cell| *cell = escape_bytes(cell.as_bytes()));
         let width = if self.is_terminal { terminal_width() } else { None };
         match choose_layout(header, &rows, width) {
@@ -190,7 +190,7 @@ impl Printer {
         }
     }
 
-    pub(super) fn flush(&mut self) -> Result<(), CliError> {
+    pub(crate) fn flush(&mut self) -> Result<(), CliError> {
         self.stdout.flush().map_err(|error| CliError::from_stdout_error(&error))
     }
 }
@@ -315,7 +315,7 @@ fn push_indented_newline(text: &mut String, depth: usize) {
 }
 
 /// Escapes DEL and the C1 control characters in JSON. The standard allows them, but a terminal would act on them.
-pub(super) fn escape_json_controls(json: &str) -> String {
+pub(crate) fn escape_json_controls(json: &str) -> String {
     let mut text = String::with_capacity(json.len());
     for c in json.chars() {
         match c {
@@ -327,7 +327,7 @@ pub(super) fn escape_json_controls(json: &str) -> String {
 }
 
 /// Like `escape_bytes`, but keeps newlines and tabs.
-pub(super) fn escape_multiline(text: &str) -> String {
+pub(crate) fn escape_multiline(text: &str) -> String {
     escape_multiline_bytes(text.as_bytes())
 }
 
@@ -343,7 +343,7 @@ fn escape_multiline_bytes(bytes: &[u8]) -> String {
 }
 
 /// Converts bytes to text that is safe to display. Control characters and invalid UTF-8 are escaped.
-pub(super) fn escape_bytes(bytes: &[u8]) -> String {
+pub(crate) fn escape_bytes(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {

@@ -9,7 +9,7 @@ use std::time::Duration;
 const LINE_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
-pub(super) struct Progress {
+pub(crate) struct Progress {
     bar: Option<ProgressBar>,
     clock: SystemClock,
     last_line_at: Duration,
@@ -22,7 +22,7 @@ pub(super) struct Progress {
 
 impl Progress {
     /// Creates a progress display that counts items, such as `keys`.
-    pub(super) fn for_items(label: &'static str, unit: &'static str, total: u64) -> Self {
+    pub(crate) fn for_items(label: &'static str, unit: &'static str, total: u64) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let style = ProgressStyle::with_template("{prefix} {bar:30} {human_pos}/{human_len} {per_sec} {eta} left");
             let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
@@ -32,7 +32,7 @@ impl Progress {
         Self { bar, clock: SystemClock::new(), last_line_at: Duration::ZERO, label, done: 0, total, unit: Some(unit) }
     }
 
-    pub(super) fn for_bytes(label: &'static str, total: Option<u64>) -> Self {
+    pub(crate) fn for_bytes(label: &'static str, total: Option<u64>) -> Self {
         let bar = std::io::stderr().is_terminal().then(|| {
             let (bar, template) = match total {
                 Some(total) => {
@@ -46,7 +46,7 @@ impl Progress {
         Self { bar, clock: SystemClock::new(), last_line_at: Duration::ZERO, label, done: 0, total, unit: None }
     }
 
-    pub(super) fn advance(&mut self, bytes: usize) {
+    pub(crate) fn advance(&mut self, bytes: usize) {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         self.done += bytes;
         if let Some(bar) = &self.bar {
@@ -74,7 +74,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn amount_done(&self) -> u64 {
+    pub(crate) fn amount_done(&self) -> u64 {
         self.done
     }
 }

@@ -14,17 +14,17 @@ use std::collections::BTreeMap;
 const YAML_NAME_CHARS_MAX: usize = 1024;
 
 /// Key and value, byte for byte.
-pub(super) type Pair = (Vec<u8>, Vec<u8>);
+pub(crate) type Pair = (Vec<u8>, Vec<u8>);
 
 /// Renders `DB_HOST='db 1'` lines that are safe to `source`.
-pub(super) fn render_env(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
+pub(crate) fn render_env(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
     render_lines(pairs, prefix, key_to_env_name, |name, value| {
         if value.contains('\0') { None } else { Some(format!("{name}={}\n", quote(value.as_bytes()))) }
     })
 }
 
 /// Renders `db.host=db 1` lines.
-pub(super) fn render_properties(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
+pub(crate) fn render_properties(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
     let name = |key: &str| Some(key.replace('/', "."));
     render_lines(pairs, prefix, name, |name, value| {
         Some(format!("{}={}\n", escape_property(name, true), escape_property(value, false)))
@@ -32,7 +32,7 @@ pub(super) fn render_properties(pairs: &[Pair], prefix: &[u8]) -> Result<String,
 }
 
 /// Renders a flat YAML map. Names and text values are JSON strings, which are valid YAML.
-pub(super) fn render_yaml(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
+pub(crate) fn render_yaml(pairs: &[Pair], prefix: &[u8]) -> Result<String, CliError> {
     let mut text = String::new();
     for (key, value) in pairs {
         let name = match std::str::from_utf8(relative_key(key, prefix)) {
@@ -98,7 +98,7 @@ fn render_lines(
 }
 
 /// Returns the name that `render_env` gives a key, or `None` if the key makes no name.
-pub(super) fn env_name(key: &[u8], prefix: &[u8]) -> Option<String> {
+pub(crate) fn env_name(key: &[u8], prefix: &[u8]) -> Option<String> {
     std::str::from_utf8(relative_key(key, prefix)).ok().and_then(key_to_env_name)
 }
 

@@ -8,17 +8,17 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 #[derive(Debug)]
-pub(super) struct Reporter {
+pub(crate) struct Reporter {
     json: bool,
     colour: bool,
 }
 
 impl Reporter {
-    pub(super) fn new(mode: Option<Mode>, colour: Colour) -> Self {
+    pub(crate) fn new(mode: Option<Mode>, colour: Colour) -> Self {
         Self { json: matches!(mode, Some(Mode::Json | Mode::Ndjson)), colour: should_colour_stderr(colour) }
     }
 
-    pub(super) fn print_error(&self, error: &CliError) -> ExitCode {
+    pub(crate) fn print_error(&self, error: &CliError) -> ExitCode {
         if !matches!(error, CliError::PipeClosed | CliError::SilentExit(_)) {
             let text = if self.json {
                 escape_json_controls(&error.to_problem_json()) + "\n"

@@ -8,12 +8,12 @@ use std::path::PathBuf;
 
 const CONFIG: &str = "config";
 /// A hidden flag that `dev` passes to its members.
-pub(super) const END_WITH_FLAG: &str = "end-with";
+pub(crate) const END_WITH_FLAG: &str = "end-with";
 /// This variable is named like a setting, but it gives the path of the settings file.
 const CONFIG_VARIABLE: &str = "TENURE_CONFIG";
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct ServerFlags {
+pub(crate) struct ServerFlags {
     file: Option<PathBuf>,
     values: BTreeMap<String, String>,
     /// The id of the parent process that this one must exit with.
@@ -21,12 +21,12 @@ pub(super) struct ServerFlags {
 }
 
 impl ServerFlags {
-    pub(super) fn parent_pid(&self) -> Option<u32> {
+    pub(crate) fn parent_pid(&self) -> Option<u32> {
         self.parent_pid
     }
 
     /// Builds the configuration. Flags take precedence, then the environment, then the file, then the defaults.
-    pub(super) fn into_config(self) -> Result<Config, ConfigError> {
+    pub(crate) fn into_config(self) -> Result<Config, ConfigError> {
         let env = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
@@ -34,13 +34,13 @@ impl ServerFlags {
     }
 
     /// Builds the configuration from this file and the defaults alone.
-    pub(super) fn load_config_file(file: &std::path::Path) -> Result<Config, ConfigError> {
+    pub(crate) fn load_config_file(file: &std::path::Path) -> Result<Config, ConfigError> {
         Config::from_layers(Layers::gather(BTreeMap::new(), BTreeMap::new(), Some(file))?)
     }
 }
 
 /// Rewrites the server's `-flag` arguments to `--flag`, because scripts that start etcd use either form.
-pub(super) fn normalize_single_dash_flags(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
+pub(crate) fn normalize_single_dash_flags(arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = arguments.collect();
     if arguments.get(1).is_none_or(|command| command != "serve" && command != CONFIG) {
         return arguments;

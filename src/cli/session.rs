@@ -18,10 +18,10 @@ const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
-pub(super) struct Session {
-    pub(super) client: Client,
-    pub(super) out: Printer,
-    pub(super) mode: Mode,
+pub(crate) struct Session {
+    pub(crate) client: Client,
+    pub(crate) out: Printer,
+    pub(crate) mode: Mode,
     curl: bool,
     verbose: bool,
     /// The TLS files, for printing curl lines.
@@ -31,12 +31,12 @@ pub(super) struct Session {
 impl Session {
     /// Opens a session. Flags take precedence, then the environment, then the context, then the defaults.
     /// `context::override_environment` has already removed the variables that `--context` overrides.
-    pub(super) fn open(global: &Global) -> Result<Self, CliError> {
+    pub(crate) fn open(global: &Global) -> Result<Self, CliError> {
         Self::build(global, None)
     }
 
     /// Opens a session with these credentials, ignoring any that the options give.
-    pub(super) fn open_with_credentials(global: &Global, credentials: Credentials) -> Result<Self, CliError> {
+    pub(crate) fn open_with_credentials(global: &Global, credentials: Credentials) -> Result<Self, CliError> {
         Self::build(global, Some(credentials))
     }
 
@@ -88,12 +88,12 @@ impl Session {
     }
 
     /// Returns the endpoints and namespace under which this session's login is stored.
-    pub(super) fn login_scope(&self) -> logins::LoginScope<'_> {
+    pub(crate) fn login_scope(&self) -> logins::LoginScope<'_> {
         logins::LoginScope { endpoints: self.client.endpoints(), namespace: self.client.namespace() }
     }
 
     /// With `--curl`, prints the request as a curl line and returns true. The caller then has nothing left to do.
-    pub(super) fn print_if_curl(&mut self, request: &Request) -> Result<bool, CliError> {
+    pub(crate) fn print_if_curl(&mut self, request: &Request) -> Result<bool, CliError> {
         if self.curl {
             let base = self.client.endpoints()[0].base_url();
             let line =
@@ -103,12 +103,12 @@ impl Session {
         Ok(self.curl)
     }
 
-    pub(super) fn is_curl_mode(&self) -> bool {
+    pub(crate) fn is_curl_mode(&self) -> bool {
         self.curl
     }
 
     /// Rejects `--curl` for a command that needs more than one request.
-    pub(super) fn reject_curl(&self, what: &str) -> Result<(), CliError> {
+    pub(crate) fn reject_curl(&self, what: &str) -> Result<(), CliError> {
         if self.curl {
             Err(CliError::Usage(format!("{what} needs more than one request; --curl cannot print it")))
         } else {
@@ -117,23 +117,23 @@ impl Session {
     }
 
     /// Refuses `--curl` where the line would show a password.
-    pub(super) fn reject_curl_with_secrets(&self) -> Result<(), CliError> {
+    pub(crate) fn reject_curl_with_secrets(&self) -> Result<(), CliError> {
         let problem = "the curl command would show the password; --curl cannot print it";
         if self.curl { Err(CliError::Usage(problem.to_owned())) } else { Ok(()) }
     }
 
-    pub(super) async fn send(&mut self, request: &Request) -> Result<Answer, CliError> {
+    pub(crate) async fn send(&mut self, request: &Request) -> Result<Answer, CliError> {
         Ok(self.client.send(request).await?)
     }
 
     /// Sends the request. With `--curl`, prints it instead and returns `None`.
-    pub(super) async fn send_or_print_curl(&mut self, request: &Request) -> Result<Option<Answer>, CliError> {
+    pub(crate) async fn send_or_print_curl(&mut self, request: &Request) -> Result<Option<Answer>, CliError> {
         if self.print_if_curl(request)? { Ok(None) } else { self.send(request).await.map(Some) }
     }
 
     /// Sends the request and returns its answer, for the caller to show to a person. Returns `None` if everything is
     /// printed already: the curl line, or the answer as JSON.
-    pub(super) async fn fetch_or_print_json<T: DeserializeOwned>(
+    pub(crate) async fn fetch_or_print_json<T: DeserializeOwned>(
         &mut self,
         request: &Request,
     ) -> Result<Option<T>, CliError> {
@@ -145,12 +145,12 @@ impl Session {
         }
     }
 
-    pub(super) async fn open_stream(&mut self, request: &Request) -> Result<Stream, CliError> {
+    pub(crate) async fn open_stream(&mut self, request: &Request) -> Result<Stream, CliError> {
         Ok(self.client.open_stream(request).await?)
     }
 
     /// Finishes the command: flushes the output and, with `--verbose`, lists the attempts.
-    pub(super) fn close(mut self, outcome: Result<(), CliError>) -> Result<(), CliError> {
+    pub(crate) fn close(mut self, outcome: Result<(), CliError>) -> Result<(), CliError> {
         let outcome = outcome.and_then(|()| self.out.flush());
         if self.verbose {
             for attempt in self.client.take_attempts() {
@@ -176,17 +176,17 @@ impl Session {
 }
 
 /// Prints a line on stderr, ignoring write errors. Commands that it suggests get this cluster and namespace.
-pub(super) fn print_note(text: &str) {
+pub(crate) fn print_note(text: &str) {
     writeln!(std::io::stderr(), "{}", escape_multiline(&qualify_commands(text))).ok();
 }
 
 /// Adds the options that all reads share to the request.
-pub(super) fn with_read_options(request: Request, read: &ReadFrom) -> Request {
+pub(crate) fn with_read_options(request: Request, read: &ReadFrom) -> Request {
     let request = request.with_optional_param("revision", read.rev.as_ref());
     if read.stale { request.with("consistency", "stale") } else { request }
 }
 
-pub(super) fn with_idempotency_key(request: Request, retry: &Retry) -> Request {
+pub(crate) fn with_idempotency_key(request: Request, retry: &Retry) -> Request {
     match &retry.idempotency_key {
         Some(key) => request.header("Idempotency-Key", key.clone()),
         None => request,

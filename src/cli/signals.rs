@@ -5,22 +5,22 @@ use rustix::process::Signal;
 use std::io::IsTerminal as _;
 
 #[derive(Debug)]
-pub(super) struct Signals {
+pub(crate) struct Signals {
     streams: Vec<(tokio::signal::unix::Signal, Signal)>,
 }
 
 impl Signals {
-    pub(super) fn listen() -> Result<Self, CliError> {
+    pub(crate) fn listen() -> Result<Self, CliError> {
         Self::listen_filtered("signal handlers", |_| true)
     }
 
     /// Listens for SIGINT and SIGTERM only, for a command that runs until it is stopped and has no child.
-    pub(super) fn listen_for_stop() -> Result<Self, CliError> {
+    pub(crate) fn listen_for_stop() -> Result<Self, CliError> {
         Self::listen_filtered("wait for signals", |signal| signal == Signal::INT || signal == Signal::TERM)
     }
 
     /// Like `listen`, but leaves SIGHUP alone if it is ignored (as under `nohup`), or if that cannot be determined.
-    pub(super) fn listen_respecting_nohup() -> Result<Self, CliError> {
+    pub(crate) fn listen_respecting_nohup() -> Result<Self, CliError> {
         Self::listen_filtered("signal handlers", |signal| signal != Signal::HUP || is_hangup_ignored() == Some(false))
     }
 
@@ -41,7 +41,7 @@ impl Signals {
     }
 
     /// Waits for the next signal. Cancel safe.
-    pub(super) async fn next(&mut self) -> Signal {
+    pub(crate) async fn next(&mut self) -> Signal {
         let waits = self.streams.iter_mut().map(|(stream, sent)| {
             let sent = *sent;
             Box::pin(async move {
@@ -68,11 +68,11 @@ fn is_hangup_ignored() -> Option<bool> {
 }
 
 /// Checks whether the signal may have been typed at the terminal, which then sends it to the command as well.
-pub(super) fn is_from_terminal(signal: Signal) -> bool {
+pub(crate) fn is_from_terminal(signal: Signal) -> bool {
     (signal == Signal::INT || signal == Signal::QUIT) && std::io::stdin().is_terminal()
 }
 
 /// Returns the exit code of a process that this signal killed, as shells report it.
-pub(super) fn signal_exit_code(signal: Signal) -> u8 {
+pub(crate) fn signal_exit_code(signal: Signal) -> u8 {
     SIGNALLED + u8::try_from(signal.as_raw()).unwrap_or_default()
 }

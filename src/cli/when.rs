@@ -10,17 +10,17 @@ const SYNTAX_ERROR: &str = "expected a revision, or a time such as 2h (ago), 'ye
 
 /// A revision number, or a time in RFC 3339.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct RevisionOrTime(String);
+pub(crate) struct RevisionOrTime(String);
 
 impl RevisionOrTime {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let wall_ms = i64::try_from(SystemClock::new().wall_ms()).unwrap_or(i64::MAX);
         let now = Timestamp::from_millisecond(wall_ms).map_err(|_| SYNTAX_ERROR.to_owned())?;
         resolve_revision_or_time(text.trim(), &now.to_zoned(TimeZone::system())).map(Self)
     }
 
     /// Returns the revision, or `None` if the user typed a time.
-    pub(super) fn revision(&self) -> Option<i64> {
+    pub(crate) fn revision(&self) -> Option<i64> {
         self.0.parse().ok()
     }
 }

@@ -1,4 +1,4 @@
-//! Generates the files in `src/generated`, and tests that the committed ones are up to date.
+//! Generates the files in `src/support/generated`, and tests that the committed ones are up to date.
 //!
 //! They are committed because the generators would add 25 crates to everybody's first build.
 //! `TENURE_REGENERATE=1 cargo test --test generated` rewrites them.
@@ -29,7 +29,7 @@ fn project_root() -> PathBuf {
 
 /// Writes the servers and the clients of etcd's services, without needing `protoc`.
 fn generate_grpc_code(into: &Path) {
-    let descriptors = protox::compile(PROTO_FILES, [project_root().join("src/api/etcd/proto")]).unwrap();
+    let descriptors = protox::compile(PROTO_FILES, [project_root().join("src/server/api/etcd/proto")]).unwrap();
     for (side, is_server) in [("server", true), ("client", false)] {
         fs::create_dir(into.join(side)).unwrap();
         tonic_prost_build::configure()
@@ -60,7 +60,7 @@ fn list_files(root: &Path, dir: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn generated_files_are_up_to_date() {
-    let (scratch, committed) = (tempfile::tempdir().unwrap(), project_root().join("src/generated"));
+    let (scratch, committed) = (tempfile::tempdir().unwrap(), project_root().join("src/support/generated"));
     let fresh = scratch.path();
     generate_grpc_code(fresh);
     generate_openapi_json(fresh);
@@ -69,7 +69,7 @@ fn generated_files_are_up_to_date() {
     stale.retain(|file| fs::read(fresh.join(file)).ok() != fs::read(committed.join(file)).ok());
     assert!(
         stale.is_empty() || std::env::var_os("TENURE_REGENERATE").is_some(),
-        "{stale:?} in src/generated are out of date: run `TENURE_REGENERATE=1 cargo test --test generated`"
+        "{stale:?} in src/support/generated are out of date: run `TENURE_REGENERATE=1 cargo test --test generated`"
     );
     for file in stale {
         match fs::read(fresh.join(&file)) {

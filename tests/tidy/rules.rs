@@ -56,68 +56,68 @@ const PARTS: &[(&str, &[&str])] = &[
 ];
 
 /// Files that are exempt from the import rules: the crate roots, the released items, and the hidden re-exports.
-const UNRANKED_FILES: &[&str] = &["lib", "program", "compat", "internal"];
+const UNRANKED_FILES: &[&str] = &["lib", "compat", "internal"];
 
 /// The path prefixes under which each third-party library may be used.
 const LIBRARY_LOCATIONS: &[(&str, &[&str])] = &[
-    ("openraft", &["src/raft/"]),
-    ("sled", &["src/storage/sled.rs", "src/storage/sled/"]),
-    ("axum", &["src/api/"]),
-    ("tonic", &["src/api/etcd/", "src/peer/", "src/client/"]),
-    ("tonic_reflection", &["src/api/etcd/"]),
-    ("prost", &["src/api/etcd/", "src/client/etcd/"]),
-    ("prost_reflect", &["src/api/etcd/"]),
-    ("tower", &["src/api/", "src/net/"]),
-    ("tower_http", &["src/api/"]),
-    ("hyper", &["src/net/", "src/api/"]),
-    ("hyper_util", &["src/net/"]),
-    ("http_body_util", &["src/net/", "src/api/"]),
-    ("flate2", &["src/api/console.rs"]),
-    ("socket2", &["src/net/"]),
-    ("ppp", &["src/net/proxies.rs"]),
-    ("rustls", &["src/net/tls/", "src/dial/"]),
-    ("tokio_rustls", &["src/net/tls/", "src/dial/wire.rs"]),
-    ("rustls_native_certs", &["src/dial/"]),
-    ("p256", &["src/dial/curves.rs"]),
-    ("p384", &["src/dial/curves.rs"]),
-    ("p521", &["src/dial/curves.rs"]),
-    ("rcgen", &["src/net/tls/"]),
-    ("x509_parser", &["src/net/tls/", "src/dial/about.rs"]),
+    ("openraft", &["src/server/raft/"]),
+    ("sled", &["src/server/storage/sled.rs", "src/server/storage/sled/"]),
+    ("axum", &["src/server/api/"]),
+    ("tonic", &["src/server/api/etcd/", "src/server/peer/", "src/cli/client/"]),
+    ("tonic_reflection", &["src/server/api/etcd/"]),
+    ("prost", &["src/server/api/etcd/", "src/cli/client/etcd/"]),
+    ("prost_reflect", &["src/server/api/etcd/"]),
+    ("tower", &["src/server/api/", "src/server/net/"]),
+    ("tower_http", &["src/server/api/"]),
+    ("hyper", &["src/server/net/", "src/server/api/"]),
+    ("hyper_util", &["src/server/net/"]),
+    ("http_body_util", &["src/server/net/", "src/server/api/"]),
+    ("flate2", &["src/server/api/console.rs"]),
+    ("socket2", &["src/server/net/"]),
+    ("ppp", &["src/server/net/proxies.rs"]),
+    ("rustls", &["src/server/net/tls/", "src/support/dial/"]),
+    ("tokio_rustls", &["src/server/net/tls/", "src/support/dial/wire.rs"]),
+    ("rustls_native_certs", &["src/support/dial/"]),
+    ("p256", &["src/support/dial/curves.rs"]),
+    ("p384", &["src/support/dial/curves.rs"]),
+    ("p521", &["src/support/dial/curves.rs"]),
+    ("rcgen", &["src/server/net/tls/"]),
+    ("x509_parser", &["src/server/net/tls/", "src/support/dial/about.rs"]),
     (
         "reqwest",
         &[
-            "src/client/",
+            "src/cli/client/",
             "src/clients/rust/src/internal/http/",
             "src/cli/bench",
-            "src/node/signed.rs",
-            "src/backup/place/http.rs",
+            "src/server/node/signed.rs",
+            "src/server/backup/place/http.rs",
         ],
     ),
-    ("jsonwebtoken", &["src/service/auth/jwt/"]),
-    ("clap", &["src/cli/", "src/node/config"]),
+    ("jsonwebtoken", &["src/server/service/auth/jwt/"]),
+    ("clap", &["src/cli/", "src/server/node/config"]),
     ("clap_complete", &["src/cli/"]),
     ("clap_mangen", &["src/cli/"]),
     ("comfy_table", &["src/cli/"]),
     ("indicatif", &["src/cli/"]),
     ("owo_colors", &["src/cli/"]),
-    ("anstream", &["src/cli/", "src/node/"]),
+    ("anstream", &["src/cli/", "src/server/node/"]),
     ("diffy", &["src/cli/"]),
     ("granit_parser", &["src/cli/forms/yaml.rs"]),
     ("minijinja", &["src/cli/commands/discover/template.rs"]),
-    ("toml", &["src/node/config", "src/cli/"]),
-    ("rand", &["src/env/"]),
-    ("jiff", &["src/env/", "src/cli/"]),
-    ("ulid", &["src/env/", "src/api/"]),
-    ("prometheus_client", &["src/telemetry/", "src/api/mod.rs", "src/api/ops"]),
-    ("tracing_subscriber", &["src/telemetry/"]),
-    ("postcard", &["src/model/codec.rs"]),
-    ("quick_cache", &["src/machine/", "src/service/auth/policy.rs"]),
-    ("imbl", &["src/machine/"]),
-    ("argon2", &["src/service/auth/"]),
-    ("object_store", &["src/backup/place"]),
-    ("age", &["src/backup/seal"]),
-    ("json_patch", &["src/machine/"]),
-    ("mimalloc", &["src/main.rs"]),
+    ("toml", &["src/server/node/config", "src/cli/"]),
+    ("rand", &["src/server/env/"]),
+    ("jiff", &["src/server/env/", "src/cli/"]),
+    ("ulid", &["src/server/env/", "src/server/api/"]),
+    ("prometheus_client", &["src/server/telemetry/", "src/server/api/mod.rs", "src/server/api/ops"]),
+    ("tracing_subscriber", &["src/server/telemetry/"]),
+    ("postcard", &["src/server/model/codec.rs"]),
+    ("quick_cache", &["src/server/machine/", "src/server/service/auth/policy.rs"]),
+    ("imbl", &["src/server/machine/"]),
+    ("argon2", &["src/server/service/auth/"]),
+    ("object_store", &["src/server/backup/place"]),
+    ("age", &["src/server/backup/seal"]),
+    ("json_patch", &["src/server/machine/"]),
+    ("mimalloc", &["src/cli/main.rs"]),
 ];
 
 /// Calls that only `env` may make: reading the real clock and spawning tasks.
@@ -140,7 +140,7 @@ const NOT_DETERMINISTIC: &[&str] = &[
     "f32",
     "f64",
 ];
-const DETERMINISTIC_DIRS: &[&str] = &["src/model/", "src/storage/", "src/machine/"];
+const DETERMINISTIC_DIRS: &[&str] = &["src/server/model/", "src/server/storage/", "src/server/machine/"];
 
 const TOP_LEVEL: &[&str] = &[
     "Cargo.toml",
@@ -157,7 +157,7 @@ const TOP_LEVEL: &[&str] = &[
     "LICENSE",
 ];
 
-const GENERATED: &[&str] = &["Cargo.lock", "src/generated"];
+const GENERATED: &[&str] = &["Cargo.lock", "src/support/generated"];
 
 const BANNED_NAMES: &[&str] = &["util", "utils", "helper", "helpers", "common", "misc", "stuff"];
 
@@ -195,16 +195,25 @@ impl Source {
         self.path.ends_with(".rs")
     }
 
-    /// Returns the top-level module: `machine` for both `src/machine/kv.rs` and `src/machine.rs`.
+    /// Returns the file's path below the folder that holds its top-level module.
+    fn path_in_crate(&self) -> Option<&str> {
+        ["src/server/", "src/cli/", "src/support/", "src/"].iter().find_map(|folder| self.path.strip_prefix(folder))
+    }
+
+    /// Returns the name that has a rank: `machine` for `src/server/machine/kv.rs`, and `cli` for most of the program.
     fn top_level_module(&self) -> Option<&str> {
-        let rest = self.path.strip_prefix("src/")?;
-        let module = rest.split('/').next().unwrap_or(rest).trim_end_matches(".rs");
-        (!UNRANKED_FILES.contains(&module)).then_some(module)
+        let module = self.path_in_crate()?.split(['/', '.']).next()?;
+        match module {
+            _ if UNRANKED_FILES.contains(&module) => None,
+            "client" | "main" => Some(module),
+            _ if self.path.starts_with("src/cli/") => Some("cli"),
+            _ => Some(module),
+        }
     }
 
     /// Returns how many `super::` segments it takes to reach the crate root from this file's module.
     fn module_depth(&self) -> usize {
-        let parts = self.path.trim_start_matches("src/").trim_end_matches(".rs").split('/');
+        let parts = self.path_in_crate().unwrap_or_default().trim_end_matches(".rs").split('/');
         parts.filter(|part| *part != "mod").count()
     }
 }
@@ -402,8 +411,10 @@ fn check_import_direction(sources: &[Source]) -> Vec<String> {
             ["crate", "tenure", "tenure_cli", climb.as_str()].map(|root| find_modules_after_prefix(&source.code, root));
         for (at, target) in named.into_iter().flatten() {
             // The server's `internal` re-exports from every rank. The client library has its own module of that name.
-            let known =
-                MAY_IMPORT.iter().any(|(name, _)| *name == target) || (target == "internal" && module != "clients");
+            // Everything beside the program's `client` belongs to `cli`.
+            let known = MAY_IMPORT.iter().any(|(name, _)| *name == target)
+                || (target == "internal" && module != "clients")
+                || module == "client";
             // Tests may use clocks and random numbers even where the product code may not.
             let tested = target == "env" && source.non_test_code.as_bytes().get(at) != source.code.as_bytes().get(at);
             if known && target != module && !allowed.contains(&target.as_str()) && !tested {
@@ -421,7 +432,7 @@ fn check_submodule_order(sources: &[Source]) -> Vec<String> {
         let Some((module, parts)) = PARTS.iter().find(|(module, _)| source.top_level_module() == Some(*module)) else {
             continue;
         };
-        let rest = source.path.trim_start_matches("src/").trim_start_matches(*module).trim_start_matches('/');
+        let rest = source.path_in_crate().unwrap_or_default().trim_start_matches(*module).trim_start_matches('/');
         let part = rest.split(['/', '.']).next().unwrap_or(rest);
         if matches!(part, "mod" | "tests") {
             continue;
@@ -494,7 +505,7 @@ fn check_clocks_and_spawns_are_in_env(sources: &[Source]) -> Vec<String> {
         for call in ENV_ONLY {
             for at in find_whole_words(&source.non_test_code, call) {
                 let line = line_number_at(&source.non_test_code, at);
-                complaints.push(format!("{}:{line}: `{call}` belongs to src/env", source.path));
+                complaints.push(format!("{}:{line}: `{call}` belongs to src/server/env", source.path));
             }
         }
     }
@@ -641,7 +652,7 @@ fn check_metric_names(sources: &[Source]) -> Vec<String> {
             for (at, name) in find_first_string_arguments(source, function) {
                 let place = format!("{}:{}: metric `{name}`", source.path, line_number_at(&source.text, at));
                 if !home && function.starts_with("register") {
-                    complaints.push(format!("{place} is registered outside src/telemetry"));
+                    complaints.push(format!("{place} is registered outside src/server/telemetry"));
                 }
                 if !home {
                     continue;
@@ -678,7 +689,7 @@ fn check_metric_prefix(sources: &[Source]) -> Vec<String> {
         }
     }
     if !found {
-        complaints.push("src/telemetry: nothing registers below the prefix `tenure`".into());
+        complaints.push("src/server/telemetry: nothing registers below the prefix `tenure`".into());
     }
     complaints
 }
@@ -704,14 +715,14 @@ fn parse_openapi_operations(document: &str) -> Vec<(String, String, String)> {
 }
 
 fn check_operations_are_routed(document: &str, sources: &[Source]) -> Vec<String> {
-    let api: Vec<&Source> = sources.iter().filter(|source| source.path.starts_with("src/api/")).collect();
+    let api: Vec<&Source> = sources.iter().filter(|source| source.path.starts_with("src/server/api/")).collect();
     let listed = parse_openapi_operations(document);
     if listed.is_empty() {
         return vec!["openapi.yaml: no operation was found".into()];
     }
     let unrouted = |id: &str| !api.iter().any(|source| source.text.contains(&format!("\"{id}\"")));
     let missing = listed.iter().filter(|(_, _, id)| unrouted(id));
-    missing.map(|(method, path, id)| format!("openapi.yaml: {method} {path} ({id}) is not in src/api")).collect()
+    missing.map(|(method, path, id)| format!("openapi.yaml: {method} {path} ({id}) is not in src/server/api")).collect()
 }
 
 fn check_operations_are_described_once(document: &str) -> Vec<String> {
@@ -775,7 +786,7 @@ fn load_project_sources() -> Vec<Source> {
         }
     }
     sources.sort_by(|a, b| a.path.cmp(&b.path));
-    assert!(sources.iter().any(|source| source.path == "src/lib.rs"), "run from the package's root");
+    assert!(sources.iter().any(|source| source.path == "src/server/lib.rs"), "run from the package's root");
     sources
 }
 
@@ -850,26 +861,27 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_import_direction,
             &[
-                ("src/model/key.rs", "use crate::storage::Engine;"),
-                ("src/machine/kv.rs", "use crate::{model::Key, service};"),
-                ("src/machine/kv.rs", "fn f() { crate::raft::propose() }"),
-                ("src/machine/kv.rs", "use super::super::watch::Hub;"),
-                ("src/watch/hub.rs", "use crate::raft::Consensus;"),
-                ("src/api/rest/kv.rs", "use crate::{\n    model::{Key, Op},\n    machine::View,\n};"),
+                ("src/server/model/key.rs", "use crate::storage::Engine;"),
+                ("src/server/machine/kv.rs", "use crate::{model::Key, service};"),
+                ("src/server/machine/kv.rs", "fn f() { crate::raft::propose() }"),
+                ("src/server/machine/kv.rs", "use super::super::watch::Hub;"),
+                ("src/server/watch/hub.rs", "use crate::raft::Consensus;"),
+                ("src/server/api/rest/kv.rs", "use crate::{\n    model::{Key, Op},\n    machine::View,\n};"),
+                ("src/cli/client/curl.rs", "use crate::output::Printer;"),
                 ("src/cli/get.rs", "mod tests { use crate::machine::View; }"),
-                ("src/main.rs", "fn main() { tenure::node::run() }"),
-                ("src/storage/log.rs", "use crate::env::Clock;"),
-                ("src/storage/log.rs", "use crate::internal::Anything;"),
+                ("src/cli/main.rs", "fn main() { tenure::node::run() }"),
+                ("src/server/storage/log.rs", "use crate::env::Clock;"),
+                ("src/server/storage/log.rs", "use crate::internal::Anything;"),
             ],
             &[
-                ("src/machine/kv.rs", "use crate::{model::{Key, raft}, storage};"),
-                ("src/machine/kv.rs", "// crate::raft knows us\nconst A: &str = \"crate::raft::x\";"),
-                ("src/service/kv.rs", "use crate::watch::Hub; use super::super::machine::View;"),
-                ("src/machine/kv/put.rs", "use super::super::watch;"),
-                ("src/main.rs", "fn main() { tenure_cli::cli::run() }"),
-                ("src/storage/tests/soak.rs", "use crate::env::SystemClock;"),
-                ("src/storage/log.rs", "#[cfg(test)]\nmod tests { use crate::env::SystemClock; }"),
-                ("src/lib.rs", "pub mod raft; use crate::raft::X;"),
+                ("src/server/machine/kv.rs", "use crate::{model::{Key, raft}, storage};"),
+                ("src/server/machine/kv.rs", "// crate::raft knows us\nconst A: &str = \"crate::raft::x\";"),
+                ("src/server/service/kv.rs", "use crate::watch::Hub; use super::super::machine::View;"),
+                ("src/server/machine/kv/put.rs", "use super::super::watch;"),
+                ("src/cli/main.rs", "fn main() { tenure_cli::cli::run() }"),
+                ("src/server/storage/tests/soak.rs", "use crate::env::SystemClock;"),
+                ("src/server/storage/log.rs", "#[cfg(test)]\nmod tests { use crate::env::SystemClock; }"),
+                ("src/server/lib.rs", "pub mod raft; use crate::raft::X;"),
                 ("src/cli/get.rs", "use tenure::internal::Anything;"),
             ],
         );
@@ -880,18 +892,21 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_submodule_order,
             &[
-                ("src/machine/state/root.rs", "use crate::machine::read::View;"),
-                ("src/machine/state/root.rs", "use super::super::read::View;"),
-                ("src/machine/read/view.rs", "use crate::machine::{state::Root, writer};"),
-                ("src/machine/read/view.rs", "use crate::machine::Machine;"),
-                ("src/machine/other.rs", ""),
+                ("src/server/machine/state/root.rs", "use crate::machine::read::View;"),
+                ("src/server/machine/state/root.rs", "use super::super::read::View;"),
+                ("src/server/machine/read/view.rs", "use crate::machine::{state::Root, writer};"),
+                ("src/server/machine/read/view.rs", "use crate::machine::Machine;"),
+                ("src/server/machine/other.rs", ""),
             ],
             &[
-                ("src/machine/apply/mod.rs", "use crate::machine::{state::Root, writer}; use super::read::View;"),
-                ("src/machine/state/index/key.rs", "use super::Slot; use super::super::hash;"),
-                ("src/machine/state/root.rs", "#[cfg(test)]\nmod tests { use crate::machine::Machine; }"),
-                ("src/machine/mod.rs", "mod state; pub use state::Root;"),
-                ("src/watch/hub.rs", "use super::ring::Ring;"),
+                (
+                    "src/server/machine/apply/mod.rs",
+                    "use crate::machine::{state::Root, writer}; use super::read::View;",
+                ),
+                ("src/server/machine/state/index/key.rs", "use super::Slot; use super::super::hash;"),
+                ("src/server/machine/state/root.rs", "#[cfg(test)]\nmod tests { use crate::machine::Machine; }"),
+                ("src/server/machine/mod.rs", "mod state; pub use state::Root;"),
+                ("src/server/watch/hub.rs", "use super::ring::Ring;"),
             ],
         );
     }
@@ -900,8 +915,8 @@ mod self_tests {
     fn unranked_modules_are_detected() {
         assert_rule_flags_only_bad_input(
             check_modules_are_ranked,
-            &[("src/engine/mod.rs", "")],
-            &[("src/raft/mod.rs", ""), ("src/lib.rs", "")],
+            &[("src/server/engine/mod.rs", "")],
+            &[("src/server/raft/mod.rs", ""), ("src/server/lib.rs", "")],
         );
     }
 
@@ -910,20 +925,20 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_library_locations,
             &[
-                ("src/service/kv.rs", "use openraft::Raft;"),
-                ("src/service/kv.rs", "use ::openraft::Raft;"),
-                ("src/node/mod.rs", "#[derive(clap::Args)] struct A;"),
-                ("src/storage/mod.rs", "fn f() -> sled::Db { }"),
-                ("src/raft/mod.rs", "let x = rand ::random();"),
-                ("src/service/mod.rs", "use axum;"),
+                ("src/server/service/kv.rs", "use openraft::Raft;"),
+                ("src/server/service/kv.rs", "use ::openraft::Raft;"),
+                ("src/server/node/mod.rs", "#[derive(clap::Args)] struct A;"),
+                ("src/server/storage/mod.rs", "fn f() -> sled::Db { }"),
+                ("src/server/raft/mod.rs", "let x = rand ::random();"),
+                ("src/server/service/mod.rs", "use axum;"),
             ],
             &[
-                ("src/raft/log.rs", "use openraft::Raft;"),
-                ("src/node/config.rs", "use clap::Args;"),
-                ("src/storage/mod.rs", "pub use self::sled::Engine; use crate::storage::sled::Engine;"),
-                ("src/service/kv.rs", "/// As openraft::Raft does.\nfn f() {}"),
-                ("src/service/kv.rs", "#[cfg(test)]\nmod tests { use rand::random; }"),
-                ("src/service/tests.rs", "use rand::random;"),
+                ("src/server/raft/log.rs", "use openraft::Raft;"),
+                ("src/server/node/config.rs", "use clap::Args;"),
+                ("src/server/storage/mod.rs", "pub use self::sled::Engine; use crate::storage::sled::Engine;"),
+                ("src/server/service/kv.rs", "/// As openraft::Raft does.\nfn f() {}"),
+                ("src/server/service/kv.rs", "#[cfg(test)]\nmod tests { use rand::random; }"),
+                ("src/server/service/tests.rs", "use rand::random;"),
             ],
         );
     }
@@ -933,11 +948,11 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_clocks_and_spawns_are_in_env,
             &[
-                ("src/raft/a.rs", "let now = Instant::now();"),
-                ("src/raft/a.rs", "tokio::spawn(async {});"),
-                ("src/raft/a.rs", "tokio::task::spawn_blocking(f);"),
+                ("src/server/raft/a.rs", "let now = Instant::now();"),
+                ("src/server/raft/a.rs", "tokio::spawn(async {});"),
+                ("src/server/raft/a.rs", "tokio::task::spawn_blocking(f);"),
             ],
-            &[("src/env/clock.rs", "Instant::now();"), ("src/raft/a.rs", "tasks.spawn(\"x\", f);")],
+            &[("src/server/env/clock.rs", "Instant::now();"), ("src/server/raft/a.rs", "tasks.spawn(\"x\", f);")],
         );
     }
 
@@ -946,21 +961,21 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_core_is_deterministic,
             &[
-                ("src/machine/a.rs", "use std::collections::HashMap;"),
-                ("src/machine/a.rs", "async fn f() {}"),
-                ("src/model/a.rs", "fn f() -> f64 { 0.0 }"),
-                ("src/storage/a.rs", "use std::collections::{BTreeMap, HashSet};"),
+                ("src/server/machine/a.rs", "use std::collections::HashMap;"),
+                ("src/server/machine/a.rs", "async fn f() {}"),
+                ("src/server/model/a.rs", "fn f() -> f64 { 0.0 }"),
+                ("src/server/storage/a.rs", "use std::collections::{BTreeMap, HashSet};"),
             ],
             &[
                 (
-                    "src/machine/a.rs",
+                    "src/server/machine/a.rs",
                     "// no HashMap\nfn f() {}\n#[cfg(test)]\nmod tests { use std::collections::HashMap; }",
                 ),
-                ("src/watch/a.rs", "use std::collections::HashMap;"),
-                ("src/machine/a.rs", "let asynchronous = 'f'; let s = r#\"f64 \"async\"\"#;"),
+                ("src/server/watch/a.rs", "use std::collections::HashMap;"),
+                ("src/server/machine/a.rs", "let asynchronous = 'f'; let s = r#\"f64 \"async\"\"#;"),
             ],
         );
-        let resumed = Source::new("src/machine/a.rs", "#[cfg(test)]\nfn t() { f64 }\nfn f() -> f64 {}");
+        let resumed = Source::new("src/server/machine/a.rs", "#[cfg(test)]\nfn t() { f64 }\nfn f() -> f64 {}");
         assert_eq!(check_core_is_deterministic(&[resumed]).len(), 1, "what follows a test item counts again");
     }
 
@@ -968,8 +983,8 @@ mod self_tests {
     fn missing_module_docs_are_detected() {
         assert_rule_flags_only_bad_input(
             check_module_docs,
-            &[("src/a.rs", "use x;"), ("src/a.rs", "// x")],
-            &[("src/a.rs", "//! x")],
+            &[("src/server/a.rs", "use x;"), ("src/server/a.rs", "// x")],
+            &[("src/server/a.rs", "//! x")],
         );
     }
 
@@ -977,8 +992,8 @@ mod self_tests {
     fn banned_file_names_are_detected() {
         assert_rule_flags_only_bad_input(
             check_banned_file_names,
-            &[("src/api/utils.rs", ""), ("src/common/mod.rs", ""), ("scripts/helpers.sh", "")],
-            &[("src/api/commons.rs", "")],
+            &[("src/server/api/utils.rs", ""), ("src/common/mod.rs", ""), ("scripts/helpers.sh", "")],
+            &[("src/server/api/commons.rs", "")],
         );
     }
 
@@ -988,8 +1003,8 @@ mod self_tests {
         let marked = format!("{} {}", UNFINISHED_MARKERS[1], UNFINISHED_MARKERS[2]);
         assert_rule_flags_only_bad_input(
             check_unfinished_markers,
-            &[("src/a.rs", bad.as_str()), ("README.md", marked.as_str())],
-            &[("scripts/a.sh", "mktemp -d tenure.XXXXXX"), ("src/a.rs", "TODOS")],
+            &[("src/server/a.rs", bad.as_str()), ("README.md", marked.as_str())],
+            &[("scripts/a.sh", "mktemp -d tenure.XXXXXX"), ("src/server/a.rs", "TODOS")],
         );
     }
 
@@ -1031,18 +1046,21 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_metric_names,
             &[
-                ("src/telemetry/metrics.rs", "let a = counter(\"wal_bytes_total\", \"h\");"),
-                ("src/telemetry/metrics.rs", "let a = counter(\"tenure_wal\", \"h\");"),
-                ("src/telemetry/metrics.rs", "let a = gauge(\"walWrites\", \"h\");"),
-                ("src/telemetry/metrics.rs", "registry.register(\"a_b\", h); registry.register(\n  \"a_b\", h);"),
-                ("src/raft/mod.rs", "registry.register(\"raft_x\", \"h\", m);"),
+                ("src/server/telemetry/metrics.rs", "let a = counter(\"wal_bytes_total\", \"h\");"),
+                ("src/server/telemetry/metrics.rs", "let a = counter(\"tenure_wal\", \"h\");"),
+                ("src/server/telemetry/metrics.rs", "let a = gauge(\"walWrites\", \"h\");"),
+                (
+                    "src/server/telemetry/metrics.rs",
+                    "registry.register(\"a_b\", h); registry.register(\n  \"a_b\", h);",
+                ),
+                ("src/server/raft/mod.rs", "registry.register(\"raft_x\", \"h\", m);"),
             ],
-            &[("src/telemetry/metrics.rs", "counter(\"a_b\", \"h\"); gauge(\"a_c\", \"h\");")],
+            &[("src/server/telemetry/metrics.rs", "counter(\"a_b\", \"h\"); gauge(\"a_c\", \"h\");")],
         );
         assert_rule_flags_only_bad_input(
             check_metric_prefix,
-            &[("src/telemetry/metrics.rs", "registry.sub_registry_with_prefix(\"other\");")],
-            &[("src/telemetry/metrics.rs", "registry.sub_registry_with_prefix(\"tenure\");")],
+            &[("src/server/telemetry/metrics.rs", "registry.sub_registry_with_prefix(\"other\");")],
+            &[("src/server/telemetry/metrics.rs", "registry.sub_registry_with_prefix(\"tenure\");")],
         );
     }
 
@@ -1053,8 +1071,8 @@ mod self_tests {
         let get = ("GET".to_owned(), "/a".to_owned(), "aGet".to_owned());
         let put = ("PUT".to_owned(), "/b/{key}".to_owned(), "bPut".to_owned());
         assert_eq!(parse_openapi_operations(DOCUMENT), vec![get, put]);
-        let both = Source::new("src/api/routes.rs", "[(\"aGet\"), (\"bPut\")]");
-        let one = Source::new("src/api/routes.rs", "[(\"aGet\")]");
+        let both = Source::new("src/server/api/routes.rs", "[(\"aGet\"), (\"bPut\")]");
+        let one = Source::new("src/server/api/routes.rs", "[(\"aGet\")]");
         assert!(check_operations_are_routed(DOCUMENT, &[both]).is_empty());
         assert_eq!(check_operations_are_routed(DOCUMENT, &[one]).len(), 1);
         assert_eq!(check_operations_are_routed("", &[]).len(), 1, "an unreadable document is no agreement");

@@ -20,21 +20,31 @@ const CLIENT_LIBRARY: &str = "tenure_client";
 /// The crate that each path prefix belongs to. The first match counts.
 const CRATES: &[(&str, &str)] = &[
     ("src/cli/", COMMAND_LINE),
-    ("src/client/", COMMAND_LINE),
-    ("src/program.rs", COMMAND_LINE),
+    ("src/server/", SERVER),
     ("src/clients/rust/src/", CLIENT_LIBRARY),
-    ("src/dial/", "tenure_dial"),
+    ("src/support/dial/", "tenure_dial"),
 ];
-const NOT_IN_A_LIBRARY: &[&str] = &["src/clients/", "src/generated/", "src/histograms/", "src/main.rs"];
 
-/// The files of the hidden modules. The command line shares its directory with the server, so its module is inline.
-const INTERNAL_FILES: &[&str] = &["src/internal", "src/dial/internal", "src/clients/rust/src/internal"];
+/// Where the files of the release in `RELEASE_DIR` are today. The first match counts.
+const MOVED_SINCE_RELEASE: &[(&str, &str)] = &[
+    ("src/cli/", "src/cli/"),
+    ("src/client/", "src/cli/client/"),
+    ("src/program.rs", "src/cli/lib.rs"),
+    ("src/clients/", "src/clients/"),
+    ("src/dial/", "src/support/dial/"),
+    ("src/generated/", "src/support/generated/"),
+    ("src/histograms/", "src/support/histograms/"),
+    ("src/", "src/server/"),
+];
+
+/// The files of the hidden modules. That of the command line is inline.
+const INTERNAL_FILES: &[&str] = &["src/server/internal", "src/support/dial/internal", "src/clients/rust/src/internal"];
 
 /// The trait `Publisher` has deprecated methods, and a trait's methods can only be declared inside it.
 const ALLOWED_COMPAT_USES: &[(&str, &str)] = &[
-    ("src/raft/state/applier.rs", "compat::notify_as_released"),
-    ("src/raft/state/applier.rs", "compat::released_publisher_methods"),
-    ("src/service/watchers.rs", "compat::released_watchers_methods"),
+    ("src/server/raft/state/applier.rs", "compat::notify_as_released"),
+    ("src/server/raft/state/applier.rs", "compat::released_publisher_methods"),
+    ("src/server/service/watchers.rs", "compat::released_watchers_methods"),
 ];
 
 /// The released types in `model` that have a private type of the same name in `model::log`.
@@ -93,10 +103,8 @@ impl Item<'_> {
 }
 
 fn find_library(source: &Source) -> Option<&'static str> {
-    let has_prefix = |prefix: &&str| source.path.starts_with(prefix);
-    let is_server = source.path.starts_with("src/") && !NOT_IN_A_LIBRARY.iter().any(has_prefix);
-    let other = CRATES.iter().find(|(prefix, _)| has_prefix(prefix)).map(|(_, library)| *library);
-    other.or(is_server.then_some(SERVER)).filter(|_| source.is_rust())
+    let found = CRATES.iter().find(|(prefix, _)| source.path.starts_with(prefix));
+    found.map(|(_, library)| *library).filter(|_| source.is_rust())
 }
 
 fn is_in_module(source: &Source, module: &str) -> bool {
@@ -107,7 +115,7 @@ fn is_in_module(source: &Source, module: &str) -> bool {
 fn find_internal_range(source: &Source) -> Range<usize> {
     let code = &source.non_test_code;
     match code.find("pub mod internal {") {
-        Some(at) if source.path == "src/program.rs" => at..item_end(code.as_bytes(), at),
+        Some(at) if source.path == "src/cli/lib.rs" => at..item_end(code.as_bytes(), at),
         _ if INTERNAL_FILES.iter().any(|module| is_in_module(source, module)) => 0..code.len(),
         _ => 0..0,
     }
@@ -234,7 +242,7 @@ fn list_public_items(sources: &[Source]) -> Vec<Item<'_>> {
     for (source, library) in sources.iter().filter_map(|source| Some((source, find_library(source)?))) {
         items.extend(parse_items(source, library));
         // Both of these files offer types from the client library's module `internal`.
-        if matches!(source.path.as_str(), "src/client/mod.rs" | "src/clients/rust/src/lib.rs") {
+        if matches!(source.path.as_str(), "src/cli/client/mod.rs" | "src/clients/rust/src/lib.rs") {
             for path in list_reexported_paths(source, 0..source.non_test_code.len()) {
                 offered.extend(path.last().filter(|_| path.contains(&"internal")).map(|name| (*name, library)));
             }
@@ -243,7 +251,7 @@ fn list_public_items(sources: &[Source]) -> Vec<Item<'_>> {
             match path.as_slice() {
                 _ if library == CLIENT_LIBRARY => {}
                 ["crate", module @ .., "*"] => {
-                    let module = format!("src/{}", module.join("/"));
+                    let module = format!("src/server/{}", module.join("/"));
                     let files = sources.iter().filter(|source| is_in_module(source, &module));
                     let exported =
                         files.flat_map(|file| parse_items(file, library)).filter(|item| item.owner.is_empty());
@@ -312,7 +320,7 @@ fn check_new_client_types_can_grow(sources: &[Source], released: &str) -> Vec<St
 }
 
 fn is_server_outside_compat(source: &Source) -> bool {
-    find_library(source) == Some(SERVER) && !is_in_module(source, "src/compat")
+    find_library(source) == Some(SERVER) && !is_in_module(source, "src/server/compat")
 }
 
 /// Returns the offsets of `word` in the code, except in `pub use` statements.
@@ -374,7 +382,10 @@ fn record_released_items() {
     let folder = project_root().join(RELEASE_DIR);
     let commit = fs::read_to_string(folder.join("commit")).expect("the released commit");
     let paths = git(&["ls-tree", "-r", "--name-only", commit.trim(), "src"]);
-    let load = |path| Source::new(path, &git(&["show", &format!("{}:{path}", commit.trim())]));
+    let load = |path: &str| {
+        let (old, new) = MOVED_SINCE_RELEASE.iter().find(|(old, _)| path.starts_with(old)).expect("a file in src");
+        Source::new(&path.replacen(old, new, 1), &git(&["show", &format!("{}:{path}", commit.trim())]))
+    };
     let sources: Vec<Source> = paths.lines().filter(|path| path.ends_with(".rs")).map(load).collect();
     fs::write(folder.join(RELEASED_ITEMS), format_items(&list_public_items(&sources))).expect("a writable folder");
 }
@@ -391,7 +402,7 @@ mod self_tests {
             impl<F: Fn() -> u8> m::A<F> where F: Copy { pub const fn new() -> impl Copy {} pub const MAX: u8 = 1; }
             pub async fn f() {} topics! { pub row => Topic; }";
         assert_eq!(
-            format_items(&list_public_items(&[Source::new("src/a.rs", code)])),
+            format_items(&list_public_items(&[Source::new("src/server/a.rs", code)])),
             "tenure A: 1 MAX new\ntenure B: b\ntenure fn: f\ntenure mod: m\ntenure row: row\ntenure struct: A B\n"
         );
     }
@@ -401,21 +412,21 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             |sources| check_surface_does_not_grow(sources, RELEASED),
             &[
-                ("src/model/a.rs", "#[doc(hidden)] pub fn new() {}"),
-                ("src/model/a.rs", "pub struct Old { pub other: u8 }"),
-                ("src/model/a.rs", "impl Old { pub fn other() {} }"),
-                ("src/model/a.rs", "pub struct Old; mod log { pub struct Old; }"),
-                ("src/lib.rs", "pub mod internal;"),
+                ("src/server/model/a.rs", "#[doc(hidden)] pub fn new() {}"),
+                ("src/server/model/a.rs", "pub struct Old { pub other: u8 }"),
+                ("src/server/model/a.rs", "impl Old { pub fn other() {} }"),
+                ("src/server/model/a.rs", "pub struct Old; mod log { pub struct Old; }"),
+                ("src/server/lib.rs", "pub mod internal;"),
                 ("src/cli/a.rs", "pub struct Old;"),
-                ("src/dial/a.rs", "pub static NEW: u8 = 0;"),
+                ("src/support/dial/a.rs", "pub static NEW: u8 = 0;"),
             ],
             &[
-                ("src/compat/a.rs", "pub struct Old { pub field: u8 } impl Old { pub fn run() {} }"),
-                ("src/model/a.rs", "pub(crate) struct New { pub field: u8 } pub use a::Old; pub fn $name() {}"),
-                ("src/model/a.rs", "#[cfg(test)] pub fn new() {}"),
-                ("src/lib.rs", "#[doc(hidden)] pub mod internal;"),
-                ("src/internal.rs", "pub fn new() {}"),
-                ("src/program.rs", "#[doc(hidden)] pub mod internal { pub fn new() {} }"),
+                ("src/server/compat/a.rs", "pub struct Old { pub field: u8 } impl Old { pub fn run() {} }"),
+                ("src/server/model/a.rs", "pub(crate) struct New { pub field: u8 } pub use a::Old; pub fn $name() {}"),
+                ("src/server/model/a.rs", "#[cfg(test)] pub fn new() {}"),
+                ("src/server/lib.rs", "#[doc(hidden)] pub mod internal;"),
+                ("src/server/internal.rs", "pub fn new() {}"),
+                ("src/cli/lib.rs", "#[doc(hidden)] pub mod internal { pub fn new() {} }"),
                 ("src/clients/rust/src/a.rs", "pub fn new() {}"),
             ],
         );
@@ -427,12 +438,12 @@ mod self_tests {
             let definition = Source::new(defined_in, "pub struct New(pub u8); impl New { pub fn run() {} }");
             check_surface_does_not_grow(&[Source::new(path, code), definition], RELEASED).len()
         };
-        assert_eq!(count("src/internal.rs", "pub use crate::{a::{New as B, C}, D};", "src/a.rs"), 0);
-        assert_eq!(count("src/internal.rs", "pub use crate::a::*;", "src/a.rs"), 0);
-        assert_eq!(count("src/internal.rs", "use crate::a::New; pub use crate::b::*;", "src/a.rs"), 3);
+        assert_eq!(count("src/server/internal.rs", "pub use crate::{a::{New as B, C}, D};", "src/server/a.rs"), 0);
+        assert_eq!(count("src/server/internal.rs", "pub use crate::a::*;", "src/server/a.rs"), 0);
+        assert_eq!(count("src/server/internal.rs", "use crate::a::New; pub use crate::b::*;", "src/server/a.rs"), 3);
         let library = "src/clients/rust/src/internal/a.rs";
-        assert_eq!(count("src/client/mod.rs", "pub use tenure_client::internal::a::New;", library), 3);
-        assert_eq!(count("src/client/mod.rs", "pub(crate) use tenure_client::internal::a::New;", library), 0);
+        assert_eq!(count("src/cli/client/mod.rs", "pub use tenure_client::internal::a::New;", library), 3);
+        assert_eq!(count("src/cli/client/mod.rs", "pub(crate) use tenure_client::internal::a::New;", library), 0);
     }
 
     #[test]
@@ -458,15 +469,15 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_compat_is_only_reexported,
             &[
-                ("src/raft/a.rs", "pub use a::B; use crate::{compat, model};"),
-                ("src/raft/a.rs", "pub(crate) use crate::compat::A;"),
-                ("src/raft/a.rs", "crate::compat::released_publisher_methods!();"),
-                ("src/raft/state/applier.rs", "crate::compat::other();"),
+                ("src/server/raft/a.rs", "pub use a::B; use crate::{compat, model};"),
+                ("src/server/raft/a.rs", "pub(crate) use crate::compat::A;"),
+                ("src/server/raft/a.rs", "crate::compat::released_publisher_methods!();"),
+                ("src/server/raft/state/applier.rs", "crate::compat::other();"),
             ],
             &[
-                ("src/lib.rs", "mod compat; pub use crate::{\n    compat::A,\n};"),
-                ("src/compat/a.rs", "use crate::compat::A;"),
-                ("src/raft/state/applier.rs", "crate::compat::released_publisher_methods!();"),
+                ("src/server/lib.rs", "mod compat; pub use crate::{\n    compat::A,\n};"),
+                ("src/server/compat/a.rs", "use crate::compat::A;"),
+                ("src/server/raft/state/applier.rs", "crate::compat::released_publisher_methods!();"),
             ],
         );
     }
@@ -476,15 +487,15 @@ mod self_tests {
         assert_rule_flags_only_bad_input(
             check_released_types_are_unused,
             &[
-                ("src/raft/a.rs", "use crate::{env, model::{log::Op, Batch as Old}};"),
-                ("src/raft/a.rs", "use crate::model::command::Txn;"),
-                ("src/raft/a.rs", "use crate::model::*;"),
-                ("src/raft/a.rs", "fn f() { g(model::Reply::Done) }"),
+                ("src/server/raft/a.rs", "use crate::{env, model::{log::Op, Batch as Old}};"),
+                ("src/server/raft/a.rs", "use crate::model::command::Txn;"),
+                ("src/server/raft/a.rs", "use crate::model::*;"),
+                ("src/server/raft/a.rs", "fn f() { g(model::Reply::Done) }"),
             ],
             &[
-                ("src/raft/a.rs", "use crate::model::{log::{Batch, Op}, PutOp, Need::Txn}; fn f(model: Op) {}"),
-                ("src/raft/a.rs", "pub use crate::model::Batch; #[cfg(test)] use crate::model::Op;"),
-                ("src/compat/a.rs", "use crate::model::Batch;"),
+                ("src/server/raft/a.rs", "use crate::model::{log::{Batch, Op}, PutOp, Need::Txn}; fn f(model: Op) {}"),
+                ("src/server/raft/a.rs", "pub use crate::model::Batch; #[cfg(test)] use crate::model::Op;"),
+                ("src/server/compat/a.rs", "use crate::model::Batch;"),
                 ("src/cli/a.rs", "use crate::model::Batch;"),
             ],
         );

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum AuthCommand {
+pub(crate) enum AuthCommand {
     /// Show whether authentication is on
     Status,
     /// Set the root user's password, turn authentication on, and log in as root
@@ -21,43 +21,43 @@ pub(in crate::cli) enum AuthCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ResetRoot {
+pub(crate) struct ResetRoot {
     /// Data directory of the running member
     #[arg(long, value_name = "DIR", default_value = "./tenure-data", env = "TENURE_DATA_DIR", hide_env_values = true)]
-    pub(in crate::cli) data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Login {
+pub(crate) struct Login {
     /// User to log in as. If you leave out PASSWORD, it is read from --password-file or a prompt
     #[arg(value_name = "NAME[:PASSWORD]")]
-    pub(in crate::cli) login: Option<Secret>,
+    pub(crate) login: Option<Secret>,
     /// Log in through the cluster's identity provider, by confirming a code in a browser on any device
     #[arg(long, conflicts_with_all = ["login", "lasts"])]
-    pub(in crate::cli) oidc: bool,
+    pub(crate) oidc: bool,
     /// How long the login token stays valid after its last use
     #[arg(long, value_name = "DURATION", default_value = "12h", value_parser = parse::duration)]
-    pub(in crate::cli) lasts: Duration,
+    pub(crate) lasts: Duration,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Can {
+pub(crate) struct Can {
     /// Operation to check, such as `read` or `write`; leave it out to list all permissions
-    pub(in crate::cli) action: Option<Action>,
+    pub(crate) action: Option<Action>,
     /// What to check: a key, `PREFIX/` or `PREFIX*`; for the operations `take` and `lock`, a lock name or `PREFIX*`
     #[arg(value_name = "WHAT")]
-    pub(in crate::cli) what: Option<String>,
+    pub(crate) what: Option<String>,
     /// Check this user's permissions instead of your own
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) of: Option<String>,
+    pub(crate) of: Option<String>,
     /// List the roles and users that may access WHAT (a key, prefix or lock name) with the operation ACTION, which is
     /// `read` unless you give one
     #[arg(long, value_name = "WHAT", conflicts_with = "of")]
-    pub(in crate::cli) who: Option<Option<String>>,
+    pub(crate) who: Option<Option<String>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli) enum Action {
+pub(crate) enum Action {
     Read,
     Write,
     Lock,
@@ -69,7 +69,7 @@ pub(in crate::cli) enum Action {
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum UserCommand {
+pub(crate) enum UserCommand {
     /// List users with their roles and last login
     #[command(visible_alias = "list", name = "ls")]
     List,
@@ -87,63 +87,63 @@ pub(in crate::cli) enum UserCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct UserRemove {
+pub(crate) struct UserRemove {
     /// Name of the user to remove
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
     /// Also revoke the user's leases, which deletes their keys and releases their locks
     #[arg(long)]
-    pub(in crate::cli) all: bool,
+    pub(crate) all: bool,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Passwd {
+pub(crate) struct Passwd {
     /// Read the new password from this file instead of prompting for it
     #[arg(long, value_name = "FILE")]
-    pub(in crate::cli) new_password_file: Option<PathBuf>,
+    pub(crate) new_password_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct UserAdd {
+pub(crate) struct UserAdd {
     /// Name of the new user. If you leave out PASSWORD, it is read from --new-password-file or a prompt
     #[arg(value_name = "NAME[:PASSWORD]")]
-    pub(in crate::cli) login: Secret,
+    pub(crate) login: Secret,
     /// Give the user this role; may be repeated
     #[arg(long = "role", value_name = "NAME")]
-    pub(in crate::cli) roles: Vec<String>,
+    pub(crate) roles: Vec<String>,
     /// Read the new user's password from this file instead of prompting for it
     #[arg(long, value_name = "FILE")]
-    pub(in crate::cli) new_password_file: Option<PathBuf>,
+    pub(crate) new_password_file: Option<PathBuf>,
     /// Create the user without a password, to authenticate only with a certificate or a named token
     #[arg(long, conflicts_with = "new_password_file")]
-    pub(in crate::cli) no_password: bool,
+    pub(crate) no_password: bool,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct UserPasswd {
+pub(crate) struct UserPasswd {
     /// The user and the new password. If you leave out PASSWORD, it is read from --new-password-file or a prompt
     #[arg(value_name = "NAME[:PASSWORD]")]
-    pub(in crate::cli) login: Secret,
+    pub(crate) login: Secret,
     /// Read the new password from this file instead of prompting for it
     #[arg(long, value_name = "FILE")]
-    pub(in crate::cli) new_password_file: Option<PathBuf>,
+    pub(crate) new_password_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct UserRoles {
+pub(crate) struct UserRoles {
     /// Name of the user
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
     /// All roles that the user should have
-    pub(in crate::cli) roles: Vec<String>,
+    pub(crate) roles: Vec<String>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Named {
+pub(crate) struct Named {
     /// Name of the user or role
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum RoleCommand {
+pub(crate) enum RoleCommand {
     /// List roles and their permissions
     #[command(visible_alias = "list", name = "ls")]
     List,
@@ -168,52 +168,52 @@ pub(in crate::cli) enum RoleCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct RoleSet {
+pub(crate) struct RoleSet {
     /// Name of the role
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
     /// Permission to read a key, or all keys under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
-    pub(in crate::cli) read: Vec<String>,
+    pub(crate) read: Vec<String>,
     /// Permission to write a key, or all keys under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
-    pub(in crate::cli) write: Vec<String>,
+    pub(crate) write: Vec<String>,
     /// Permission to view, acquire and release this lock, but not to release it for others. `PREFIX*` means all
     /// locks whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) take_lock: Vec<String>,
+    pub(crate) take_lock: Vec<String>,
     /// Permission to view, acquire and release permits of this semaphore, but not to release those of others.
     /// `PREFIX*` means all semaphores whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) take_semaphore: Vec<String>,
+    pub(crate) take_semaphore: Vec<String>,
     /// Permission to view, join and leave this election, but not to remove other candidates. `PREFIX*` means all
     /// elections whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) take_election: Vec<String>,
+    pub(crate) take_election: Vec<String>,
     /// Permission to view, acquire, release and break this lock, even if another user holds it, as a watchdog needs.
     /// `PREFIX*` means all locks whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) lock: Vec<String>,
+    pub(crate) lock: Vec<String>,
     /// Permission to view, acquire and release permits of this semaphore, including those of other users. `PREFIX*`
     /// means all semaphores whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) semaphore: Vec<String>,
+    pub(crate) semaphore: Vec<String>,
     /// Permission to view, join and leave this election, and to remove its leader or other candidates. `PREFIX*` means
     /// all elections whose names start with PREFIX. May be repeated
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) election: Vec<String>,
+    pub(crate) election: Vec<String>,
     /// Permission to compact the history of all keys, as a Kubernetes API server needs
     #[arg(long)]
-    pub(in crate::cli) compact: bool,
+    pub(crate) compact: bool,
     /// Permission to use and reset a rate limit, or all under `PREFIX/` or `PREFIX*`; may be repeated
     #[arg(long, value_name = "KEYS")]
-    pub(in crate::cli) ratelimit: Vec<String>,
+    pub(crate) ratelimit: Vec<String>,
     /// A permission that no other option covers, as a rule in the JSON format of the REST API; may be repeated
     #[arg(long, value_name = "JSON", value_parser = |text: &str| serde_json::from_str::<serde_json::Value>(text))]
-    pub(in crate::cli) rule: Vec<serde_json::Value>,
+    pub(crate) rule: Vec<serde_json::Value>,
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum TokenCommand {
+pub(crate) enum TokenCommand {
     /// List named tokens and when they were last used
     #[command(visible_alias = "list", name = "ls")]
     List,
@@ -224,22 +224,22 @@ pub(in crate::cli) enum TokenCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct TokenAdd {
+pub(crate) struct TokenAdd {
     /// Name of the token, such as the program that will use it
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
     /// Make the token act as this user
     #[arg(long = "as", value_name = "USER", conflicts_with = "roles")]
-    pub(in crate::cli) holder: Option<String>,
+    pub(crate) holder: Option<String>,
     /// Create a user for the token and give it this role; may be repeated. Either --role or --as is required
     #[arg(long = "role", value_name = "NAME")]
-    pub(in crate::cli) roles: Vec<String>,
+    pub(crate) roles: Vec<String>,
     /// How long until the token expires [default: never]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
-    pub(in crate::cli) lasts: Option<Duration>,
+    pub(crate) lasts: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct TokenRevoke {
+pub(crate) struct TokenRevoke {
     /// Id of the token, as shown by `tenure token ls`
-    pub(in crate::cli) id: String,
+    pub(crate) id: String,
 }

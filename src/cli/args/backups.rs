@@ -1,94 +1,94 @@
 //! The arguments of `snapshot`, `backup`, `restore` and `recover`.
 
 use super::shared::{RawBytes, raw_bytes_parser};
-use crate::cli::when::RevisionOrTime;
 use crate::model::limits::REVISION_JUMP_MAX;
+use crate::when::RevisionOrTime;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 /// Where the backups are, and what opens them.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Backups {
+pub(crate) struct Backups {
     /// Location of the backups, as in the members' --backup-to: a directory, s3://bucket/path, gs://… or az://…
     #[arg(long, value_name = "DIR|URL", env = "TENURE_BACKUP_TO")]
-    pub(in crate::cli) from: String,
+    pub(crate) from: String,
     /// File with the key or passphrase that the backups are encrypted with
     #[arg(long, value_name = "FILE", env = "TENURE_BACKUP_KEY_FILE")]
-    pub(in crate::cli) backup_key_file: Option<PathBuf>,
+    pub(crate) backup_key_file: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum BackupCommand {
+pub(crate) enum BackupCommand {
     /// Show which backups exist and which points in time can be restored
     Status(Backups),
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Restore {
+pub(crate) struct Restore {
     #[command(flatten)]
-    pub(in crate::cli) backups: Backups,
+    pub(crate) backups: Backups,
     /// Point in time to restore, such as 1h (ago) or '2026-12-18 09:14:59' [default: the latest]
     #[arg(long, value_name = "TIME", value_parser = RevisionOrTime::parse)]
-    pub(in crate::cli) at: Option<RevisionOrTime>,
+    pub(crate) at: Option<RevisionOrTime>,
     /// Id of the cluster to restore, if the location has backups of several [default: the running cluster]
     #[arg(long, value_name = "ID", value_parser = parse_cluster_id)]
-    pub(in crate::cli) cluster: Option<u64>,
+    pub(crate) cluster: Option<u64>,
     #[command(flatten)]
-    pub(in crate::cli) target: RestoreTarget,
+    pub(crate) target: RestoreTarget,
     /// Make the keys with this prefix in the running cluster match the backup, deleting those that it lacks. Keys with
     /// a lease and all other keys are not changed
     #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX", requires = "confirm")]
     #[arg(conflicts_with_all = ["keep_leases", "lost_group", "lost_namespace"])]
-    pub(in crate::cli) prefix: Option<RawBytes>,
+    pub(crate) prefix: Option<RawBytes>,
 }
 
 /// Where a former state goes.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct RestoreTarget {
+pub(crate) struct RestoreTarget {
     /// Restore into this new data directory, without a server; it must be empty or not exist
     #[arg(long, value_name = "DIR", required_unless_present = "confirm")]
-    pub(in crate::cli) data_dir: Option<PathBuf>,
+    pub(crate) data_dir: Option<PathBuf>,
     /// Name of the member that will run on the restored --data-dir
     #[arg(long, default_value = "n1")]
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
     /// Replace all data in the running cluster, or only in the namespace given with --ns. Give the cluster's name or id
     /// to confirm
     #[arg(long, value_name = "CLUSTER", conflicts_with_all = ["data_dir", "name"])]
-    pub(in crate::cli) confirm: Option<String>,
+    pub(crate) confirm: Option<String>,
     /// Restore even if that turns authentication off in the running cluster, giving every client full access
     #[arg(long, requires = "confirm")]
-    pub(in crate::cli) without_auth: bool,
+    pub(crate) without_auth: bool,
     /// Also restore leases and their keys, each with its full TTL. Locks are always released
     #[arg(long)]
-    pub(in crate::cli) keep_leases: bool,
+    pub(crate) keep_leases: bool,
     /// Restore only the namespaces of this group, which has lost its majority for good. They go to group 0
     #[arg(long, value_name = "GROUP", requires = "confirm", conflicts_with = "without_auth")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-    pub(in crate::cli) lost_group: Option<u64>,
+    pub(crate) lost_group: Option<u64>,
     /// Like --lost-group, but restore only this one of the group's namespaces
     #[arg(long, value_name = "NAME", requires = "confirm", conflicts_with_all = ["without_auth", "lost_group"])]
-    pub(in crate::cli) lost_namespace: Option<String>,
+    pub(crate) lost_namespace: Option<String>,
     #[command(flatten)]
-    pub(in crate::cli) etcdutl: Box<EtcdutlFlags>,
+    pub(crate) etcdutl: Box<EtcdutlFlags>,
 }
 
 // The flags of `etcdutl snapshot restore`.
 #[derive(Debug, Args)]
 #[group(conflicts_with = "confirm")]
-pub(in crate::cli) struct EtcdutlFlags {
+pub(crate) struct EtcdutlFlags {
     /// Names and peer URLs of all voters of the new cluster, which starts serving once a majority is connected. Implies
     /// --keep-leases
     #[arg(long, value_name = "NAME=URL,…")]
-    pub(in crate::cli) initial_cluster: Option<String>,
+    pub(crate) initial_cluster: Option<String>,
     /// Any text that identifies the new cluster; members restored with different tokens never form one cluster
     #[arg(long, value_name = "TOKEN")]
-    pub(in crate::cli) initial_cluster_token: Option<String>,
+    pub(crate) initial_cluster_token: Option<String>,
     /// This member's peer URL; must match --initial-cluster
     #[arg(long, value_name = "URL", requires = "initial_cluster")]
-    pub(in crate::cli) initial_advertise_peer_urls: Option<String>,
+    pub(crate) initial_advertise_peer_urls: Option<String>,
     /// Increase the restored data's revision by N; smaller values than the default have no effect [default: 1000000000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(0..=REVISION_JUMP_MAX))]
-    pub(in crate::cli) bump_revision: Option<i64>,
+    pub(crate) bump_revision: Option<i64>,
     // Older revisions always count as compacted, the file is always checked, and nothing is mapped into memory.
     #[arg(long, hide = true, require_equals = true)]
     mark_compacted: Option<Option<bool>>,
@@ -97,15 +97,15 @@ pub(in crate::cli) struct EtcdutlFlags {
     #[arg(long, hide = true)]
     initial_memory_map_size: Option<u64>,
     #[arg(long, hide = true)]
-    pub(in crate::cli) wal_dir: Option<PathBuf>,
+    pub(crate) wal_dir: Option<PathBuf>,
 }
 
-pub(in crate::cli) fn parse_cluster_id(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_cluster_id(text: &str) -> Result<u64, String> {
     u64::from_str_radix(text, 16).map_err(|_| "expected a cluster id, as shown by `tenure backup status`".to_owned())
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum SnapshotCommand {
+pub(crate) enum SnapshotCommand {
     /// Download a snapshot of the cluster to a file and verify it
     Save(SnapshotSave),
     /// Restore a snapshot file into a new data directory or into the running cluster
@@ -115,55 +115,55 @@ pub(in crate::cli) enum SnapshotCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct SnapshotSave {
+pub(crate) struct SnapshotSave {
     /// File to save to; it appears only when complete and verified. A new file is readable only by you, and an existing
     /// file keeps its permissions
-    pub(in crate::cli) file: PathBuf,
+    pub(crate) file: PathBuf,
     /// Overwrite the snapshot file if it already exists
     #[arg(long)]
-    pub(in crate::cli) force: bool,
+    pub(crate) force: bool,
     /// Leave out the data of the namespaces that are not in group 0
     #[arg(long)]
-    pub(in crate::cli) skip_other_groups: bool,
+    pub(crate) skip_other_groups: bool,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct SnapshotRestore {
+pub(crate) struct SnapshotRestore {
     /// Snapshot file to restore
-    pub(in crate::cli) file: PathBuf,
+    pub(crate) file: PathBuf,
     #[command(flatten)]
-    pub(in crate::cli) target: RestoreTarget,
+    pub(crate) target: RestoreTarget,
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Use this only if a majority of the voters is permanently lost. Acknowledged writes that the surviving member never \
 received are lost. Never start the other members on their old data again.")]
-pub(in crate::cli) struct Recover {
+pub(crate) struct Recover {
     /// Data directory of the surviving member, which must be stopped; its data is kept
     #[arg(long, value_name = "DIR")]
-    pub(in crate::cli) data_dir: PathBuf,
+    pub(crate) data_dir: PathBuf,
     /// Data directory to create for the new cluster's first member; it must be empty or not exist. With --group, the
     /// snapshot file to create
     #[arg(long, value_name = "DIR")]
-    pub(in crate::cli) into: PathBuf,
+    pub(crate) into: PathBuf,
     /// Create no new cluster, but save this group's namespaces for `tenure snapshot restore --lost-group`
     #[arg(long, value_name = "GROUP", conflicts_with_all = ["name", "force_new_cluster", "keep_leases"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-    pub(in crate::cli) group: Option<u64>,
+    pub(crate) group: Option<u64>,
     /// Name of the new cluster's first member
     #[arg(long, default_value = "n1")]
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
     /// Confirm that acknowledged writes may be lost and that all locks are released
     #[arg(long, required_unless_present = "group")]
-    pub(in crate::cli) force_new_cluster: bool,
+    pub(crate) force_new_cluster: bool,
     /// Keep leases and their keys, each with its full TTL
     #[arg(long)]
-    pub(in crate::cli) keep_leases: bool,
+    pub(crate) keep_leases: bool,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct SnapshotInspect {
+pub(crate) struct SnapshotInspect {
     /// Snapshot file to inspect
-    pub(in crate::cli) file: PathBuf,
+    pub(crate) file: PathBuf,
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum CertCommand {
+pub(crate) enum CertCommand {
     /// Create a certificate authority (CA): ca.crt to distribute, and ca.key to keep secret
     Init(CertInit),
     /// Issue or renew a certificate for a member or a client
@@ -18,62 +18,62 @@ pub(in crate::cli) enum CertCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Authority {
+pub(crate) struct Authority {
     /// Directory that holds the CA and the certificates it issues
     #[arg(long, visible_alias = "out", value_name = "DIR", default_value = "tls")]
-    pub(in crate::cli) dir: PathBuf,
+    pub(crate) dir: PathBuf,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct CertInit {
+pub(crate) struct CertInit {
     #[command(flatten)]
-    pub(in crate::cli) authority: Authority,
+    pub(crate) authority: Authority,
     /// Name of the CA [default: `Tenure CA` followed by a random number]
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) name: Option<String>,
+    pub(crate) name: Option<String>,
     /// How long the CA certificate is valid [default: 10y]
     #[arg(long, value_name = "DURATION", default_value = "10y", hide_default_value = true, value_parser = parse::duration)]
-    pub(in crate::cli) lasts: Duration,
+    pub(crate) lasts: Duration,
 }
 
 /// The default validity of a CA: ten years.
-pub(in crate::cli) const CA_VALIDITY: Duration = Duration::from_secs(10 * 31_557_600);
+pub(crate) const CA_VALIDITY: Duration = Duration::from_secs(10 * 31_557_600);
 
 #[derive(Debug, Args)]
 #[command(group(clap::ArgGroup::new("holder").required(true).args(["server", "client"])))]
-pub(in crate::cli) struct CertIssue {
+pub(crate) struct CertIssue {
     #[command(flatten)]
-    pub(in crate::cli) authority: Authority,
+    pub(crate) authority: Authority,
     /// Create the CA first if it does not exist
     #[arg(long)]
-    pub(in crate::cli) init: bool,
+    pub(crate) init: bool,
     /// Issue a server certificate for the member called NAME. It is valid for localhost, the --san hosts, and NAME if
     /// that is a host name
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) server: Option<String>,
+    pub(crate) server: Option<String>,
     /// Issue a client certificate for this user
     #[arg(long, value_name = "USER")]
-    pub(in crate::cli) client: Option<String>,
+    pub(crate) client: Option<String>,
     /// Host names and IP addresses that clients use to reach the member, separated by commas
     #[arg(long, value_name = "HOST,…", value_delimiter = ',', conflicts_with = "client")]
-    pub(in crate::cli) san: Vec<String>,
+    pub(crate) san: Vec<String>,
     /// How long the certificate is valid
     #[arg(long, value_name = "DURATION", default_value = "1y", value_parser = parse::duration)]
-    pub(in crate::cli) lasts: Duration,
+    pub(crate) lasts: Duration,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct CertRevoke {
+pub(crate) struct CertRevoke {
     #[command(flatten)]
-    pub(in crate::cli) authority: Authority,
+    pub(crate) authority: Authority,
     /// Certificate files to revoke
     #[arg(value_name = "CERTIFICATE", required = true)]
-    pub(in crate::cli) files: Vec<PathBuf>,
+    pub(crate) files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct CertShow {
+pub(crate) struct CertShow {
     /// Certificate files to show
     #[arg(value_name = "FILE", required = true)]
-    pub(in crate::cli) files: Vec<PathBuf>,
+    pub(crate) files: Vec<PathBuf>,
 }

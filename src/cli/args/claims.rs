@@ -1,7 +1,7 @@
 //! The arguments of `lock`, `sem`, `elect` and `guard`.
 
 use super::{RawBytes, raw_bytes_parser};
-use crate::cli::exit::HELD;
+use crate::exit::HELD;
 use crate::node::config::parse;
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
@@ -25,82 +25,82 @@ Processes that COMMAND leaves behind when it exits keep running.";
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = HOLD_HELP)]
-pub(in crate::cli) struct Lock {
+pub(crate) struct Lock {
     #[command(subcommand)]
-    pub(in crate::cli) command: Option<ClaimCommand>,
+    pub(crate) command: Option<ClaimCommand>,
     #[command(flatten)]
-    pub(in crate::cli) hold: HoldArgs,
+    pub(crate) hold: HoldArgs,
 }
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = HOLD_HELP)]
-pub(in crate::cli) struct Sem {
+pub(crate) struct Sem {
     #[command(subcommand)]
-    pub(in crate::cli) command: Option<ClaimCommand>,
+    pub(crate) command: Option<ClaimCommand>,
     /// Total number of permits in the semaphore; the first client to use the semaphore sets it
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(in crate::cli) limit: Option<u64>,
+    pub(crate) limit: Option<u64>,
     /// Number of permits to acquire
     #[arg(long, value_name = "COUNT", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
-    pub(in crate::cli) permits: u64,
+    pub(crate) permits: u64,
     #[command(flatten)]
-    pub(in crate::cli) hold: HoldArgs,
+    pub(crate) hold: HoldArgs,
 }
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = HOLD_HELP)]
-pub(in crate::cli) struct Elect {
+pub(crate) struct Elect {
     #[command(subcommand)]
-    pub(in crate::cli) command: Option<ElectCommand>,
+    pub(crate) command: Option<ElectCommand>,
     /// Value to publish while you are the leader, such as your address
     #[arg(long, value_name = "VALUE", default_value = "")]
-    pub(in crate::cli) value: String,
+    pub(crate) value: String,
     /// Print each change of the election's leader instead of becoming a candidate
     #[arg(long, conflicts_with_all = ["leader", "value"])]
-    pub(in crate::cli) observe: bool,
+    pub(crate) observe: bool,
     /// Print the --value that the election's leader published; exit with code 3 if there is no leader
     #[arg(long, conflicts_with = "value")]
-    pub(in crate::cli) leader: bool,
+    pub(crate) leader: bool,
     /// Exit after losing leadership instead of becoming a candidate again
     #[arg(long)]
-    pub(in crate::cli) once: bool,
+    pub(crate) once: bool,
     #[command(flatten)]
-    pub(in crate::cli) hold: HoldArgs,
+    pub(crate) hold: HoldArgs,
 }
 
 /// How a claim is had and held, and what runs meanwhile.
 #[derive(Debug, Args)]
-pub(in crate::cli) struct HoldArgs {
+pub(crate) struct HoldArgs {
     /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME", required = true)]
-    pub(in crate::cli) name: Option<String>,
+    pub(crate) name: Option<String>,
     /// Fail immediately instead of waiting if the lock, permit or leadership is taken
     #[arg(short = 'n', long = "try", conflicts_with = "wait")]
-    pub(in crate::cli) once_only: bool,
+    pub(crate) once_only: bool,
     /// Give up after waiting this long for the lock, permit or leadership [default: wait forever]
     #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
-    pub(in crate::cli) wait: Option<Duration>,
+    pub(crate) wait: Option<Duration>,
     /// How long the lock, permit or leadership stays held if this process stops renewing it
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse::duration)]
-    pub(in crate::cli) ttl: Duration,
+    pub(crate) ttl: Duration,
     /// How long COMMAND has to exit after SIGTERM before it gets SIGKILL, when the lock, permit or leadership is about
     /// to be lost. Must be at most half of --ttl [default: 5s or a third of --ttl, whichever is less]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
-    pub(in crate::cli) grace: Option<Duration>,
+    pub(crate) grace: Option<Duration>,
     /// Name under which other clients see you as a holder or in the queue [default: host:pid]
     #[arg(long, value_name = "TEXT")]
-    pub(in crate::cli) owner: Option<String>,
+    pub(crate) owner: Option<String>,
     /// Exit code to use if --try or --wait gives up because the lock, permit or leadership is taken
     #[arg(short = 'E', long, value_name = "CODE", default_value_t = HELD)]
-    pub(in crate::cli) conflict_exit_code: u8,
+    pub(crate) conflict_exit_code: u8,
     /// Command to run while you hold the lock, permit or leadership. The command is stopped before another client can
     /// take over; after a forced release (`break`), it is stopped at the next renewal
     #[arg(last = true, value_name = "COMMAND")]
-    pub(in crate::cli) command_line: Vec<OsString>,
+    pub(crate) command_line: Vec<OsString>,
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum ClaimCommand {
+pub(crate) enum ClaimCommand {
     /// List the locks or semaphores in use, their holders, and how many clients are waiting
     Ls(ClaimLs),
     /// Show the holders and the queue of a lock or semaphore
@@ -112,7 +112,7 @@ pub(in crate::cli) enum ClaimCommand {
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum ElectCommand {
+pub(crate) enum ElectCommand {
     /// List elections, their leaders, and how many candidates are waiting
     Ls(ClaimLs),
     /// Show an election's leader and candidates
@@ -124,36 +124,36 @@ pub(in crate::cli) enum ElectCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ClaimLs {
+pub(crate) struct ClaimLs {
     /// List only names with this prefix
     #[arg(value_name = "PREFIX")]
-    pub(in crate::cli) prefix: Option<String>,
+    pub(crate) prefix: Option<String>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ClaimNamed {
+pub(crate) struct ClaimNamed {
     /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME")]
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ClaimLeased {
+pub(crate) struct ClaimLeased {
     /// Name of the lock, semaphore or election
     #[arg(value_name = "NAME")]
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
     /// Id of the lease with which you hold, or wait for, the lock, permit or leadership
     #[arg(long, value_name = "ID", env = "TENURE_LEASE")]
-    pub(in crate::cli) lease: String,
+    pub(crate) lease: String,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Proclaim {
+pub(crate) struct Proclaim {
     #[command(flatten)]
-    pub(in crate::cli) claim: ClaimLeased,
+    pub(crate) claim: ClaimLeased,
     /// New value to publish, such as the leader's address
     #[arg(value_name = "VALUE")]
-    pub(in crate::cli) value: String,
+    pub(crate) value: String,
 }
 
 const GUARD_HELP: &str = "\
@@ -165,20 +165,20 @@ Other writes fail with exit code 4. Keys still expire with their lease.";
 
 #[derive(Debug, Args)]
 #[command(after_help = GUARD_HELP)]
-pub(in crate::cli) struct GuardArgs {
+pub(crate) struct GuardArgs {
     /// Prefix of the keys to guard, matched exactly as typed
     #[arg(value_parser = raw_bytes_parser(), value_name = "PREFIX")]
-    pub(in crate::cli) prefix: Option<RawBytes>,
+    pub(crate) prefix: Option<RawBytes>,
     /// Allow writes under PREFIX only from the holder of this lock, who must send its fencing token (--fence)
     #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
-    pub(in crate::cli) lock: Option<String>,
+    pub(crate) lock: Option<String>,
     /// Allow writes under PREFIX only from holders of this semaphore, who must send their fencing token (--fence)
     #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
-    pub(in crate::cli) sem: Option<String>,
+    pub(crate) sem: Option<String>,
     /// Allow writes under PREFIX only from this election's leader, who must send its fencing token (--fence)
     #[arg(long, value_name = "NAME", group = "change", requires = "prefix")]
-    pub(in crate::cli) election: Option<String>,
+    pub(crate) election: Option<String>,
     /// Remove the guard of PREFIX, so that writes there no longer need its lock, permit or leadership
     #[arg(long, group = "change", requires = "prefix")]
-    pub(in crate::cli) remove: bool,
+    pub(crate) remove: bool,
 }

@@ -1,9 +1,9 @@
 //! The arguments of the commands that inspect and operate a cluster.
 
-use crate::cli::fence::Fence;
-use crate::cli::server_flags::ServerFlags;
-use crate::cli::when::RevisionOrTime;
+use crate::fence::Fence;
 use crate::node::config::parse;
+use crate::server_flags::ServerFlags;
+use crate::when::RevisionOrTime;
 use clap::builder::{TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
@@ -13,33 +13,33 @@ use std::time::Duration;
 #[command(after_help = "\
 Queries all members for about a second and changes nothing. Exits with 0 if no action is needed, otherwise 10.
 If authentication is on, you need the role `operator` or `root`.")]
-pub(in crate::cli) struct Doctor {}
+pub(crate) struct Doctor {}
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Shows totals for all members. On a terminal, the report refreshes until Ctrl-C; otherwise it is printed once.
 If authentication is on, you need the role `root`, because the report shows keys.")]
-pub(in crate::cli) struct Top {
+pub(crate) struct Top {
     /// Print one report and exit, even on a terminal
     #[arg(long)]
-    pub(in crate::cli) once: bool,
+    pub(crate) once: bool,
     /// How long to collect data for each report, at most 60s
     #[arg(long = "for", value_name = "DURATION", value_parser = parse::duration, default_value = "2s")]
-    pub(in crate::cli) lasts: Duration,
+    pub(crate) lasts: Duration,
     /// Number of rows in each list [default: 10, or as many as fit the terminal]
     #[arg(short = 'n', long, value_name = "COUNT")]
-    pub(in crate::cli) rows: Option<usize>,
+    pub(crate) rows: Option<usize>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Status {
+pub(crate) struct Status {
     /// Refresh the status at this interval, or every 2s if you give none
     #[arg(short, long, value_name = "EVERY", num_args = 0..=1, default_missing_value = "2s", value_parser = parse::duration)]
-    pub(in crate::cli) watch: Option<Duration>,
+    pub(crate) watch: Option<Duration>,
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum MemberCommand {
+pub(crate) enum MemberCommand {
     /// List the members and their health
     #[command(visible_alias = "list", name = "ls")]
     List,
@@ -54,67 +54,67 @@ pub(in crate::cli) enum MemberCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct MemberAdd {
+pub(crate) struct MemberAdd {
     /// Name of the new member, unique in the cluster
     #[arg(value_name = "NAME")]
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
     /// URL at which other members reach the new member, such as http://10.0.0.4:2380
     #[arg(value_name = "PEER_URL")]
-    pub(in crate::cli) peer_url: String,
+    pub(crate) peer_url: String,
     /// URL at which clients reach the new member
     #[arg(long, value_name = "URL")]
-    pub(in crate::cli) client_url: Option<String>,
+    pub(crate) client_url: Option<String>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct MemberPromote {
+pub(crate) struct MemberPromote {
     /// Name or id of the learner to promote
     #[arg(value_name = "MEMBER")]
-    pub(in crate::cli) member: String,
+    pub(crate) member: String,
     /// How long to wait for the learner to catch up
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse::duration)]
-    pub(in crate::cli) wait: Duration,
+    pub(crate) wait: Duration,
     /// Promote the learner only once it is at most this many log entries behind the leader [default: 1000]
     #[arg(long, value_name = "ENTRIES")]
-    pub(in crate::cli) max_lag: Option<u64>,
+    pub(crate) max_lag: Option<u64>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct MemberRemove {
+pub(crate) struct MemberRemove {
     /// Name or id of the member to remove
     #[arg(value_name = "MEMBER")]
-    pub(in crate::cli) member: String,
+    pub(crate) member: String,
     /// Remove the member even if too few of the remaining voters are reachable for a quorum, or if it holds a
     /// replica of a group
     #[arg(long)]
-    pub(in crate::cli) force: bool,
+    pub(crate) force: bool,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct MemberReplace {
+pub(crate) struct MemberReplace {
     /// Name or id of the voter to replace
     #[arg(value_name = "OLD")]
-    pub(in crate::cli) old: String,
+    pub(crate) old: String,
     /// Name of the new member [default: the old member's name and address, as for a host with a new disk]
     #[arg(value_name = "NAME", requires = "peer_url")]
-    pub(in crate::cli) name: Option<String>,
+    pub(crate) name: Option<String>,
     /// URL at which other members reach the new member
     #[arg(value_name = "PEER_URL")]
-    pub(in crate::cli) peer_url: Option<String>,
+    pub(crate) peer_url: Option<String>,
     /// How long to wait for the new member to start and catch up [default: 10m if it reuses the old member's name; 60s
     /// if you give a name for it]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
-    pub(in crate::cli) wait: Option<Duration>,
+    pub(crate) wait: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Leader {
+pub(crate) struct Leader {
     #[command(subcommand)]
-    pub(in crate::cli) command: Option<LeaderCommand>,
+    pub(crate) command: Option<LeaderCommand>,
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum LeaderCommand {
+pub(crate) enum LeaderCommand {
     /// Print the leader's name
     Show,
     /// Transfer leadership to another voter
@@ -126,51 +126,51 @@ pub(in crate::cli) enum LeaderCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Compact {
+pub(crate) struct Compact {
     #[command(flatten)]
-    pub(in crate::cli) up_to: CompactUpTo,
+    pub(crate) up_to: CompactUpTo,
     #[command(flatten)]
-    pub(in crate::cli) fence: Fence,
+    pub(crate) fence: Fence,
 }
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub(in crate::cli) struct CompactUpTo {
+pub(crate) struct CompactUpTo {
     /// Discard versions that were replaced or deleted at or before this revision or time
     #[arg(value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
-    pub(in crate::cli) revision: Option<RevisionOrTime>,
+    pub(crate) revision: Option<RevisionOrTime>,
     /// Keep this many of the newest revisions
     #[arg(long, value_name = "COUNT")]
-    pub(in crate::cli) keep_revisions: Option<u64>,
+    pub(crate) keep_revisions: Option<u64>,
     /// Keep the history of this most recent period, such as 24h
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
-    pub(in crate::cli) keep: Option<Duration>,
+    pub(crate) keep: Option<Duration>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Hash {
+pub(crate) struct Hash {
     /// Fail unless the member is at exactly this revision, waiting for it if it is behind. Older revisions have no
     /// hash: to compare members, leave out --rev and compare the output rows that have the same value in the APPLIED
     /// column
     #[arg(long, value_name = "REVISION")]
-    pub(in crate::cli) rev: Option<i64>,
+    pub(crate) rev: Option<i64>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Dev {
+pub(crate) struct Dev {
     /// Number of members to start
     #[arg(short = 'n', long, default_value = "3", value_name = "COUNT", value_parser = member_count_parser())]
-    pub(in crate::cli) members: usize,
+    pub(crate) members: usize,
     /// Keep data and logs in this directory; otherwise they are deleted on exit
     #[arg(long, value_name = "DIR")]
-    pub(in crate::cli) data_dir: Option<PathBuf>,
+    pub(crate) data_dir: Option<PathBuf>,
     /// Client port of the first member; each further member's port is 100 higher
     #[arg(long, default_value = "2379", value_name = "PORT")]
-    pub(in crate::cli) client_port: u16,
+    pub(crate) client_port: u16,
     /// Peer port of the first member; each further member's port is 100 higher. Each member also uses the port after
     /// its peer port
     #[arg(long, default_value = "2380", value_name = "PORT")]
-    pub(in crate::cli) peer_port: u16,
+    pub(crate) peer_port: u16,
 }
 
 fn member_count_parser() -> ValueParser {
@@ -178,7 +178,7 @@ fn member_count_parser() -> ValueParser {
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum ConfigCommand {
+pub(crate) enum ConfigCommand {
     /// Check a configuration file without starting anything
     Check(ConfigCheck),
     /// Show every setting, its value and where it comes from
@@ -186,20 +186,20 @@ pub(in crate::cli) enum ConfigCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ConfigCheck {
+pub(crate) struct ConfigCheck {
     /// Configuration file to check, in TOML format
-    pub(in crate::cli) file: PathBuf,
+    pub(crate) file: PathBuf,
     /// Fail on warnings too
     #[arg(long)]
-    pub(in crate::cli) strict: bool,
+    pub(crate) strict: bool,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ConfigShow {
+pub(crate) struct ConfigShow {
     /// Show a running member's settings instead of those from the local flags, environment and configuration file;
     /// implied by --endpoints
     #[arg(long)]
-    pub(in crate::cli) running: bool,
+    pub(crate) running: bool,
     #[command(flatten)]
-    pub(in crate::cli) flags: ServerFlags,
+    pub(crate) flags: ServerFlags,
 }

@@ -1,8 +1,8 @@
 //! The arguments of `cp` and `mv`.
 
 use super::shared::{RawBytes, Trial, raw_bytes_parser};
-use crate::cli::completion::key_completer;
-use crate::cli::fence::Fence;
+use crate::completion::key_completer;
+use crate::fence::Fence;
 use clap::Args;
 
 const COPY_HELP: &str = "\
@@ -15,24 +15,24 @@ or if a lock, permit or leadership that the write requires is not held.";
 
 #[derive(Debug, Args)]
 #[command(after_help = COPY_HELP)]
-pub(in crate::cli) struct CopyArgs {
+pub(crate) struct CopyArgs {
     /// Key to copy or move; with a trailing slash, all keys under that prefix
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "SOURCE")]
-    pub(in crate::cli) source: RawBytes,
+    pub(crate) source: RawBytes,
     /// New key or prefix. With a trailing slash, a single key is placed under it and keeps the last part of its name
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "DESTINATION")]
-    pub(in crate::cli) destination: RawBytes,
+    pub(crate) destination: RawBytes,
     /// Treat SOURCE and DESTINATION as prefixes, even without a trailing slash
     #[arg(long)]
-    pub(in crate::cli) prefix: bool,
+    pub(crate) prefix: bool,
     /// Write even if DESTINATION exists: keys with the same name are replaced, and other keys are kept
     #[arg(long)]
-    pub(in crate::cli) overwrite: bool,
+    pub(crate) overwrite: bool,
     /// Include keys that have a TTL or a lease; the new keys never expire
     #[arg(long)]
-    pub(in crate::cli) drop_leases: bool,
+    pub(crate) drop_leases: bool,
     #[command(flatten)]
-    pub(in crate::cli) trial: Trial,
+    pub(crate) trial: Trial,
     #[command(flatten)]
-    pub(in crate::cli) fence: Fence,
+    pub(crate) fence: Fence,
 }

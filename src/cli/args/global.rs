@@ -1,8 +1,8 @@
 //! The options that every client command takes.
 
 use super::shared::Secret;
-use crate::cli::output::{Colour, Mode};
 use crate::node::config::parse;
+use crate::output::{Colour, Mode};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ pub(super) const CLIENT_OPTIONS: &str = "Client options";
 
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = CLIENT_OPTIONS)]
-pub(in crate::cli) struct Global {
+pub(crate) struct Global {
     /// Members to connect to, tried in order and separated by commas [default: 127.0.0.1:2379]
     #[arg(
         long,
@@ -22,14 +22,14 @@ pub(in crate::cli) struct Global {
         hide_env_values = true,
         value_delimiter = ','
     )]
-    pub(in crate::cli) endpoints: Option<Vec<String>>,
+    pub(crate) endpoints: Option<Vec<String>>,
     /// How long to wait for a member's response [default: 5s]
     #[arg(long, global = true, value_name = "DURATION", env = "TENURE_TIMEOUT", hide_env_values = true, value_parser = parse::duration)]
-    pub(in crate::cli) timeout: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
     /// Use the settings in the `[contexts.NAME]` section of ~/.config/tenure/config.toml. As a flag, it overrides the
     /// endpoints, namespace and credentials in the environment
     #[arg(long, global = true, value_name = "NAME", env = "TENURE_CONTEXT", hide_env_values = true)]
-    pub(in crate::cli) context: Option<String>,
+    pub(crate) context: Option<String>,
     /// The namespace to work in [default: the namespace that your token belongs to, if any; otherwise `default`]
     #[arg(
         long = "ns",
@@ -39,13 +39,13 @@ pub(in crate::cli) struct Global {
         env = "TENURE_NAMESPACE",
         hide_env_values = true
     )]
-    pub(in crate::cli) namespace: Option<String>,
+    pub(crate) namespace: Option<String>,
     /// User to log in as. If you leave out PASSWORD, it is read from --password-file or a prompt
     #[arg(long, global = true, value_name = "NAME[:PASSWORD]", env = "TENURE_USER", hide_env_values = true)]
-    pub(in crate::cli) user: Option<Secret>,
+    pub(crate) user: Option<Secret>,
     /// Read the password for --user from this file
     #[arg(long, global = true, value_name = "FILE", env = "TENURE_PASSWORD_FILE", hide_env_values = true)]
-    pub(in crate::cli) password_file: Option<PathBuf>,
+    pub(crate) password_file: Option<PathBuf>,
     /// Authenticate with this token instead of --user [default: the token saved by `tenure login`]
     #[arg(
         long,
@@ -56,19 +56,19 @@ pub(in crate::cli) struct Global {
         // One token in 64 begins with a hyphen.
         allow_hyphen_values = true
     )]
-    pub(in crate::cli) token: Option<Secret>,
+    pub(crate) token: Option<Secret>,
     /// CA certificates to trust, in PEM format [default: the system's CA certificates]
     #[arg(long, global = true, alias = "cacert", value_name = "FILE", env = "TENURE_CA", hide_env_values = true)]
-    pub(in crate::cli) ca: Option<PathBuf>,
+    pub(crate) ca: Option<PathBuf>,
     /// Client certificate to present to members that require one
     #[arg(long = "cert", global = true, value_name = "FILE", env = "TENURE_CERT", hide_env_values = true)]
-    pub(in crate::cli) client_cert: Option<PathBuf>,
+    pub(crate) client_cert: Option<PathBuf>,
     /// Private key for --cert [default: read from the --cert file]
     #[arg(long = "key", global = true, value_name = "FILE", env = "TENURE_KEY_FILE", hide_env_values = true)]
-    pub(in crate::cli) client_key: Option<PathBuf>,
+    pub(crate) client_key: Option<PathBuf>,
     /// Output format [default: human]
     #[arg(short, long, global = true, value_name = "MODE", env = "TENURE_OUTPUT", hide_env_values = true)]
-    pub(in crate::cli) output: Option<Mode>,
+    pub(crate) output: Option<Mode>,
     /// When to use colours: `always`, `never`, or `auto` (on a terminal, unless NO_COLOR is set)
     #[arg(
         long,
@@ -78,16 +78,16 @@ pub(in crate::cli) struct Global {
         env = "TENURE_COLOR",
         hide_env_values = true
     )]
-    pub(in crate::cli) color: Colour,
+    pub(crate) color: Colour,
     /// Print the equivalent curl command instead of sending the request
     #[arg(long, global = true)]
-    pub(in crate::cli) curl: bool,
+    pub(crate) curl: bool,
     /// Also print the request id and the endpoints that were tried
     #[arg(short, long, global = true)]
-    pub(in crate::cli) verbose: bool,
+    pub(crate) verbose: bool,
     /// Whether the context was named on the command line, and not by TENURE_CONTEXT.
     #[arg(skip)]
-    pub(in crate::cli) is_context_typed: bool,
+    pub(crate) is_context_typed: bool,
 }
 
 impl Global {

@@ -32,7 +32,7 @@ Example:
 To see the leaders without changing them, run `tenure group ls`.";
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum GroupCommand {
+pub(crate) enum GroupCommand {
     /// List the groups, their leaders and their replicas
     #[command(visible_alias = "list", name = "ls")]
     List,
@@ -68,14 +68,14 @@ pub(in crate::cli) enum GroupCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct GroupPlacement {
+pub(crate) struct GroupPlacement {
     /// Names or ids of the 1, 3 or 5 members to run the group on, separated by commas
     #[arg(long = "on", value_name = "MEMBER,…", value_delimiter = ',', required = true)]
     #[arg(value_parser = NonEmptyStringValueParser::new())]
-    pub(in crate::cli) members: Vec<String>,
+    pub(crate) members: Vec<String>,
     /// How long to wait for the group to be ready, at most 10m
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_wait)]
-    pub(in crate::cli) wait: Duration,
+    pub(crate) wait: Duration,
 }
 
 fn parse_wait(text: &str) -> Result<Duration, String> {

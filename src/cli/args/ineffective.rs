@@ -133,7 +133,7 @@ const RULES: &[Rule] = &[
 ];
 
 /// Returns a warning for each typed option that has no effect.
-pub(in crate::cli) fn describe_ineffective_options(definition: &Command, matches: &ArgMatches) -> Vec<String> {
+pub(crate) fn describe_ineffective_options(definition: &Command, matches: &ArgMatches) -> Vec<String> {
     let (mut typed, mut path) = (TypedCommand { definition, matches }, Vec::new());
     while let Some((name, matches)) = typed.matches.subcommand()
         && let Some(definition) = typed.definition.find_subcommand(name)
@@ -215,7 +215,7 @@ fn display_name(arg: &Arg) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::args::Cli;
+    use crate::args::Cli;
 
     #[test]
     fn rules_name_only_commands_and_arguments_that_exist() {

@@ -1,8 +1,8 @@
 //! The arguments of `ttl` and `lease`.
 
 use super::shared::{RawBytes, Retry, Trial, raw_bytes_parser};
-use crate::cli::completion::key_completer;
-use crate::cli::fence::Fence;
+use crate::completion::key_completer;
+use crate::fence::Fence;
 use crate::node::config::parse;
 use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
 use clap::{Args, Subcommand};
@@ -10,24 +10,24 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Ttl {
+pub(crate) struct Ttl {
     /// The key, exactly as typed
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
-    pub(in crate::cli) key: RawBytes,
+    pub(crate) key: RawBytes,
     /// Expire the key this long from now; this creates no revision and notifies no watchers
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
-    pub(in crate::cli) set: Option<Duration>,
+    pub(crate) set: Option<Duration>,
     /// Remove the TTL, so that the key never expires
     #[arg(long, conflicts_with = "set")]
-    pub(in crate::cli) clear: bool,
+    pub(crate) clear: bool,
     #[command(flatten)]
-    pub(in crate::cli) trial: Trial,
+    pub(crate) trial: Trial,
     #[command(flatten)]
-    pub(in crate::cli) fence: Fence,
+    pub(crate) fence: Fence,
 }
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum LeaseCommand {
+pub(crate) enum LeaseCommand {
     /// Grant a lease and print its id
     Grant(LeaseGrant),
     /// List leases
@@ -43,54 +43,54 @@ pub(in crate::cli) enum LeaseCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct LeaseGrant {
+pub(crate) struct LeaseGrant {
     /// How long the lease lasts unless it is renewed, such as 15s
     #[arg(value_name = "TTL", value_parser = parse::duration)]
-    pub(in crate::cli) ttl: Duration,
+    pub(crate) ttl: Duration,
     /// Human-readable name for the lease
     #[arg(long)]
-    pub(in crate::cli) name: Option<String>,
+    pub(crate) name: Option<String>,
     /// Id for the lease, 1 to 16 hexadecimal digits [default: random]
     #[arg(long)]
-    pub(in crate::cli) id: Option<String>,
+    pub(crate) id: Option<String>,
     /// JSON object to store with the lease
     #[arg(long, value_name = "JSON")]
-    pub(in crate::cli) metadata: Option<String>,
+    pub(crate) metadata: Option<String>,
     #[command(flatten)]
-    pub(in crate::cli) fence: Fence,
+    pub(crate) fence: Fence,
     #[command(flatten)]
-    pub(in crate::cli) retry: Retry,
+    pub(crate) retry: Retry,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct LeaseLs {
+pub(crate) struct LeaseLs {
     /// List only leases whose name has this prefix
     #[arg(value_name = "PREFIX")]
-    pub(in crate::cli) prefix: Option<String>,
+    pub(crate) prefix: Option<String>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct LeaseGet {
+pub(crate) struct LeaseGet {
     #[command(flatten)]
-    pub(in crate::cli) lease: LeaseId,
+    pub(crate) lease: LeaseId,
     /// Also list the keys attached to the lease
     #[arg(long)]
-    pub(in crate::cli) keys: bool,
+    pub(crate) keys: bool,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct LeaseId {
+pub(crate) struct LeaseId {
     /// Id of the lease
     #[arg(value_name = "ID")]
-    pub(in crate::cli) id: String,
+    pub(crate) id: String,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct LeaseRevoke {
+pub(crate) struct LeaseRevoke {
     #[command(flatten)]
-    pub(in crate::cli) lease: LeaseId,
+    pub(crate) lease: LeaseId,
     #[command(flatten)]
-    pub(in crate::cli) fence: Fence,
+    pub(crate) fence: Fence,
 }
 
 const HOLD_HELP: &str = "\
@@ -104,37 +104,37 @@ Exit codes: that of COMMAND; 125 if the lease cannot be obtained; 126 or 127 if 
 
 #[derive(Debug, Args)]
 #[command(after_help = HOLD_HELP)]
-pub(in crate::cli) struct LeaseHold {
+pub(crate) struct LeaseHold {
     /// Id of the lease to renew; leave it out to grant a new lease for COMMAND
     #[arg(value_name = "ID", required_unless_present = "command")]
-    pub(in crate::cli) id: Option<String>,
+    pub(crate) id: Option<String>,
     /// Let the lease expire instead of revoking it on exit
     #[arg(long)]
-    pub(in crate::cli) keep: bool,
+    pub(crate) keep: bool,
     /// Time between renewals of the lease [default: a third of its TTL]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration)]
-    pub(in crate::cli) every: Option<Duration>,
+    pub(crate) every: Option<Duration>,
     /// TTL of a new lease: how long it lasts while no member is reachable [default: 15s]
     #[arg(long, value_name = "DURATION", value_parser = parse::duration, requires = "command", conflicts_with = "id")]
-    pub(in crate::cli) ttl: Option<Duration>,
+    pub(crate) ttl: Option<Duration>,
     /// Store this key and attach it to the lease; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value_parser(), requires = "command")]
-    pub(in crate::cli) put: Vec<KeyValueArg>,
+    pub(crate) put: Vec<KeyValueArg>,
     /// If tenure itself dies, such as by `kill -9`, a helper process sends COMMAND SIGTERM, and SIGKILL after this long
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration, requires = "command")]
-    pub(in crate::cli) grace: Duration,
+    pub(crate) grace: Duration,
     #[command(flatten)]
-    pub(in crate::cli) fence: Fence,
+    pub(crate) fence: Fence,
     /// Command to run while the lease is held, without a shell
     #[arg(last = true, value_name = "COMMAND")]
-    pub(in crate::cli) command: Vec<OsString>,
+    pub(crate) command: Vec<OsString>,
 }
 
 /// A key and its value, byte for byte.
 #[derive(Debug, Clone)]
-pub(in crate::cli) struct KeyValueArg {
-    pub(in crate::cli) key: Vec<u8>,
-    pub(in crate::cli) value: Vec<u8>,
+pub(crate) struct KeyValueArg {
+    pub(crate) key: Vec<u8>,
+    pub(crate) value: Vec<u8>,
 }
 
 fn key_value_parser() -> ValueParser {

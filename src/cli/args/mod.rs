@@ -23,26 +23,26 @@ mod transfer;
 mod usage;
 mod watch;
 
-pub(super) use accounts::*;
-pub(super) use backups::*;
-pub(super) use bench::*;
-pub(super) use certificates::*;
-pub(super) use claims::*;
-pub(super) use cluster::*;
-pub(super) use copy::*;
-pub(super) use global::*;
-pub(super) use groups::*;
-pub(super) use ineffective::*;
-pub(super) use keys::*;
-pub(super) use leases::*;
-pub(super) use namespaces::*;
-pub(super) use past::*;
-pub(super) use run::*;
-pub(super) use services::*;
-pub(super) use shared::*;
-pub(super) use transfer::*;
-pub(super) use usage::*;
-pub(super) use watch::*;
+pub(crate) use accounts::*;
+pub(crate) use backups::*;
+pub(crate) use bench::*;
+pub(crate) use certificates::*;
+pub(crate) use claims::*;
+pub(crate) use cluster::*;
+pub(crate) use copy::*;
+pub(crate) use global::*;
+pub(crate) use groups::*;
+pub(crate) use ineffective::*;
+pub(crate) use keys::*;
+pub(crate) use leases::*;
+pub(crate) use namespaces::*;
+pub(crate) use past::*;
+pub(crate) use run::*;
+pub(crate) use services::*;
+pub(crate) use shared::*;
+pub(crate) use transfer::*;
+pub(crate) use usage::*;
+pub(crate) use watch::*;
 
 use super::server_flags::ServerFlags;
 use clap::parser::ValueSource;
@@ -51,18 +51,18 @@ use std::path::PathBuf;
 
 #[derive(Debug, Parser)]
 #[command(name = "tenure", version, about, max_term_width = 100, after_help = EXIT_CODES_HELP)]
-pub(super) struct Cli {
+pub(crate) struct Cli {
     #[command(flatten)]
-    pub(super) global: Global,
+    pub(crate) global: Global,
     #[command(subcommand)]
-    pub(super) command: Command,
+    pub(crate) command: Command,
 }
 
 /// Commands that never contact a member. The client options would only clutter their help.
 const OFFLINE_COMMANDS: [&str; 6] = ["serve", "cert", "completion", "man", "version", "openapi"];
 
 impl Cli {
-    pub(super) fn apply_precedence_rules(&mut self, matches: &ArgMatches) {
+    pub(crate) fn apply_precedence_rules(&mut self, matches: &ArgMatches) {
         self.global.resolve_credential_conflicts(matches);
         // With --endpoints, the user asks for the settings of a running member.
         if let Command::Config(ConfigCommand::Show(show)) = &mut self.command {
@@ -71,7 +71,7 @@ impl Cli {
     }
 
     /// Builds the clap command, with the client options hidden in commands that do not use them.
-    pub(super) fn build_command() -> clap::Command {
+    pub(crate) fn build_command() -> clap::Command {
         let mut definition = Self::command();
         // Clap propagates global options to subcommands only when the definition is built.
         definition.build();
@@ -101,7 +101,7 @@ Exit codes: 0 success, 1 other error, 2 usage, 3 not found, 4 condition failed, 
 Shell completion: `tenure completion bash`. Manual pages: `tenure man DIR`.";
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Command {
+pub(crate) enum Command {
     /// Run a Tenure server, alone or as a member of a cluster
     Serve(ServerFlags),
     /// Run a temporary local cluster, with a prompt for simulating failures
@@ -240,7 +240,7 @@ pub(super) enum Command {
 
 impl Command {
     /// Returns false for commands that never contact a member, and so ignore `--context`.
-    pub(super) fn uses_context(&self) -> bool {
+    pub(crate) fn uses_context(&self) -> bool {
         match self {
             Self::Serve(_)
             | Self::Dev(_)
@@ -262,21 +262,21 @@ impl Command {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Completion {
+pub(crate) struct Completion {
     /// The shell to print the script for
-    pub(super) shell: clap_complete::Shell,
+    pub(crate) shell: clap_complete::Shell,
 }
 
 #[derive(Debug, Args)]
-pub(super) struct Man {
+pub(crate) struct Man {
     /// Directory to write the manual pages to
-    pub(super) dir: PathBuf,
+    pub(crate) dir: PathBuf,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::output::Mode;
+    use crate::output::Mode;
     use rustix::process::Signal;
 
     fn parse_args(args: &[&str]) -> Result<Cli, clap::Error> {

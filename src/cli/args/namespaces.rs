@@ -12,7 +12,7 @@ Example:
   tenure ns move team-b --group 2";
 
 #[derive(Debug, Subcommand)]
-pub(in crate::cli) enum NamespaceCommand {
+pub(crate) enum NamespaceCommand {
     /// List namespaces and their usage
     #[command(visible_alias = "ls")]
     List,
@@ -31,72 +31,72 @@ pub(in crate::cli) enum NamespaceCommand {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct NamespaceName {
+pub(crate) struct NamespaceName {
     /// Name of the namespace: lower-case letters, digits and hyphens
     #[arg(value_name = "NAME")]
-    pub(in crate::cli) name: String,
+    pub(crate) name: String,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct NamespaceCreate {
+pub(crate) struct NamespaceCreate {
     #[command(flatten)]
-    pub(in crate::cli) settings: NamespaceSet,
+    pub(crate) settings: NamespaceSet,
     /// Number of the group that stores the namespace [default: one of the groups above 0, or group 0 if none has formed]
     #[arg(long, value_name = "GROUP")]
-    pub(in crate::cli) group: Option<u64>,
+    pub(crate) group: Option<u64>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct NamespaceSet {
+pub(crate) struct NamespaceSet {
     #[command(flatten)]
-    pub(in crate::cli) of: NamespaceName,
+    pub(crate) of: NamespaceName,
     /// Maximum number of keys, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
-    pub(in crate::cli) max_keys: Option<Limit<u64>>,
+    pub(crate) max_keys: Option<Limit<u64>>,
     /// Storage quota, such as 64MiB [default: the quota of the namespace `default`]
     #[arg(long, value_name = "BYTES", value_parser = parse::bytes)]
-    pub(in crate::cli) max_bytes: Option<u64>,
+    pub(crate) max_bytes: Option<u64>,
     /// Maximum number of leases, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
-    pub(in crate::cli) max_leases: Option<Limit<u64>>,
+    pub(crate) max_leases: Option<Limit<u64>>,
     /// How long to keep previous versions of keys, or `none` to use the members' --auto-compact setting
     #[arg(long, value_name = "DURATION", value_parser = limit_parser(parse::duration))]
-    pub(in crate::cli) max_history: Option<Limit<Duration>>,
+    pub(crate) max_history: Option<Limit<Duration>>,
     /// Maximum requests per second on each member, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
-    pub(in crate::cli) max_requests: Option<Limit<u64>>,
+    pub(crate) max_requests: Option<Limit<u64>>,
     /// Maximum number of open watches on each member, or `none` for no limit
     #[arg(long, value_name = "COUNT", value_parser = limit_parser(parse_count))]
-    pub(in crate::cli) max_watches: Option<Limit<u64>>,
+    pub(crate) max_watches: Option<Limit<u64>>,
     /// Host names that select this namespace, separated by commas; an empty value removes them all
     #[arg(long = "host", value_name = "HOST,…", value_delimiter = ',')]
-    pub(in crate::cli) hosts: Option<Vec<String>>,
+    pub(crate) hosts: Option<Vec<String>>,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct NamespaceMove {
+pub(crate) struct NamespaceMove {
     #[command(flatten)]
-    pub(in crate::cli) of: NamespaceName,
+    pub(crate) of: NamespaceName,
     /// Number of the group that should store the namespace
     #[arg(long, value_name = "GROUP")]
-    pub(in crate::cli) group: u64,
+    pub(crate) group: u64,
     /// Undo the move if the namespace's clients have to wait longer than this, at most 10m
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_max_pause)]
-    pub(in crate::cli) max_pause: Duration,
+    pub(crate) max_pause: Duration,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct NamespaceDelete {
+pub(crate) struct NamespaceDelete {
     #[command(flatten)]
-    pub(in crate::cli) of: NamespaceName,
+    pub(crate) of: NamespaceName,
     /// Repeat the namespace's name to confirm. Without this, the command only shows what would be deleted
     #[arg(long, value_name = "NAME")]
-    pub(in crate::cli) confirm: Option<String>,
+    pub(crate) confirm: Option<String>,
 }
 
 /// A limit given on the command line. `None` removes the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::cli) struct Limit<T>(pub(in crate::cli) Option<T>);
+pub(crate) struct Limit<T>(pub(crate) Option<T>);
 
 fn limit_parser<T>(parse: fn(&str) -> Result<T, String>) -> impl Fn(&str) -> Result<Limit<T>, String> + Clone {
     move |text| if text == "none" { Ok(Limit(None)) } else { parse(text).map(|limit| Limit(Some(limit))) }

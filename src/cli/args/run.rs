@@ -1,7 +1,7 @@
 //! The arguments of `run`.
 
 use super::shared::{RawBytes, raw_bytes_parser};
-use crate::cli::completion::key_completer;
+use crate::completion::key_completer;
 use crate::node::config::parse;
 use clap::Args;
 use std::ffi::OsString;
@@ -20,22 +20,22 @@ be run.";
 
 #[derive(Debug, Args)]
 #[command(after_help = RUN_HELP)]
-pub(in crate::cli) struct RunArgs {
+pub(crate) struct RunArgs {
     /// Turn the keys with this prefix into environment variables; may be repeated, and later prefixes override earlier
     /// ones
     #[arg(long = "prefix", value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", required = true)]
-    pub(in crate::cli) prefixes: Vec<RawBytes>,
+    pub(crate) prefixes: Vec<RawBytes>,
     /// Restart COMMAND whenever its environment changes
     #[arg(long)]
-    pub(in crate::cli) restart: bool,
+    pub(crate) restart: bool,
     /// With --restart: restart COMMAND once the keys have not changed for this long, or after ten times as long if
     /// changes keep coming
     #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "restart")]
-    pub(in crate::cli) debounce: Duration,
+    pub(crate) debounce: Duration,
     /// How long COMMAND has to exit after SIGTERM before it gets SIGKILL, on a restart or if tenure itself dies
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration)]
-    pub(in crate::cli) grace: Duration,
+    pub(crate) grace: Duration,
     /// Command to run, without a shell
     #[arg(last = true, value_name = "COMMAND", required = true)]
-    pub(in crate::cli) command: Vec<OsString>,
+    pub(crate) command: Vec<OsString>,
 }

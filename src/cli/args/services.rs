@@ -1,7 +1,7 @@
 //! The arguments of `register` and `discover`.
 
 use super::shared::parse_signal_name;
-use crate::cli::fence::Fence;
+use crate::fence::Fence;
 use crate::node::config::parse;
 use clap::Args;
 use rustix::process::Signal;
@@ -23,53 +23,53 @@ cluster responds.";
 
 #[derive(Debug, Args)]
 #[command(after_help = REGISTER_HELP)]
-pub(in crate::cli) struct Register {
+pub(crate) struct Register {
     /// Service name and instance name, such as web/1
     #[arg(value_name = "NAME/INSTANCE")]
-    pub(in crate::cli) name: InstanceName,
+    pub(crate) name: InstanceName,
     /// Address of the instance: [SCHEME://]HOST:PORT[/PATH]
     #[arg(value_name = "ADDRESS")]
-    pub(in crate::cli) address: Option<Address>,
+    pub(crate) address: Option<Address>,
     /// Register the instance only while this health check passes. An http or https URL must return a status from 200 to
     /// 299; tcp://HOST:PORT must accept a connection
     #[arg(long, value_name = "URL")]
-    pub(in crate::cli) check: Option<Address>,
+    pub(crate) check: Option<Address>,
     /// Time between health checks
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration, requires = "check")]
-    pub(in crate::cli) every: Duration,
+    pub(crate) every: Duration,
     /// Timeout for each health check
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = parse::duration, requires = "check")]
-    pub(in crate::cli) check_timeout: Duration,
+    pub(crate) check_timeout: Duration,
     /// Number of consecutive failed checks after which the instance is deregistered
     #[arg(long, value_name = "COUNT", default_value = "2", value_parser = clap::value_parser!(u32).range(1..), requires = "check")]
-    pub(in crate::cli) failures: u32,
+    pub(crate) failures: u32,
     /// CA certificates to trust for an https check, in PEM format [default: the system's CA certificates]
     #[arg(long, value_name = "FILE", requires = "check")]
-    pub(in crate::cli) check_ca: Option<PathBuf>,
+    pub(crate) check_ca: Option<PathBuf>,
     /// Metadata for clients that discover the service, such as version=1.4; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_meta)]
-    pub(in crate::cli) meta: Vec<(String, String)>,
+    pub(crate) meta: Vec<(String, String)>,
     /// How long the instance stays registered while no member is reachable
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = parse::duration)]
-    pub(in crate::cli) ttl: Duration,
+    pub(crate) ttl: Duration,
     /// Fail immediately if another instance has the same name
     #[arg(short = 'n', long = "try", conflicts_with = "wait")]
-    pub(in crate::cli) only_try: bool,
+    pub(crate) only_try: bool,
     /// If another instance is registered under the same name, wait this long for the name to become free [default: only
     /// as long as a crashed instance takes to expire]
     #[arg(short, long, value_name = "DURATION", value_parser = parse::duration)]
-    pub(in crate::cli) wait: Option<Duration>,
+    pub(crate) wait: Option<Duration>,
     /// On a termination signal, deregister immediately but wait this long before passing the signal to COMMAND
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse::duration, requires = "command")]
-    pub(in crate::cli) drain: Duration,
+    pub(crate) drain: Duration,
     /// If tenure itself dies, such as by `kill -9`, a helper process sends COMMAND SIGTERM, and SIGKILL after this long
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse::duration, requires = "command")]
-    pub(in crate::cli) grace: Duration,
+    pub(crate) grace: Duration,
     #[command(flatten)]
-    pub(in crate::cli) fence: Fence,
+    pub(crate) fence: Fence,
     /// Command that runs the service, without a shell
     #[arg(last = true, value_name = "COMMAND")]
-    pub(in crate::cli) command: Vec<OsString>,
+    pub(crate) command: Vec<OsString>,
 }
 
 fn parse_meta(text: &str) -> Result<(String, String), String> {
@@ -94,37 +94,37 @@ unreachable. After each update, COMMAND is run or the signal is sent, with retri
 
 #[derive(Debug, Args)]
 #[command(after_help = DISCOVER_HELP)]
-pub(in crate::cli) struct Discover {
+pub(crate) struct Discover {
     /// Services whose instances to list, such as web [default: all services]
     #[arg(value_name = "NAME", value_parser = InstanceName::parse_service)]
-    pub(in crate::cli) services: Vec<String>,
+    pub(crate) services: Vec<String>,
     /// Keep running and print instances as they are added and removed
     #[arg(long, conflicts_with = "template")]
-    pub(in crate::cli) watch: bool,
+    pub(crate) watch: bool,
     /// Render the instances with this Jinja template, print the result and exit. With --to, keep running and update
     /// that file whenever the instances change
     #[arg(long, value_name = "FILE", requires = "services")]
-    pub(in crate::cli) template: Option<PathBuf>,
+    pub(crate) template: Option<PathBuf>,
     /// Write the output of --template to this file, and update it whenever the instances change
     #[arg(long, value_name = "FILE", requires = "template")]
-    pub(in crate::cli) to: Option<PathBuf>,
+    pub(crate) to: Option<PathBuf>,
     /// Render --template into the --to file once and exit, instead of keeping it up to date
     #[arg(long, requires = "to")]
-    pub(in crate::cli) once: bool,
+    pub(crate) once: bool,
     /// Do not update the --to file (the rendered --template) while a service has fewer than COUNT instances
     #[arg(long, value_name = "COUNT", default_value = "0", requires = "to")]
-    pub(in crate::cli) at_least: usize,
+    pub(crate) at_least: usize,
     /// Update the --to file once the instances have not changed for this long, or after ten times as long if changes
     /// keep coming
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse::duration, requires = "to")]
-    pub(in crate::cli) debounce: Duration,
+    pub(crate) debounce: Duration,
     /// Signal, such as HUP, to send to the --pid-file process after each update of the --to file
     #[arg(long, value_name = "NAME", value_parser = parse_signal_name, requires_all = ["pid_file", "to"])]
-    pub(in crate::cli) signal: Option<Signal>,
+    pub(crate) signal: Option<Signal>,
     /// File that contains the id of the process to send --signal to
     #[arg(long, value_name = "FILE", requires = "signal")]
-    pub(in crate::cli) pid_file: Option<PathBuf>,
+    pub(crate) pid_file: Option<PathBuf>,
     /// Command to run, without a shell, after each update of the --to file (the rendered --template)
     #[arg(last = true, value_name = "COMMAND", requires = "to", conflicts_with = "signal")]
-    pub(in crate::cli) command: Vec<OsString>,
+    pub(crate) command: Vec<OsString>,
 }

@@ -1,13 +1,13 @@
 //! Options and value types that commands of several topics share.
 
-use crate::cli::when::RevisionOrTime;
+use crate::when::RevisionOrTime;
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser, ValueParser};
 use rustix::process::Signal;
 
 /// Text that may contain a password. `Debug` does not show it.
 #[derive(Clone)]
-pub(in crate::cli) struct Secret(pub(in crate::cli) String);
+pub(crate) struct Secret(pub(crate) String);
 
 impl From<String> for Secret {
     fn from(text: String) -> Self {
@@ -23,38 +23,38 @@ impl std::fmt::Debug for Secret {
 
 /// An argument's bytes, exactly as typed. They need not be UTF-8.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::cli) struct RawBytes(pub(in crate::cli) Vec<u8>);
+pub(crate) struct RawBytes(pub(crate) Vec<u8>);
 
-pub(in crate::cli) fn raw_bytes_parser() -> ValueParser {
+pub(crate) fn raw_bytes_parser() -> ValueParser {
     OsStringValueParser::new().map(|text| RawBytes(text.into_encoded_bytes())).into()
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct ReadFrom {
+pub(crate) struct ReadFrom {
     /// Read the data as of a revision, or a time such as 2h (ago) or 'yesterday 9:00'
     #[arg(long, visible_alias = "at", value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
-    pub(in crate::cli) rev: Option<RevisionOrTime>,
+    pub(crate) rev: Option<RevisionOrTime>,
     /// Read the member's local data, which may be out of date
     #[arg(long)]
-    pub(in crate::cli) stale: bool,
+    pub(crate) stale: bool,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Trial {
+pub(crate) struct Trial {
     /// Change nothing; show whether the command would succeed, which keys it affects, and who watches them
     #[arg(long)]
-    pub(in crate::cli) dry_run: bool,
+    pub(crate) dry_run: bool,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Retry {
+pub(crate) struct Retry {
     /// A unique string that makes retries safe: commands with the same string are applied only once
     #[arg(long, value_name = "KEY")]
-    pub(in crate::cli) idempotency_key: Option<String>,
+    pub(crate) idempotency_key: Option<String>,
 }
 
 /// Parses the name of a signal that programs can handle, such as `HUP` or `SIGHUP`.
-pub(in crate::cli) fn parse_signal_name(name: &str) -> Result<Signal, String> {
+pub(crate) fn parse_signal_name(name: &str) -> Result<Signal, String> {
     let signals = [
         ("HUP", Signal::HUP),
         ("INT", Signal::INT),

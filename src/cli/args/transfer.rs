@@ -1,85 +1,85 @@
 //! The arguments of `export` and `import`.
 
 use super::shared::{RawBytes, ReadFrom, Secret, raw_bytes_parser};
-use crate::cli::completion::key_completer;
-use crate::cli::fence::Fence;
-use crate::cli::forms::{Documents, Form};
+use crate::completion::key_completer;
+use crate::fence::Fence;
+use crate::forms::{Documents, Form};
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Export {
+pub(crate) struct Export {
     /// Export only the keys with this prefix
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX")]
-    pub(in crate::cli) prefix: Option<RawBytes>,
+    pub(crate) prefix: Option<RawBytes>,
     /// Write to this file instead of standard output; it appears only when complete. A new file is readable only by
     /// you, and an existing file keeps its permissions
     #[arg(short, long, value_name = "FILE")]
-    pub(in crate::cli) file: Option<PathBuf>,
+    pub(crate) file: Option<PathBuf>,
     #[command(flatten)]
-    pub(in crate::cli) read: ReadFrom,
+    pub(crate) read: ReadFrom,
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct Import {
+pub(crate) struct Import {
     /// File to import, in any format that --from lists; `-` reads standard input
     #[arg(value_name = "FILE|-", default_value = "-")]
-    pub(in crate::cli) file: PathBuf,
+    pub(crate) file: PathBuf,
     /// Format of the file to import [default: detected from its name and contents]
     #[arg(long, value_name = "FORM")]
-    pub(in crate::cli) from: Option<Form>,
+    pub(crate) from: Option<Form>,
     /// Separator that joins nested names in the imported file into a key, such as the slash in db/host
     #[arg(long, value_name = "TEXT", default_value = "/")]
-    pub(in crate::cli) separator: String,
+    pub(crate) separator: String,
     /// For YAML with several documents: the Spring profiles to import [default: the profiles that the file activates]
     #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
-    pub(in crate::cli) profile: Vec<String>,
+    pub(crate) profile: Vec<String>,
     /// For YAML with several documents: `merge` combines them, and `separate` gives each its own prefix
     /// [default: choose by their Spring profiles, or merge them if they do not conflict]
     #[arg(long, value_name = "HOW", conflicts_with = "profile")]
-    pub(in crate::cli) documents: Option<Documents>,
+    pub(crate) documents: Option<Documents>,
     /// Only show which keys would be created or changed
     #[arg(long)]
-    pub(in crate::cli) dry_run: bool,
+    pub(crate) dry_run: bool,
     /// What to do if an imported key already exists: `overwrite`, `skip` or `fail`
     #[arg(long, value_name = "WHAT", default_value = "overwrite")]
-    pub(in crate::cli) on_conflict: OnConflict,
+    pub(crate) on_conflict: OnConflict,
     /// Add this prefix to every imported key
     #[arg(long, value_parser = raw_bytes_parser(), value_name = "PREFIX")]
-    pub(in crate::cli) prefix: Option<RawBytes>,
+    pub(crate) prefix: Option<RawBytes>,
     #[command(flatten)]
-    pub(in crate::cli) fence: Fence,
+    pub(crate) fence: Fence,
     /// Copy the data of a running etcd, and keep copying its changes until you cut over with Ctrl-C or SIGTERM
     #[arg(long, value_name = "URL,…", value_delimiter = ',', conflicts_with_all = ["file", "from", "separator", "profile", "documents", "dry_run", "on_conflict", "prefix"])]
-    pub(in crate::cli) from_etcd: Option<Vec<String>>,
+    pub(crate) from_etcd: Option<Vec<String>>,
     /// With --from-etcd: exit as soon as all of etcd's data is copied, instead of continuing to copy its changes
     #[arg(long, requires = "from_etcd")]
-    pub(in crate::cli) until_synced: bool,
+    pub(crate) until_synced: bool,
     /// With --from-etcd: an etcd user with the root role. You can also give the password in the URL or at a prompt
     #[arg(long, value_name = "NAME[:PASSWORD]", env = "TENURE_ETCD_USER", hide_env_values = true)]
-    pub(in crate::cli) etcd_user: Option<Secret>,
+    pub(crate) etcd_user: Option<Secret>,
     /// Read the password for --etcd-user from this file
     #[arg(long, value_name = "FILE", requires = "from_etcd")]
-    pub(in crate::cli) etcd_password_file: Option<PathBuf>,
+    pub(crate) etcd_password_file: Option<PathBuf>,
     /// CA certificates to trust for etcd, in PEM format [default: the system's CA certificates]
     #[arg(long, value_name = "FILE", requires = "from_etcd")]
-    pub(in crate::cli) etcd_ca: Option<PathBuf>,
+    pub(crate) etcd_ca: Option<PathBuf>,
     /// Client certificate to present to etcd
     #[arg(long, value_name = "FILE", requires = "from_etcd")]
-    pub(in crate::cli) etcd_cert: Option<PathBuf>,
+    pub(crate) etcd_cert: Option<PathBuf>,
     /// Private key for --etcd-cert [default: read from the --etcd-cert file]
     #[arg(long, value_name = "FILE", requires = "from_etcd")]
-    pub(in crate::cli) etcd_key: Option<PathBuf>,
+    pub(crate) etcd_key: Option<PathBuf>,
     /// With --from-etcd: do not copy users and roles
     #[arg(long, requires = "from_etcd")]
-    pub(in crate::cli) without_users: bool,
+    pub(crate) without_users: bool,
     /// With --from-etcd: delete data in Tenure that does not exist in etcd
     #[arg(long, requires = "from_etcd")]
-    pub(in crate::cli) replace: bool,
+    pub(crate) replace: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli) enum OnConflict {
+pub(crate) enum OnConflict {
     Overwrite,
     Skip,
     Fail,

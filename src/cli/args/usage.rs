@@ -4,13 +4,13 @@
 //! and no longer answers a bare command with its help. This module must not know individual commands or options.
 
 use super::{Cli, detach_env_vars};
-use crate::cli::exit::USAGE;
+use crate::exit::USAGE;
 use clap::error::{ContextKind, ErrorKind};
 use std::ffi::OsString;
 use std::io::Write as _;
 
 /// Prints the error that parsing `arguments` gave, and returns the exit code. `--help` and `--version` end here too.
-pub(in crate::cli) fn print_parse_error(error: clap::Error, arguments: &[OsString]) -> u8 {
+pub(crate) fn print_parse_error(error: clap::Error, arguments: &[OsString]) -> u8 {
     let code = u8::try_from(error.exit_code()).unwrap_or(USAGE);
     // If printing fails, there is nowhere to report that.
     match find_help_for_missing_command(&error, arguments) {

@@ -1,9 +1,9 @@
 //! The arguments of `watch`.
 
 use super::shared::{RawBytes, parse_signal_name, raw_bytes_parser};
-use crate::cli::completion::key_completer;
-use crate::cli::when::RevisionOrTime;
+use crate::completion::key_completer;
 use crate::node::config::parse;
+use crate::when::RevisionOrTime;
 use clap::{Args, ValueEnum};
 use rustix::process::Signal;
 use std::ffi::OsString;
@@ -12,42 +12,42 @@ use std::time::Duration;
 
 #[derive(Debug, Args)]
 #[command(after_help = WATCH_HELP)]
-pub(in crate::cli) struct Watch {
+pub(crate) struct Watch {
     /// Keys to watch, exactly as typed; with a bare `--prefix`, they are treated as prefixes [default: all keys]
     #[arg(value_parser = raw_bytes_parser(), add = key_completer(), value_name = "KEY")]
-    pub(in crate::cli) keys: Vec<RawBytes>,
+    pub(crate) keys: Vec<RawBytes>,
     /// Watch all keys with this prefix; may be repeated
     #[arg(long = "prefix", value_parser = raw_bytes_parser(), add = key_completer(), value_name = "PREFIX", num_args = 0..=1, default_missing_value = "")]
-    pub(in crate::cli) prefixes: Vec<RawBytes>,
+    pub(crate) prefixes: Vec<RawBytes>,
     /// Start with the changes after this revision or time, instead of now
     #[arg(long, value_name = "REVISION|TIME", value_parser = RevisionOrTime::parse)]
-    pub(in crate::cli) after: Option<RevisionOrTime>,
+    pub(crate) after: Option<RevisionOrTime>,
     /// Report the current keys first, then their changes
     #[arg(long)]
-    pub(in crate::cli) initial: bool,
+    pub(crate) initial: bool,
     /// Report only changes of these types: `put`, `delete` [default: both]
     #[arg(long, value_name = "TYPE,…", value_delimiter = ',')]
-    pub(in crate::cli) types: Vec<ChangeType>,
+    pub(crate) types: Vec<ChangeType>,
     /// Include the key's previous value with each change
     #[arg(long)]
-    pub(in crate::cli) prev: bool,
+    pub(crate) prev: bool,
     /// Save the last revision seen in this file, and resume after it on the next run
     #[arg(long, value_name = "FILE")]
-    pub(in crate::cli) checkpoint: Option<PathBuf>,
+    pub(crate) checkpoint: Option<PathBuf>,
     /// How to run COMMAND: `each` (once per change), `latest` (for the newest change only), `restart` (keep it running
     /// and restart it on changes), or `signal=HUP` (keep it running and send it that signal on changes)
     #[arg(long, value_name = "MODE", default_value = "each", value_parser = RunMode::parse, requires = "command")]
-    pub(in crate::cli) mode: RunMode,
+    pub(crate) mode: RunMode,
     /// Unless --mode is `each`: wait until the keys have not changed for this long before running, restarting or
     /// signalling COMMAND
     #[arg(long, value_name = "DURATION", default_value = "200ms", value_parser = parse::duration, requires = "command")]
-    pub(in crate::cli) debounce: Duration,
+    pub(crate) debounce: Duration,
     /// When tenure stops COMMAND: how long it has to exit after SIGTERM before it gets SIGKILL
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse::duration, requires = "command")]
-    pub(in crate::cli) grace: Duration,
+    pub(crate) grace: Duration,
     /// Command to run on changes, without a shell
     #[arg(last = true, value_name = "COMMAND")]
-    pub(in crate::cli) command: Vec<OsString>,
+    pub(crate) command: Vec<OsString>,
 }
 
 const WATCH_HELP: &str = "\
@@ -61,13 +61,13 @@ Modes:
 When interrupted, tenure stops COMMAND and exits with 130 (SIGINT) or 143 (SIGTERM).";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli) enum ChangeType {
+pub(crate) enum ChangeType {
     Put,
     Delete,
 }
 
 impl ChangeType {
-    pub(in crate::cli) fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Put => "put",
             Self::Delete => "delete",
@@ -77,7 +77,7 @@ impl ChangeType {
 
 /// How `watch` runs its command when changes arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::cli) enum RunMode {
+pub(crate) enum RunMode {
     Each,
     Latest,
     Restart,

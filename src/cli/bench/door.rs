@@ -4,7 +4,7 @@
 use super::keys::Keyspace;
 use super::request::{Operation, RequestEncoder};
 use super::wire::HttpConnection;
-use crate::cli::args::BenchLoad;
+use crate::args::BenchLoad;
 use crate::client::etcd::{Etcd, EtcdError, Login, RangeQuery, Write, range_end};
 use crate::client::{Credentials, Endpoint};
 use crate::model::KeyRange;

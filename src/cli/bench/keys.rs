@@ -1,6 +1,6 @@
 //! Chooses the key for each benchmark operation.
 
-use crate::cli::exit::CliError;
+use crate::exit::CliError;
 use crate::model::KeyRange;
 use bytes::Bytes;
 use std::io::Write as _;

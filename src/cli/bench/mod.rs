@@ -34,7 +34,7 @@ use std::time::Duration;
 
 const WARM_UP_DEFAULT: Duration = Duration::from_secs(1);
 
-pub(super) fn run(command: &BenchCommand, mut session: Session) -> Result<(), CliError> {
+pub(crate) fn run(command: &BenchCommand, mut session: Session) -> Result<(), CliError> {
     session.reject_curl("bench")?;
     session.mode.require_one_of(Mode::BASIC)?;
     let threads = match command {

@@ -4,9 +4,9 @@ use super::cost::ResourceUsage;
 use super::door::ConnectionPlan;
 use super::load::{PhaseResults, Workload};
 use super::tally::{format_cost, format_latency, per_second};
-use crate::cli::args::BenchLoop;
-use crate::cli::exit::CliError;
-use crate::cli::output::Printer;
+use crate::args::BenchLoop;
+use crate::exit::CliError;
+use crate::output::Printer;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -8,11 +8,11 @@ use super::coordinate::{AuthConnection, round_robin_endpoints, send_expecting_su
 use super::tally::LatencyRecorder;
 use super::wire::connection_error;
 use super::{cost, door, grpc};
-use crate::cli::args::BenchCas;
-use crate::cli::exit::CliError;
-use crate::cli::session::Session;
+use crate::args::BenchCas;
 use crate::client::etcd::{Etcd, SwapOutcome};
 use crate::env::Clock as _;
+use crate::exit::CliError;
+use crate::session::Session;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};

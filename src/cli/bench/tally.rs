@@ -1,10 +1,10 @@
 //! Counts and prints benchmark results. It must not know which protocol the benchmarks speak.
 
 use super::cost::ResourceUsage;
-use crate::cli::exit::CliError;
-use crate::cli::output::Mode;
-use crate::cli::session::Session;
 use crate::env::{Clock as _, SystemClock};
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::session::Session;
 use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use serde::Serialize;

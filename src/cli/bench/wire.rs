@@ -2,8 +2,8 @@
 //!
 //! It understands the responses that a member sends (with a content length, or chunked) and rejects all others.
 
-use crate::cli::exit::CliError;
 use crate::client::{Credentials, Endpoint};
+use crate::exit::CliError;
 use crate::model::namespace::NAMESPACE_HEADER;
 use crate::net;
 use std::fmt::Display;

@@ -1,13 +1,13 @@
 //! Commands that describe the program: version, completion scripts, manual pages and the OpenAPI document.
 
-use crate::cli::args::{Cli, Completion, Man};
-use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, Printer};
+use crate::args::{Cli, Completion, Man};
+use crate::exit::CliError;
+use crate::output::{Mode, Printer};
 use serde_json::json;
 
 const OPENAPI: &str = include_str!("../../../openapi.yaml");
 
-pub(in crate::cli) fn print_version(mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+pub(crate) fn print_version(mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let version = env!("CARGO_PKG_VERSION");
     match mode.require_one_of(Mode::WITH_VALUE)? {
         Mode::Human => out.print_line(format!("tenure {version}"))?,
@@ -17,13 +17,13 @@ pub(in crate::cli) fn print_version(mode: Mode, out: &mut Printer) -> Result<(),
     out.flush()
 }
 
-pub(in crate::cli) fn print_openapi(out: &mut Printer) -> Result<(), CliError> {
+pub(crate) fn print_openapi(out: &mut Printer) -> Result<(), CliError> {
     out.write_raw(OPENAPI.as_bytes())?;
     out.flush()
 }
 
-pub(in crate::cli) fn print_completion_script(args: &Completion, out: &mut Printer) -> Result<(), CliError> {
-    out.write_raw(&crate::cli::completion::registration_script(args.shell)?)?;
+pub(crate) fn print_completion_script(args: &Completion, out: &mut Printer) -> Result<(), CliError> {
+    out.write_raw(&crate::completion::registration_script(args.shell)?)?;
     out.flush()
 }
 
@@ -34,7 +34,7 @@ fn hide_help_subcommands(command: clap::Command) -> clap::Command {
     })
 }
 
-pub(in crate::cli) fn write_man_pages(args: &Man) -> Result<(), CliError> {
+pub(crate) fn write_man_pages(args: &Man) -> Result<(), CliError> {
     let shown = args.dir.display().to_string();
     std::fs::create_dir_all(&args.dir)
         .and_then(|()| clap_mangen::generate_to(hide_help_subcommands(Cli::build_command()), &args.dir))

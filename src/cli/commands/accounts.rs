@@ -1,11 +1,11 @@
 //! `token`, and the requests that it shares with `user`, `role` and `namespace`.
 
 use super::listing::{fetch_and_print_list, format_cell};
-use crate::cli::args::{TokenAdd, TokenCommand};
-use crate::cli::exit::CliError;
-use crate::cli::output::Mode;
-use crate::cli::session::{Session, print_note};
+use crate::args::{TokenAdd, TokenCommand};
 use crate::client::{Method, Request, encode_component, format_api_duration};
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 
 pub(super) const USERS: &str = "/v1/users";
@@ -20,7 +20,7 @@ pub(super) fn json_request(method: Method, path: impl Into<String>, body: &Value
     Request::new(method, path).with_json_body(body)
 }
 
-pub(in crate::cli) async fn run_token_command(session: &mut Session, command: &TokenCommand) -> Result<(), CliError> {
+pub(crate) async fn run_token_command(session: &mut Session, command: &TokenCommand) -> Result<(), CliError> {
     match command {
         TokenCommand::List => {
             let names = ["id", "name", "user", "created_at", "expires_at", "last_used_at"];

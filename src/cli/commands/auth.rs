@@ -2,14 +2,14 @@
 
 use super::accounts::{json_request, resource_path, send_and_print};
 use super::listing::{format_cell, join_cells};
-use crate::cli::args::{Global, Login, ResetRoot};
-use crate::cli::credentials::{self, read_login, read_new_login};
-use crate::cli::exit::CliError;
-use crate::cli::logins;
-use crate::cli::runtime::block_on;
-use crate::cli::session::{Session, print_note};
+use crate::args::{Global, Login, ResetRoot};
 use crate::client::{Credentials, Error, Method, Request, format_api_duration, oidc};
+use crate::credentials::{self, read_login, read_new_login};
+use crate::exit::CliError;
+use crate::logins;
 use crate::node::rescue;
+use crate::runtime::block_on;
+use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ const PASSWORD_OPTIONS_HINT: &str = "--password-file FILE, or as NAME:PASSWORD";
 /// Lifetime of the login that `auth enable` creates for root.
 const FIRST_LOGIN_TTL: Duration = Duration::from_secs(12 * 3_600);
 
-pub(in crate::cli) fn reset_root_password(args: &ResetRoot, global: &Global) -> Result<(), CliError> {
+pub(crate) fn reset_root_password(args: &ResetRoot, global: &Global) -> Result<(), CliError> {
     let password = read_login(ROOT, global.password_file.as_deref(), "--password-file FILE")?.password;
     block_on(async {
         let reset = rescue::reset_root(&args.data_dir, &password).await;
@@ -36,7 +36,7 @@ pub(in crate::cli) fn reset_root_password(args: &ResetRoot, global: &Global) -> 
     Ok(())
 }
 
-pub(in crate::cli) async fn show_status(session: &mut Session) -> Result<(), CliError> {
+pub(crate) async fn show_status(session: &mut Session) -> Result<(), CliError> {
     send_and_print_line(session, &Request::new(Method::Get, AUTH), |auth| {
         let state = if auth["enabled"] == json!(true) { "on" } else { "off" };
         format!("authentication is {state}")
@@ -44,7 +44,7 @@ pub(in crate::cli) async fn show_status(session: &mut Session) -> Result<(), Cli
     .await
 }
 
-pub(in crate::cli) async fn disable(session: &mut Session) -> Result<(), CliError> {
+pub(crate) async fn disable(session: &mut Session) -> Result<(), CliError> {
     send_and_print_line(session, &json_request(Method::Put, AUTH, &json!({"enabled": false})), |_| {
         "authentication is off: every request may do everything".to_owned()
     })
@@ -53,7 +53,7 @@ pub(in crate::cli) async fn disable(session: &mut Session) -> Result<(), CliErro
 
 /// Turns authentication on. Also sets root's password and logs in, so that the user is not locked out of the next
 /// command.
-pub(in crate::cli) fn enable(global: &Global) -> Result<(), CliError> {
+pub(crate) fn enable(global: &Global) -> Result<(), CliError> {
     let mut session = Session::open_with_credentials(global, Credentials::default())?;
     session.reject_curl("turning authentication on")?;
     block_on(async {
@@ -116,7 +116,7 @@ fn report_already_on(session: &mut Session) -> Result<(), CliError> {
     session.out.print_line("authentication is on already")
 }
 
-pub(in crate::cli) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
+pub(crate) fn run_login(args: &Login, global: &Global) -> Result<(), CliError> {
     let mut session = Session::open_with_credentials(global, Credentials::default())?;
     session.reject_curl_with_secrets()?;
     if args.oidc {
@@ -180,7 +180,7 @@ async fn log_in_with_password(
     Ok(())
 }
 
-pub(in crate::cli) async fn logout(session: &mut Session) -> Result<(), CliError> {
+pub(crate) async fn logout(session: &mut Session) -> Result<(), CliError> {
     let request = Request::new(Method::Post, "/v1/auth/logout");
     if session.print_if_curl(&request)? {
         return Ok(());

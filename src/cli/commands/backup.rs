@@ -3,22 +3,22 @@
 use super::restore::TempDirGuard;
 use super::restore_groups::{restore_lost_group, restore_other_groups, warn_about_missing_namespaces};
 use super::transfer::{AtomicFile, open_upload};
-use crate::cli::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
-use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, Printer};
-use crate::cli::progress::Progress;
-use crate::cli::session::{Session, print_note};
+use crate::args::{RestoreTarget, SnapshotInspect, SnapshotSave};
 use crate::client::{Answer, Body, Method, Request};
 use crate::env::format_timestamp;
+use crate::exit::CliError;
 use crate::node::config::parse;
 use crate::node::restore::{LeftOut, Outcome, Plan, RestoreError, inspect as inspect_file, restore_file};
+use crate::output::{Mode, Printer};
+use crate::progress::Progress;
+use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::path::Path;
 
 const DIGEST_BYTES: usize = 32;
 
-pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) -> Result<(), CliError> {
+pub(crate) async fn save_snapshot(session: &mut Session, args: &SnapshotSave) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let mut request =
         Request::new(Method::Get, "/v1/snapshot").flag("skip_other_groups", args.skip_other_groups).streaming();
@@ -31,7 +31,7 @@ pub(in crate::cli) async fn save_snapshot(session: &mut Session, args: &Snapshot
         return Err(CliError::Failed {
             message: format!("{shown} already exists"),
             hint: Some("add --force to replace it once the new backup is complete".to_owned()),
-            code: crate::cli::exit::OTHER,
+            code: crate::exit::OTHER,
         });
     }
     let mut stream = session.open_stream(&request).await?;
@@ -86,7 +86,7 @@ impl DigestVerifier {
     }
 }
 
-pub(in crate::cli) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+pub(crate) fn inspect_snapshot(args: &SnapshotInspect, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
     let report = inspect_file(&args.file).map_err(restore_error_to_cli)?;
     if mode != Mode::Human {
@@ -127,7 +127,7 @@ struct Replaced {
 }
 
 /// Replaces the data of a running cluster. `shown` is the backup as the user named it.
-pub(in crate::cli) async fn restore_running_cluster(
+pub(crate) async fn restore_running_cluster(
     session: &mut Session,
     file: &Path,
     shown: &str,
@@ -188,7 +188,7 @@ pub(super) async fn upload_backup(session: &mut Session, request: &Request, file
     })
 }
 
-pub(in crate::cli) fn restore_to_data_dir(
+pub(crate) fn restore_to_data_dir(
     file: &Path,
     data_dir: &Path,
     target: &RestoreTarget,
@@ -247,7 +247,7 @@ pub(super) fn restore_error_to_cli(error: RestoreError) -> CliError {
         RestoreError::NotEmpty { .. } => Some("name a directory that does not exist yet".to_owned()),
         RestoreError::BadSnapshot(_) | RestoreError::Identity(_) | RestoreError::Io(_) => None,
     };
-    CliError::Failed { message: error.to_string(), hint, code: crate::cli::exit::OTHER }
+    CliError::Failed { message: error.to_string(), hint, code: crate::exit::OTHER }
 }
 
 /// Builds the plan for a fresh data directory, and checks that its flags are consistent.

@@ -3,16 +3,16 @@
 //! Invariants: an existing CA is never replaced. A certificate and its key may be replaced, one after the other and
 //! each atomically. Private keys are readable only by their owner.
 
-use crate::cli::args::{CA_VALIDITY, CertCommand, CertIssue, CertRevoke, CertShow};
-use crate::cli::exit::{CONDITION_FAILED, CliError};
-use crate::cli::output::{Mode, Printer};
-use crate::cli::session::print_note;
+use crate::args::{CA_VALIDITY, CertCommand, CertIssue, CertRevoke, CertShow};
 use crate::client::quote;
 use crate::env::{Clock as _, Entropy as _, SystemClock, SystemEntropy};
+use crate::exit::{CONDITION_FAILED, CliError};
 use crate::net::tls::{
     Authority, CertificateInfo, Holder, Issued, TlsError, Validity, format_unix_seconds, parse_certificate,
     read_certificates,
 };
+use crate::output::{Mode, Printer};
+use crate::session::print_note;
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -30,7 +30,7 @@ impl From<TlsError> for CliError {
     }
 }
 
-pub(in crate::cli) fn run(command: &CertCommand, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+pub(crate) fn run(command: &CertCommand, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     match command {
         CertCommand::Init(args) => create_ca(&args.authority.dir, args.name.as_deref(), args.lasts),
         CertCommand::Issue(args) => issue_certificate(args),

@@ -1,12 +1,12 @@
 //! `config`: checks and shows the server's settings, either local ones or those of a running member.
 
-use crate::cli::args::ConfigCheck;
-use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, Printer};
-use crate::cli::server_flags::ServerFlags;
-use crate::cli::session::{Session, print_note};
+use crate::args::ConfigCheck;
 use crate::client::{Method, Request};
+use crate::exit::CliError;
 use crate::internal::Settings;
+use crate::output::{Mode, Printer};
+use crate::server_flags::ServerFlags;
+use crate::session::{Session, print_note};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -24,7 +24,7 @@ struct RunningSetting {
     source: String,
 }
 
-pub(in crate::cli) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), CliError> {
+pub(crate) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Result<(), CliError> {
     let checked = Settings::from_config(&ServerFlags::load_config_file(&args.file)?)?;
     let warnings = [checked.warnings.clone(), checked.find_likely_mistakes()].concat();
     warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
@@ -36,7 +36,7 @@ pub(in crate::cli) fn check_file(args: &ConfigCheck, out: &mut Printer) -> Resul
     out.flush()
 }
 
-pub(in crate::cli) fn show_local(flags: ServerFlags, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+pub(crate) fn show_local(flags: ServerFlags, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
     let checked = Settings::from_config(&flags.into_config()?)?;
     checked.warnings.iter().for_each(|warning| print_note(&format!("warning: {warning}")));
@@ -53,7 +53,7 @@ pub(in crate::cli) fn show_local(flags: ServerFlags, mode: Mode, out: &mut Print
     out.flush()
 }
 
-pub(in crate::cli) async fn show_running(session: &mut Session) -> Result<(), CliError> {
+pub(crate) async fn show_running(session: &mut Session) -> Result<(), CliError> {
     let request = Request::new(Method::Get, "/v1/config");
     let Some(running) = session.fetch_or_print_json::<Running>(&request).await? else { return Ok(()) };
     let row = |setting: RunningSetting| vec![setting.name, setting.value.unwrap_or_default(), setting.source];

@@ -6,13 +6,13 @@
 
 use super::pages::{Page, Pager};
 use super::write::print_dry_run;
-use crate::cli::args::CopyArgs;
-use crate::cli::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
-use crate::cli::output::{Mode, escape_bytes};
-use crate::cli::session::Session;
+use crate::args::CopyArgs;
 use crate::client::{Entry, Error, Method, Request, bytes_to_json_field, quote};
+use crate::exit::{CONDITION_FAILED, CliError, NOT_FOUND, OTHER, OUTCOME_UNKNOWN};
 use crate::model::KeyRange;
 use crate::model::limits::{REQUEST_BYTES_CEILING, TXN_OPS_MAX};
+use crate::output::{Mode, escape_bytes};
+use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 const KEYS_MAX: usize = TXN_OPS_MAX - 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::cli) enum Action {
+pub(crate) enum Action {
     Copy,
     Move,
 }
@@ -32,11 +32,7 @@ struct Committed {
     revision: i64,
 }
 
-pub(in crate::cli) async fn copy_or_move(
-    session: &mut Session,
-    args: &CopyArgs,
-    action: Action,
-) -> Result<(), CliError> {
+pub(crate) async fn copy_or_move(session: &mut Session, args: &CopyArgs, action: Action) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     session.reject_curl(if action == Action::Copy { "cp" } else { "mv" })?;
     let plan = Plan::new(args, action)?;
@@ -256,7 +252,7 @@ fn build_put(key: &[u8], entry: &Entry) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::args::{Cli, Command};
+    use crate::args::{Cli, Command};
     use clap::Parser as _;
 
     fn parse_args(words: &[&str]) -> CopyArgs {

@@ -1,12 +1,12 @@
 //! `edit`: opens a value in `$EDITOR`, and writes it back only if the key has not changed in the meantime.
 
 use super::history::print_diff;
-use crate::cli::args::Edit;
-use crate::cli::destination;
-use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, escape_bytes};
-use crate::cli::session::{Session, print_note};
+use crate::args::Edit;
 use crate::client::{Body, Entry, Kind, Method, Request};
+use crate::destination;
+use crate::exit::CliError;
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note};
 use bytes::Bytes;
 use std::ffi::OsString;
 use std::fs::OpenOptions;
@@ -40,7 +40,7 @@ impl From<Option<Entry>> for OriginalValue {
     }
 }
 
-pub(in crate::cli) async fn edit(session: &mut Session, args: &Edit) -> Result<(), CliError> {
+pub(crate) async fn edit(session: &mut Session, args: &Edit) -> Result<(), CliError> {
     session.mode.require_one_of(&[Mode::Human])?;
     session.reject_curl("edit")?;
     let key = &args.key.0;

@@ -5,15 +5,15 @@
 use super::accounts::{json_request, send_and_print};
 use super::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
 use super::member::MEMBER_CHANGE_TIMEOUT;
-use crate::cli::args::{GroupCommand, GroupPlacement};
-use crate::cli::exit::{CliError, OUTCOME_UNKNOWN};
-use crate::cli::session::Session;
+use crate::args::{GroupCommand, GroupPlacement};
 use crate::client::{Method, Request, format_api_duration};
+use crate::exit::{CliError, OUTCOME_UNKNOWN};
+use crate::session::Session;
 use serde_json::{Value, json};
 
 const GROUPS: &str = "/v1/groups";
 
-pub(in crate::cli) async fn run_group_command(session: &mut Session, command: &GroupCommand) -> Result<(), CliError> {
+pub(crate) async fn run_group_command(session: &mut Session, command: &GroupCommand) -> Result<(), CliError> {
     match command {
         GroupCommand::List => list_groups(session).await,
         GroupCommand::Add(placement) => place_group(session, Method::Post, GROUPS, placement).await,

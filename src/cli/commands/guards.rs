@@ -2,13 +2,13 @@
 
 use super::pages::Pager;
 use super::write::{Summary, print_response};
-use crate::cli::args::GuardArgs;
-use crate::cli::exit::{self, CliError};
-use crate::cli::output::{Mode, escape_bytes};
-use crate::cli::session::Session;
+use crate::args::GuardArgs;
 use crate::client::{Body, Method, Request, bytes_to_json_field};
+use crate::exit::{self, CliError};
 use crate::model::guard::GUARD_PREFIX;
 use crate::model::{ClaimKind, ClaimName, Guard};
+use crate::output::{Mode, escape_bytes};
+use crate::session::Session;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -21,7 +21,7 @@ struct WriteResult {
     deleted: Option<u64>,
 }
 
-pub(in crate::cli) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -> Result<(), CliError> {
+pub(crate) async fn run_guard_command(session: &mut Session, args: &GuardArgs) -> Result<(), CliError> {
     let prefix = args.prefix.as_ref().map_or(&[][..], |prefix| &prefix.0);
     let names =
         [(ClaimKind::Lock, &args.lock), (ClaimKind::Semaphore, &args.sem), (ClaimKind::Election, &args.election)];

@@ -1,11 +1,11 @@
 //! `history`: former versions of a key, and what each changed.
 
 use super::read::folder_hint;
-use crate::cli::args::History;
-use crate::cli::exit::{CliError, NOT_FOUND};
-use crate::cli::output::{Mode, Printer, escape_bytes};
-use crate::cli::session::{Session, print_note};
+use crate::args::History;
 use crate::client::{Method, Request, TextOrBase64};
+use crate::exit::{CliError, NOT_FOUND};
+use crate::output::{Mode, Printer, escape_bytes};
+use crate::session::{Session, print_note};
 use diffy::{Line, create_patch};
 use owo_colors::Style;
 use serde::{Deserialize, Serialize};
@@ -67,7 +67,7 @@ impl Item {
     }
 }
 
-pub(in crate::cli) async fn show_history(session: &mut Session, args: &History) -> Result<(), CliError> {
+pub(crate) async fn show_history(session: &mut Session, args: &History) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let base = Request::for_key(Method::Get, "/v1/history/", &args.key.0);
     // The diff of the oldest version shown needs one more version.

@@ -1,9 +1,9 @@
 //! Prints a list from the API as a table, as JSON or as NDJSON, and detects filters that a member does not know.
 
-use crate::cli::exit::CliError;
-use crate::cli::output::Mode;
-use crate::cli::session::Session;
 use crate::client::{Error, Method, Request};
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::session::Session;
 use serde_json::Value;
 
 /// Fetches `path` and prints a row for each item of the response's field `name`.

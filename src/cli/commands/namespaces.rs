@@ -2,10 +2,10 @@
 
 use super::accounts::{json_request, resource_path, send_and_print, send_and_report};
 use super::listing::{array_items, fetch_or_print_items, format_cell, join_cells};
-use crate::cli::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceSet};
-use crate::cli::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
-use crate::cli::session::Session;
+use crate::args::{NamespaceCommand, NamespaceCreate, NamespaceMove, NamespaceSet};
 use crate::client::{Method, Request, format_api_duration};
+use crate::exit::{CONDITION_FAILED, CliError, OUTCOME_UNKNOWN};
+use crate::session::Session;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -68,10 +68,7 @@ fn settings_to_json(set: &NamespaceSet) -> Value {
     wanted
 }
 
-pub(in crate::cli) async fn run_namespace_command(
-    session: &mut Session,
-    command: &NamespaceCommand,
-) -> Result<(), CliError> {
+pub(crate) async fn run_namespace_command(session: &mut Session, command: &NamespaceCommand) -> Result<(), CliError> {
     match command {
         NamespaceCommand::List => list_namespaces(session).await,
         NamespaceCommand::Create(create) => create_namespace(session, create).await,

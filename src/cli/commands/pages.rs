@@ -1,8 +1,8 @@
 //! Reads a listing page by page, all at the revision of the first page.
 
-use crate::cli::exit::CliError;
-use crate::cli::session::Session;
 use crate::client::{Entry, Request, TextOrBase64};
+use crate::exit::CliError;
+use crate::session::Session;
 use serde::Deserialize;
 
 #[derive(Debug, Default, Deserialize)]

@@ -1,7 +1,7 @@
 //! `txn --interactive`: asks etcdctl's three questions and converts the answers into the API's JSON.
 
-use crate::cli::exit::CliError;
 use crate::client::bytes_to_json_field;
+use crate::exit::CliError;
 use serde_json::{Map, Value, json};
 use std::io::{BufRead, Write};
 

@@ -1,11 +1,11 @@
 //! `tenure ratelimit`: takes permits, or peeks at or resets a limit. A refusal exits with 5, like a lock that is held.
 
 use super::write::{Summary, print_response};
-use crate::cli::args::Ratelimit;
-use crate::cli::exit::CliError;
-use crate::cli::output::Mode;
-use crate::cli::session::{Session, with_idempotency_key};
+use crate::args::Ratelimit;
 use crate::client::{Method, Request, format_api_duration};
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::session::{Session, with_idempotency_key};
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
@@ -20,7 +20,7 @@ struct Reset {
     deleted: u64,
 }
 
-pub(in crate::cli) async fn ratelimit(session: &mut Session, args: &Ratelimit) -> Result<(), CliError> {
+pub(crate) async fn ratelimit(session: &mut Session, args: &Ratelimit) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let method = match (args.peek, args.reset) {
         (true, _) => Method::Get,

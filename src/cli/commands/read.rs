@@ -4,17 +4,17 @@ use super::listing::is_unknown_parameter;
 use super::pages::{Page, Pager};
 use super::watch::format_event;
 use super::{KeyOrPrefix, select_key_or_prefix};
-use crate::cli::args::{Get, Ls, ReadFrom};
-use crate::cli::exit::{CliError, NOT_FOUND};
-use crate::cli::output::{Mode, escape_bytes};
-use crate::cli::render::{self, Pair};
-use crate::cli::session::{Session, print_note, with_read_options};
+use crate::args::{Get, Ls, ReadFrom};
 use crate::client::{
     Answer, Client, Entry, Error, Kind, Method, ReconnectingWatch, Request, WatchUpdate, format_api_duration, quote,
 };
 use crate::env::host_time;
+use crate::exit::{CliError, NOT_FOUND};
 use crate::model::KeyPattern;
 use crate::model::limits::WAIT_MAX_MS;
+use crate::output::{Mode, escape_bytes};
+use crate::render::{self, Pair};
+use crate::session::{Session, print_note, with_read_options};
 use owo_colors::Style;
 use serde::Serialize;
 use serde_json::json;
@@ -37,7 +37,7 @@ const RECONNECT_AFTER: Duration = Duration::from_millis(200);
 /// Extra time allowed for the response after a wait ends.
 const WAIT_MARGIN: Duration = Duration::from_secs(1);
 
-pub(in crate::cli) async fn get(session: &mut Session, args: &Get) -> Result<(), CliError> {
+pub(crate) async fn get(session: &mut Session, args: &Get) -> Result<(), CliError> {
     match select_key_or_prefix(args.target.key.as_ref(), args.target.prefix.as_ref())? {
         KeyOrPrefix::Key(key) => get_key(session, args, key).await,
         KeyOrPrefix::Prefix(prefix) => get_prefix(session, &args.read, prefix).await,
@@ -196,7 +196,7 @@ fn print_in_config_format(session: &mut Session, pairs: &[Pair], prefix: &[u8]) 
     session.out.print_value(text.as_bytes())
 }
 
-pub(in crate::cli) async fn ls(session: &mut Session, args: &Ls) -> Result<(), CliError> {
+pub(crate) async fn ls(session: &mut Session, args: &Ls) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
     let wants_values = matches!(mode, Mode::Json | Mode::Ndjson) && !args.keys;

@@ -4,19 +4,19 @@
 use super::backup::print_restore_outcome;
 use super::restore::TempDirGuard;
 use super::transfer::AtomicFile;
-use crate::cli::args::Recover;
-use crate::cli::exit::{CliError, OTHER};
-use crate::cli::output::{Mode, Printer};
-use crate::cli::session::print_note;
+use crate::args::Recover;
 use crate::client::quote;
+use crate::exit::{CliError, OTHER};
 use crate::node::recover::{recover_group, recover_member};
 use crate::node::restore::{Outcome, Plan, RestoreError, Source};
+use crate::output::{Mode, Printer};
+use crate::session::print_note;
 use serde_json::json;
 
 const COMPARE_SURVIVORS: &str = "if several members survived, compare them before you continue: the one with the highest \
                                  term, then the highest log entry, has the most data";
 
-pub(in crate::cli) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
+pub(crate) fn recover(args: &Recover, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
     if let Some(group) = args.group {
         return save_group(args, group, mode, out);

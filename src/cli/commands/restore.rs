@@ -2,17 +2,17 @@
 
 use super::backup::{build_restore_plan, print_restore_outcome, restore_error_to_cli, restore_running_cluster};
 use super::restore_keys::{self, RestoreCounts};
-use crate::cli::args::{Backups, Global, Restore, parse_cluster_id};
-use crate::cli::exit::{CliError, OTHER};
-use crate::cli::output::{Mode, Printer};
-use crate::cli::session::{Session, print_note};
+use crate::args::{Backups, Global, Restore, parse_cluster_id};
 use crate::client::{Method, Request};
 use crate::env::{Clock as _, SystemClock, TaskSet, format_timestamp};
+use crate::exit::{CliError, OTHER};
 use crate::node::backups::{
     Catalog, Image, ImageDetails, Place, RebuildRequest, catalogs, fetch_group_catalogs, inspect_group_images,
     list_cluster_ids, read_backup_keys, restore_backup, restore_to_file,
 };
 use crate::node::restore::Outcome;
+use crate::output::{Mode, Printer};
+use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -28,11 +28,7 @@ struct BackupRow {
     load_s: Option<f64>,
 }
 
-pub(in crate::cli) async fn show_backup_status(
-    backups: &Backups,
-    mode: Mode,
-    out: &mut Printer,
-) -> Result<(), CliError> {
+pub(crate) async fn show_backup_status(backups: &Backups, mode: Mode, out: &mut Printer) -> Result<(), CliError> {
     let mode = mode.require_one_of(Mode::BASIC)?;
     let (place, found) = catalogs(&backups.from).await.map_err(restore_error_to_cli)?;
     if found.is_empty() {
@@ -177,11 +173,7 @@ async fn fetch_cluster_id(global: &Global) -> Option<u64> {
 }
 
 /// Restores a backup into a fresh data directory.
-pub(in crate::cli) async fn restore_to_data_dir(
-    args: &Restore,
-    global: &Global,
-    out: &mut Printer,
-) -> Result<(), CliError> {
+pub(crate) async fn restore_to_data_dir(args: &Restore, global: &Global, out: &mut Printer) -> Result<(), CliError> {
     let mode = global.output.unwrap_or_default().require_one_of(Mode::BASIC)?;
     let Some(dir) = &args.target.data_dir else { return Err(CliError::Usage("--data-dir is required".to_owned())) };
     let (plan, wanted) = (build_restore_plan(&args.target)?, choose_backup(args, global).await?);
@@ -196,11 +188,7 @@ pub(in crate::cli) async fn restore_to_data_dir(
 }
 
 /// Restores a backup into a running cluster, replacing all its data or only the keys under `--prefix`.
-pub(in crate::cli) async fn restore_to_cluster(
-    session: &mut Session,
-    args: &Restore,
-    global: &Global,
-) -> Result<(), CliError> {
+pub(crate) async fn restore_to_cluster(session: &mut Session, args: &Restore, global: &Global) -> Result<(), CliError> {
     session.reject_curl("restoring into a running cluster")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let (scratch, tasks) = (TempDirGuard::new("restore"), TaskSet::new());

@@ -3,12 +3,12 @@
 //! Changes are sent in transactions, each of which succeeds only if its keys have not changed in the meantime. Keys
 //! attached to leases are left alone, both in the cluster and in the backup, because a backup must not grant ownership.
 
-use crate::cli::exit::{CONDITION_FAILED, CliError};
-use crate::cli::session::Session;
 use crate::client::{Entry, Lines, Method, Request, bytes_to_json_field};
+use crate::exit::{CONDITION_FAILED, CliError};
 use crate::model::KeyValue;
 use crate::model::limits::TXN_OPS_MAX;
 use crate::node::backups::{KeyAction, KeyContent};
+use crate::session::Session;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 

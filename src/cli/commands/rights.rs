@@ -7,14 +7,14 @@ use super::auth::WHOAMI;
 use super::listing::{format_cell, join_cells, send_and_print_list};
 use super::rules::{describe_rights, parse_key_pattern};
 use super::users::user_request;
-use crate::cli::args::{Action, Can};
-use crate::cli::exit::{CliError, DENIED};
-use crate::cli::session::Session;
+use crate::args::{Action, Can};
 use crate::client::{Method, Request};
+use crate::exit::{CliError, DENIED};
+use crate::session::Session;
 use clap::ValueEnum as _;
 use serde_json::{Value, json};
 
-pub(in crate::cli) async fn whoami(session: &mut Session) -> Result<(), CliError> {
+pub(crate) async fn whoami(session: &mut Session) -> Result<(), CliError> {
     let describe = |found: &Value| {
         let (roles, namespace) = (join_cells(&found["roles"]), format_cell(&found["namespace"]));
         let title = match found["user"].as_str() {
@@ -30,7 +30,7 @@ pub(in crate::cli) async fn whoami(session: &mut Session) -> Result<(), CliError
 }
 
 /// Runs `can`. The answer "no" also gives the exit code `DENIED`.
-pub(in crate::cli) async fn check_permission(session: &mut Session, can: &Can) -> Result<(), CliError> {
+pub(crate) async fn check_permission(session: &mut Session, can: &Can) -> Result<(), CliError> {
     if let Some(who) = &can.who {
         if who.is_some() && can.what.is_some() {
             return Err(CliError::Usage("specify one key or prefix: tenure can [ACTION] --who WHAT".to_owned()));

@@ -5,17 +5,17 @@
 use super::accounts::{ROLES, USERS, fetch_or_null, send_and_print, send_and_report};
 use super::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
 use super::rules::{describe_rights, describe_rule, options_to_rules, rule_to_option, split_rules_by_action};
-use crate::cli::args::{RoleCommand, RoleSet};
-use crate::cli::exit::CliError;
-use crate::cli::session::{Session, print_note};
+use crate::args::{RoleCommand, RoleSet};
 use crate::client::{Method, Request, quote};
+use crate::exit::CliError;
+use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 
 fn role_request(method: Method, name: &str) -> Request {
     Request::for_named_resource(method, ROLES, name, "")
 }
 
-pub(in crate::cli) async fn run_role_command(session: &mut Session, command: &RoleCommand) -> Result<(), CliError> {
+pub(crate) async fn run_role_command(session: &mut Session, command: &RoleCommand) -> Result<(), CliError> {
     match command {
         RoleCommand::List => {
             let row = |role: &Value| {

@@ -3,7 +3,7 @@
 //! Invariant: the option that `rule_to_option` returns grants exactly that rule again. It must not send requests.
 
 use super::listing::{array_items, format_cell, join_cells};
-use crate::cli::args::RoleSet;
+use crate::args::RoleSet;
 use crate::client::quote;
 use crate::model::key::{COMPACT_KEY, RATE_LIMIT_PREFIX};
 use serde_json::{Value, json};

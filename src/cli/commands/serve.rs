@@ -1,11 +1,11 @@
 //! `serve`: turns the settings into a checked configuration and runs the node.
 
-use crate::cli::exit::CliError;
-use crate::cli::server_flags::ServerFlags;
+use crate::exit::CliError;
 use crate::internal::{Settings, run_member};
+use crate::server_flags::ServerFlags;
 use rustix::process::getppid;
 
-pub(in crate::cli) fn run(flags: ServerFlags) -> Result<(), CliError> {
+pub(crate) fn run(flags: ServerFlags) -> Result<(), CliError> {
     if let Some(parent) = flags.parent_pid() {
         exit_with_parent(parent)?;
     }

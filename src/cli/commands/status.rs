@@ -1,10 +1,10 @@
 //! `status`, `health`, `hash` and `compact`: commands about members rather than keys.
 
-use crate::cli::args::{Compact, Hash, Status};
-use crate::cli::exit::{self, CliError};
-use crate::cli::output::{Mode, escape_bytes};
-use crate::cli::session::{Session, print_note};
+use crate::args::{Compact, Hash, Status};
 use crate::client::{Answer, Endpoint, Error, Method, Request, format_api_duration};
+use crate::exit::{self, CliError};
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note};
 use indicatif::HumanBytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -61,7 +61,7 @@ fn fail_on_first_error(answers: Vec<Reply>) -> Result<(), CliError> {
     failed.map_or(Ok(()), |error| Err(error.into()))
 }
 
-pub(in crate::cli) async fn show_status(session: &mut Session, args: &Status) -> Result<(), CliError> {
+pub(crate) async fn show_status(session: &mut Session, args: &Status) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/status");
     if session.print_if_curl(&request)? {
@@ -170,7 +170,7 @@ fn print_replies_as_json(session: &mut Session, mode: Mode, answers: &[Reply]) -
     }
 }
 
-pub(in crate::cli) async fn check_health(session: &mut Session) -> Result<(), CliError> {
+pub(crate) async fn check_health(session: &mut Session) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/readyz").flag("verbose", true);
     if session.print_if_curl(&request)? {
@@ -212,7 +212,7 @@ fn describe_health_failure(error: &Error) -> String {
     if failed.is_empty() { problem.summary() } else { failed.join(", ") }
 }
 
-pub(in crate::cli) async fn compact_history(session: &mut Session, args: &Compact) -> Result<(), CliError> {
+pub(crate) async fn compact_history(session: &mut Session, args: &Compact) -> Result<(), CliError> {
     let request = Request::new(Method::Post, "/v1/compact")
         .with_optional_param("revision", args.up_to.revision.as_ref())
         .with_optional_param("keep_revisions", args.up_to.keep_revisions)
@@ -222,7 +222,7 @@ pub(in crate::cli) async fn compact_history(session: &mut Session, args: &Compac
     session.out.print_line(format!("history is kept after revision {}", compacted["compacted_revision"]))
 }
 
-pub(in crate::cli) async fn show_hashes(session: &mut Session, args: &Hash) -> Result<(), CliError> {
+pub(crate) async fn show_hashes(session: &mut Session, args: &Hash) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let request = Request::new(Method::Get, "/v1/hash").with_optional_param("revision", args.rev);
     if session.print_if_curl(&request)? {

@@ -1,11 +1,11 @@
 //! `export`, which streams entries as NDJSON, and helpers for commands that write or read large files.
 
-use crate::cli::args::Export;
-use crate::cli::exit::CliError;
-use crate::cli::output::Mode;
-use crate::cli::progress::Progress;
-use crate::cli::session::{Session, print_note, with_read_options};
+use crate::args::Export;
 use crate::client::{Lines, Method, Request, Upload};
+use crate::exit::CliError;
+use crate::output::Mode;
+use crate::progress::Progress;
+use crate::session::{Session, print_note, with_read_options};
 use std::ffi::OsStr;
 use std::fs::{File, Permissions};
 use std::io::{BufWriter, ErrorKind, Write as _};
@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 
 pub(super) const NDJSON: &str = "application/x-ndjson";
 
-pub(in crate::cli) async fn export(session: &mut Session, args: &Export) -> Result<(), CliError> {
+pub(crate) async fn export(session: &mut Session, args: &Export) -> Result<(), CliError> {
     session.mode.require_one_of(&[Mode::Human, Mode::Ndjson])?;
     let prefix = args.prefix.as_ref().map_or(&b""[..], |prefix| &prefix.0);
     let request = with_read_options(Request::new(Method::Get, "/v1/kv").with("prefix", prefix), &args.read)

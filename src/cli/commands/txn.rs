@@ -2,11 +2,11 @@
 
 use super::prompt;
 use super::write::print_dry_run;
-use crate::cli::args::Txn;
-use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, escape_bytes};
-use crate::cli::session::{Session, with_idempotency_key};
+use crate::args::Txn;
 use crate::client::{Body, Entry, Method, Request, TextOrBase64};
+use crate::exit::CliError;
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, with_idempotency_key};
 use serde::Deserialize;
 use serde_json::Value;
 use std::io::IsTerminal as _;
@@ -21,7 +21,7 @@ struct TxnResult {
     results: Vec<Value>,
 }
 
-pub(in crate::cli) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliError> {
+pub(crate) async fn txn(session: &mut Session, args: &Txn) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let body = if args.interactive {
         let asks = std::io::stdin().is_terminal();

@@ -6,11 +6,11 @@ use super::accounts::{USERS, fetch_or_null, json_request, send_and_print, send_a
 use super::auth::WHOAMI;
 use super::listing::{array_items, fetch_and_print_list, format_cell, join_cells};
 use super::rules::describe_rights;
-use crate::cli::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
-use crate::cli::credentials::{Login, ask_current_password, read_new_login};
-use crate::cli::exit::CliError;
-use crate::cli::session::{Session, print_note};
+use crate::args::{Passwd, UserAdd, UserCommand, UserRemove, UserRoles};
 use crate::client::{Kind, Method, Request, quote};
+use crate::credentials::{Login, ask_current_password, read_new_login};
+use crate::exit::CliError;
+use crate::session::{Session, print_note};
 use serde_json::{Value, json};
 
 const PASSWORD_OPTIONS_HINT: &str = "--new-password-file FILE, or as NAME:PASSWORD";
@@ -19,7 +19,7 @@ pub(super) fn user_request(method: Method, name: &str) -> Request {
     Request::for_named_resource(method, USERS, name, "")
 }
 
-pub(in crate::cli) async fn run_user_command(session: &mut Session, command: &UserCommand) -> Result<(), CliError> {
+pub(crate) async fn run_user_command(session: &mut Session, command: &UserCommand) -> Result<(), CliError> {
     match command {
         UserCommand::List => {
             fetch_and_print_list(session, USERS, "users", &["NAME", "ROLES", "PASSWORD", "LAST LOG-IN"], |user| {
@@ -139,7 +139,7 @@ async fn remove_user(session: &mut Session, UserRemove { name, all }: &UserRemov
     Ok(())
 }
 
-pub(in crate::cli) async fn change_own_password(session: &mut Session, args: &Passwd) -> Result<(), CliError> {
+pub(crate) async fn change_own_password(session: &mut Session, args: &Passwd) -> Result<(), CliError> {
     session.reject_curl_with_secrets()?;
     let me: Value = session.send(&Request::new(Method::Get, WHOAMI)).await?.json()?;
     let Some(name) = me["user"].as_str() else {

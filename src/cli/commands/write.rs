@@ -2,11 +2,11 @@
 
 use super::read::note_folder_hint;
 use super::{KeyOrPrefix, select_key_or_prefix};
-use crate::cli::args::{Del, Incr, Put};
-use crate::cli::exit::{self, CliError};
-use crate::cli::output::{Mode, escape_bytes};
-use crate::cli::session::{Session, print_note, with_idempotency_key};
+use crate::args::{Del, Incr, Put};
 use crate::client::{self, Answer, Body, Method, Request, TextOrBase64, format_api_duration};
+use crate::exit::{self, CliError};
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note, with_idempotency_key};
 use serde::Deserialize;
 use serde_json::Value;
 use std::ffi::OsStr;
@@ -31,7 +31,7 @@ struct Counter {
     value: i64,
 }
 
-pub(in crate::cli) async fn put(session: &mut Session, args: &Put) -> Result<(), CliError> {
+pub(crate) async fn put(session: &mut Session, args: &Put) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let body = match args.value.as_ref().map(|value| value.0.as_slice()) {
         None | Some(b"-") => Body::Stdin,
@@ -85,7 +85,7 @@ fn explain_failed_precondition(error: CliError, key: &[u8], cas: Option<u64>) ->
     error.with_message(message)
 }
 
-pub(in crate::cli) async fn del(session: &mut Session, args: &Del) -> Result<(), CliError> {
+pub(crate) async fn del(session: &mut Session, args: &Del) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let range = Request::new(Method::Delete, "/v1/kv");
     let (request, question) = if args.all {
@@ -152,7 +152,7 @@ pub(super) fn ask_confirmation(question: &str) -> Result<bool, CliError> {
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
-pub(in crate::cli) async fn incr(session: &mut Session, args: &Incr) -> Result<(), CliError> {
+pub(crate) async fn incr(session: &mut Session, args: &Incr) -> Result<(), CliError> {
     let mode = session.mode.require_one_of(Mode::WITH_VALUE)?;
     let mut request = Request::for_key(Method::Post, "/v1/counters/", &args.key.0)
         .with_optional_param("add", (args.by != 1).then_some(args.by))

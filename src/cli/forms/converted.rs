@@ -5,17 +5,17 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 /// The size limit for a file that is converted, since it is held in memory as a whole.
-pub(in crate::cli) const FILE_BYTES_MAX: u64 = 256 << 20;
+pub(crate) const FILE_BYTES_MAX: u64 = 256 << 20;
 /// A note names this many lines and counts the rest.
 const NOTED_LINES_MAX: usize = 20;
 
 /// A key and its value, as read from a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::cli) struct Pair {
-    pub(in crate::cli) key: Vec<u8>,
-    pub(in crate::cli) value: Vec<u8>,
+pub(crate) struct Pair {
+    pub(crate) key: Vec<u8>,
+    pub(crate) value: Vec<u8>,
     /// The entry's line number in the file.
-    pub(in crate::cli) line: usize,
+    pub(crate) line: usize,
     /// Other fields of the entry, such as `content_type`.
     fields: Map<String, Value>,
 }
@@ -41,7 +41,7 @@ impl Pair {
     }
 
     /// Returns the NDJSON line to send to the import API.
-    pub(in crate::cli) fn to_ndjson(&self) -> String {
+    pub(crate) fn to_ndjson(&self) -> String {
         let mut members = self.fields.clone();
         for (name, bytes) in [("key", &self.key), ("value", &self.value)] {
             let (name, text) = bytes_to_json_field(name, bytes);
@@ -52,8 +52,8 @@ impl Pair {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::cli) struct Converted {
-    pub(in crate::cli) pairs: Vec<Pair>,
+pub(crate) struct Converted {
+    pub(crate) pairs: Vec<Pair>,
     /// What the store cannot represent, with the lines where it occurs.
     pub(super) notes: BTreeMap<&'static str, Vec<usize>>,
 }
@@ -72,7 +72,7 @@ impl Converted {
         }
     }
 
-    pub(in crate::cli) fn format_notes(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn format_notes(&self) -> impl Iterator<Item = String> {
         self.notes.iter().map(|(text, lines)| {
             let named = lines.iter().take(NOTED_LINES_MAX).map(usize::to_string).collect::<Vec<_>>().join(", ");
             match lines.len() {

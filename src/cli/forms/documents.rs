@@ -16,7 +16,7 @@ const PLATFORM_PROPERTY: &str = "spring.config.activate.on-cloud-platform";
 const DEFAULT_PROFILE: &str = "default";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli) enum Documents {
+pub(crate) enum Documents {
     /// Later documents override earlier ones
     Merge,
     /// Store each document under its profile name, or its number if it has none: `prod/…`, `2/…`
@@ -25,11 +25,11 @@ pub(in crate::cli) enum Documents {
 
 /// How the names in a file become keys.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::cli) struct Layout<'a> {
-    pub(in crate::cli) separator: &'a str,
+pub(crate) struct Layout<'a> {
+    pub(crate) separator: &'a str,
     /// The active Spring profiles. If there are none, the file chooses them.
-    pub(in crate::cli) profiles: &'a [String],
-    pub(in crate::cli) documents: Option<Documents>,
+    pub(crate) profiles: &'a [String],
+    pub(crate) documents: Option<Documents>,
 }
 
 impl Layout<'_> {
@@ -181,7 +181,7 @@ fn resolve_profiles(documents: &[Document], layout: Layout<'_>) -> Result<Profil
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::forms::{Form, convert};
+    use crate::forms::{Form, convert};
 
     const SPRING: &str = "port: 0\nhosts: [a, b]\n---\nspring:\n  config:\n    activate:\n      on-profile: docker\n\
                           port: 8080\nhosts: [c]\n---\nspring.profiles: '!docker'\nlocal: yes\n";

@@ -329,8 +329,8 @@ fn unescape_property(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::forms::Form;
-    use crate::cli::forms::tests::{convert_to_strings, to_string_pairs};
+    use crate::forms::Form;
+    use crate::forms::tests::{convert_to_strings, to_string_pairs};
 
     #[test]
     fn env_files_support_comments_quotes_and_export() {

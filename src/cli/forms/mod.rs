@@ -14,14 +14,14 @@ mod toml;
 mod tree;
 mod yaml;
 
-pub(super) use converted::{Converted, FILE_BYTES_MAX, Pair};
-pub(super) use documents::{Documents, Layout};
-pub(super) use shape::{Form, detect_by_content, detect_by_file_name, is_ndjson};
+pub(crate) use converted::{Converted, FILE_BYTES_MAX, Pair};
+pub(crate) use documents::{Documents, Layout};
+pub(crate) use shape::{Form, detect_by_content, detect_by_file_name, is_ndjson};
 
 use std::collections::BTreeMap;
 
 /// Decodes a file's text, using its byte-order mark to detect the encoding.
-pub(super) fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
+pub(crate) fn decode_text(bytes: Vec<u8>, form: Option<Form>) -> Result<String, String> {
     match bytes[..] {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
             return Err("line 1: the file is in UTF-32; save it as UTF-8".to_owned());
@@ -63,7 +63,7 @@ fn decode_utf16(bytes: &[u8], to_unit: fn([u8; 2]) -> u16) -> Result<String, Str
 }
 
 /// Converts a whole text in any format except NDJSON, and rejects duplicate or overlong keys.
-pub(super) fn convert(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
+pub(crate) fn convert(text: &str, form: Form, layout: Layout<'_>) -> Result<Converted, String> {
     let (separator, first_line) = (layout.separator, source::first_content_line(text));
     let converted = match form {
         Form::Ndjson => return Err("NDJSON needs no conversion".to_owned()),
@@ -87,8 +87,8 @@ pub(super) fn convert(text: &str, form: Form, layout: Layout<'_>) -> Result<Conv
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::render;
     use crate::env::{Clock as _, SystemClock};
+    use crate::render;
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(in crate::cli) enum Form {
+pub(crate) enum Form {
     /// The output of `export`: an object like {"key":"app/host","value":"db1"} on each line
     Ndjson,
     /// A JSON tree of names and values, whose paths become keys
@@ -34,7 +34,7 @@ pub(in crate::cli) enum Form {
 }
 
 /// Returns the form that a file's name implies, if any.
-pub(in crate::cli) fn detect_by_file_name(file: &Path) -> Option<Form> {
+pub(crate) fn detect_by_file_name(file: &Path) -> Option<Form> {
     let name = file.file_name()?.to_string_lossy().to_lowercase();
     match name.rsplit_once('.')?.1 {
         "yaml" | "yml" => Some(Form::Yaml),
@@ -66,13 +66,13 @@ const ENTRY_FIELDS: [&str; 12] = [
 
 /// Whether a file that starts like this is sent as NDJSON without looking at the rest. Text that is not JSON at all
 /// counts too, because the member refuses it at its first line.
-pub(in crate::cli) fn is_ndjson(head: &str) -> bool {
+pub(crate) fn is_ndjson(head: &str) -> bool {
     let head = head.trim_start_matches('\u{feff}').trim_start();
     let (first_line, rest) = head.split_once('\n').unwrap_or((head, ""));
     !head.starts_with(['{', '[']) || !rest.trim().is_empty() && parse_object(first_line).is_some()
 }
 
-pub(in crate::cli) fn detect_by_content(text: &str) -> Result<Form, String> {
+pub(crate) fn detect_by_content(text: &str) -> Result<Form, String> {
     if is_ndjson(text) {
         return Ok(Form::Ndjson);
     }

@@ -31,18 +31,18 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::{Child, Command};
 
-pub(super) use process::{arguments_if_guard, run};
+pub(crate) use process::{arguments_if_guard, run};
 
 /// Any sleep will do: it makes the runtime deliver the signals that have already arrived.
 const SIGNAL_DELIVERY: Duration = Duration::from_millis(1);
 
 /// The deadline for a command that depends only on this process: a hundred years, which still fits as a number of
 /// milliseconds.
-pub(super) const NO_DEADLINE: Duration = Duration::from_secs(100 * 31_557_600);
+pub(crate) const NO_DEADLINE: Duration = Duration::from_secs(100 * 31_557_600);
 
 /// A command and its guard. If this is dropped, the guard stops the command.
 #[derive(Debug)]
-pub(super) struct GuardedCommand {
+pub(crate) struct GuardedCommand {
     guard: Child,
     channel: Channel,
     /// Kept here so that `wait_for_exit` is cancel safe.
@@ -53,7 +53,7 @@ pub(super) struct GuardedCommand {
 
 /// How a command ended.
 #[derive(Debug)]
-pub(super) enum CommandEnd {
+pub(crate) enum CommandEnd {
     Exited(ExitStatus),
     /// The guard stopped the command at its deadline.
     Stopped,
@@ -63,12 +63,12 @@ pub(super) enum CommandEnd {
 
 impl CommandEnd {
     /// Returns the wrapper's result, for a command that was not meant to be stopped.
-    pub(super) fn into_result(self) -> Result<(), CliError> {
+    pub(crate) fn into_result(self) -> Result<(), CliError> {
         let status = self.into_exit_status()?;
         if status.success() { Ok(()) } else { Err(CliError::SilentExit(status_to_exit_code(status))) }
     }
 
-    pub(super) fn into_exit_status(self) -> Result<ExitStatus, CliError> {
+    pub(crate) fn into_exit_status(self) -> Result<ExitStatus, CliError> {
         let message = match self {
             Self::Exited(status) => return Ok(status),
             Self::Stopped => "the command was stopped by its guard process",
@@ -80,7 +80,7 @@ impl CommandEnd {
 
 /// Gives client errors the exit code `WRAPPER_FAILED`, so that a wrapper's failures cannot be mistaken for its
 /// command's.
-pub(super) fn map_to_wrapper_failure(outcome: Result<(), CliError>) -> Result<(), CliError> {
+pub(crate) fn map_to_wrapper_failure(outcome: Result<(), CliError>) -> Result<(), CliError> {
     match outcome {
         Err(CliError::Client(error)) => Err(CliError::new(WRAPPER_FAILED, CliError::from(error).message())),
         outcome => outcome,
@@ -89,7 +89,7 @@ pub(super) fn map_to_wrapper_failure(outcome: Result<(), CliError>) -> Result<()
 
 impl GuardedCommand {
     /// Starts a command in our process group, without a shell. `grace` is the time between SIGTERM and SIGKILL.
-    pub(super) fn start(
+    pub(crate) fn start(
         words: &[OsString],
         environment: &[(&str, String)],
         grace: Duration,
@@ -103,7 +103,7 @@ impl GuardedCommand {
 
     /// Starts a command in a new process group, which gets forwarded signals as a whole, and waits until it runs.
     /// A variable without a value is removed from the environment.
-    pub(super) async fn start_in_new_group(
+    pub(crate) async fn start_in_new_group(
         words: &[OsString],
         environment: impl Iterator<Item = (&str, Option<OsString>)>,
         stdin: OwnedFd,
@@ -142,23 +142,23 @@ impl GuardedCommand {
     }
 
     /// Sets the command's deadline, in `host_time`. The guard enforces the last one it received.
-    pub(super) fn set_deadline(&self, at: Duration) {
+    pub(crate) fn set_deadline(&self, at: Duration) {
         self.channel.send(&Order::GoneBy(at));
     }
 
     /// Asks the guard to forward a signal to the command.
-    pub(super) fn forward_signal(&self, signal: Signal) {
+    pub(crate) fn forward_signal(&self, signal: Signal) {
         self.channel.send(&Order::Signal(signal.as_raw()));
     }
 
     /// Sends `signal` to the whole process tree, and SIGKILL after the grace period.
-    pub(super) fn stop(&self, signal: Signal) {
+    pub(crate) fn stop(&self, signal: Signal) {
         self.channel.send(&Order::Stop(signal.as_raw()));
     }
 
     /// Waits for the command to exit, forwarding signals to it in the meantime. May be cancelled and called again until
     /// it has returned.
-    pub(super) async fn wait_forwarding_signals(&mut self, signals: &mut Signals) -> Result<CommandEnd, CliError> {
+    pub(crate) async fn wait_forwarding_signals(&mut self, signals: &mut Signals) -> Result<CommandEnd, CliError> {
         loop {
             tokio::select! {
                 end = self.wait_for_exit() => return end,
@@ -170,7 +170,7 @@ impl GuardedCommand {
     }
 
     /// Waits for the command to exit. May be cancelled and called again until it has returned.
-    pub(super) async fn wait_for_exit(&mut self) -> Result<CommandEnd, CliError> {
+    pub(crate) async fn wait_for_exit(&mut self) -> Result<CommandEnd, CliError> {
         loop {
             if let Some(Report::LeftProcesses) = self.last_report {
                 let order =

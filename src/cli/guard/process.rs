@@ -7,10 +7,10 @@
 use super::protocol::{Channel, GUARD_ARGUMENT, NEW_GROUP, Order, Report};
 use super::tracker::Tracker;
 use super::tree;
-use crate::cli::exit::{CliError, USAGE};
-use crate::cli::session::print_note;
-use crate::cli::signals::Signals;
 use crate::env::host_time;
+use crate::exit::{CliError, USAGE};
+use crate::session::print_note;
+use crate::signals::Signals;
 use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, kill_process_group, wait};
@@ -26,12 +26,12 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Returns the guard's arguments if this process was started as a guard.
-pub(in crate::cli) fn arguments_if_guard() -> Option<Vec<OsString>> {
+pub(crate) fn arguments_if_guard() -> Option<Vec<OsString>> {
     let mut arguments = std::env::args_os().skip(1);
     (arguments.next()? == GUARD_ARGUMENT).then(|| arguments.collect())
 }
 
-pub(in crate::cli) fn run(arguments: &[OsString]) -> ExitCode {
+pub(crate) fn run(arguments: &[OsString]) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime.and_then(|runtime| runtime.block_on(run_guard(arguments))) {
         Ok(()) => ExitCode::SUCCESS,

@@ -393,7 +393,7 @@ pub(crate) const GRPC_ONLY: &[&str] = &["KV.RangeStream", "Health.Check", "Healt
 pub(crate) fn list_grpc_methods() -> BTreeSet<String> {
     let mut methods = BTreeSet::new();
     for proto in ["rpc", "lock", "election", "health"] {
-        let path = format!("{}/src/api/etcd/proto/{proto}.proto", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/src/server/api/etcd/proto/{proto}.proto", env!("CARGO_MANIFEST_DIR"));
         let mut service = String::new();
         for line in std::fs::read_to_string(path).unwrap().lines() {
             let mut words = line.trim().split([' ', '(']);

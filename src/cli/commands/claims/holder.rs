@@ -4,14 +4,14 @@
 //! just before it, so it has exited before another client can hold the claim. Its `guard` enforces this even if this
 //! process cannot. Writes that arrive after the whole host was paused must be rejected by fencing.
 
-use crate::cli::args::HoldArgs;
-use crate::cli::exit::{CliError, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
-use crate::cli::guard::{CommandEnd, GuardedCommand, map_to_wrapper_failure};
-use crate::cli::output::{Mode, Printer};
-use crate::cli::session::{Session, print_note};
-use crate::cli::signals::{Signals, signal_exit_code};
+use crate::args::HoldArgs;
 use crate::client::Client;
 use crate::env::host_time;
+use crate::exit::{CliError, NOT_FOUND, WRAPPER_FAILED, status_to_exit_code};
+use crate::guard::{CommandEnd, GuardedCommand, map_to_wrapper_failure};
+use crate::output::{Mode, Printer};
+use crate::session::{Session, print_note};
+use crate::signals::{Signals, signal_exit_code};
 use std::ffi::OsString;
 use std::time::Duration;
 use tenure_client::internal::claim::{AcquireError, Claim, ClaimKind, ClaimPlan};

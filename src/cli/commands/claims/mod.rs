@@ -3,11 +3,11 @@
 mod holder;
 
 use super::write::{Summary, print_response};
-use crate::cli::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
-use crate::cli::exit::{CliError, NOT_FOUND};
-use crate::cli::output::Mode;
-use crate::cli::session::Session;
+use crate::args::{ClaimCommand, ClaimLeased, ClaimLs, Elect, ElectCommand, Lock, Sem};
 use crate::client::{Body, Lines, Method, Request};
+use crate::exit::{CliError, NOT_FOUND};
+use crate::output::Mode;
+use crate::session::Session;
 use holder::ClaimOptions;
 use serde::Deserialize;
 use serde_json::Value;
@@ -17,14 +17,14 @@ fn request_for_claim(method: Method, kind: ClaimKind, claim: &ClaimLeased) -> Re
     kind.request(method, &claim.name, &format!("/claims/{}", claim.lease))
 }
 
-pub(in crate::cli) async fn run_lock(session: &mut Session, args: Lock) -> Result<(), CliError> {
+pub(crate) async fn run_lock(session: &mut Session, args: Lock) -> Result<(), CliError> {
     match args.command {
         Some(command) => run_claim_subcommand(session, ClaimKind::Lock, &command).await,
         None => holder::hold_claim(session, ClaimOptions::new(ClaimKind::Lock), args.hold).await,
     }
 }
 
-pub(in crate::cli) async fn run_semaphore(session: &mut Session, args: Sem) -> Result<(), CliError> {
+pub(crate) async fn run_semaphore(session: &mut Session, args: Sem) -> Result<(), CliError> {
     if let Some(command) = args.command {
         return run_claim_subcommand(session, ClaimKind::Semaphore, &command).await;
     }
@@ -33,7 +33,7 @@ pub(in crate::cli) async fn run_semaphore(session: &mut Session, args: Sem) -> R
     holder::hold_claim(session, options, args.hold).await
 }
 
-pub(in crate::cli) async fn run_election(session: &mut Session, args: Elect) -> Result<(), CliError> {
+pub(crate) async fn run_election(session: &mut Session, args: Elect) -> Result<(), CliError> {
     let kind = ClaimKind::Election;
     match args.command {
         Some(ElectCommand::Ls(ls)) => return list_claims(session, kind, &ls).await,

@@ -5,8 +5,8 @@
 //! member are cut.
 
 use super::sockets::find_socket_owner;
-use crate::cli::exit::CliError;
 use crate::env::TaskSet;
+use crate::exit::CliError;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,11 +1,11 @@
 //! The member processes of `dev`.
 
 use super::links::PeerProxy;
-use crate::cli::args::Dev;
-use crate::cli::destination;
-use crate::cli::exit::CliError;
-use crate::cli::server_flags::END_WITH_FLAG;
+use crate::args::Dev;
+use crate::destination;
 use crate::env::TaskSet;
+use crate::exit::CliError;
+use crate::server_flags::END_WITH_FLAG;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::File;
 use std::net::SocketAddr;

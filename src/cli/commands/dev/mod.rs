@@ -8,11 +8,11 @@ mod links;
 mod members;
 mod sockets;
 
-use crate::cli::args::Dev;
-use crate::cli::exit::CliError;
-use crate::cli::output::Printer;
-use crate::cli::session::print_note;
+use crate::args::Dev;
 use crate::env::TaskSet;
+use crate::exit::CliError;
+use crate::output::Printer;
+use crate::session::print_note;
 use links::PeerProxy;
 use members::Members;
 use parking_lot::Mutex;
@@ -70,7 +70,7 @@ fn parse_prompt_command(line: &str, members: usize) -> Result<PromptCommand, Str
     }
 }
 
-pub(in crate::cli) fn run(args: &Dev, out: &mut Printer) -> Result<(), CliError> {
+pub(crate) fn run(args: &Dev, out: &mut Printer) -> Result<(), CliError> {
     // Worker threads forward peer traffic while this thread blocks on user input.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| CliError::io("async runtime", &error))?;

@@ -5,11 +5,11 @@
 
 use super::super::transfer::AtomicFile;
 use super::template;
-use crate::cli::args::Discover;
-use crate::cli::destination;
-use crate::cli::exit::CliError;
-use crate::cli::session::print_note;
+use crate::args::Discover;
+use crate::destination;
 use crate::env::host_time;
+use crate::exit::CliError;
+use crate::session::print_note;
 use rustix::process::{Pid, kill_process};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@
 //! string that the masked one printed too, because then the template wrote it or asked for it.
 
 use super::mask::Mask;
-use crate::cli::exit::CliError;
+use crate::exit::CliError;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Kwargs, Serde, Value};
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, escape_formatter, filters};

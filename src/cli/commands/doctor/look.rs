@@ -2,16 +2,16 @@
 //! persist.
 
 use super::members::{DiscoveredCluster, MemberEndpoint, describe_unless_denied, fetch_cluster_view};
-use crate::cli::commands::listing::{array_items, format_cell};
-use crate::cli::commands::rights::who_can_request;
-use crate::cli::exit::CliError;
-use crate::cli::session::Session;
 use crate::client::{Endpoint, Error, Kind, Method, Request};
+use crate::commands::listing::{array_items, format_cell};
+use crate::commands::rights::who_can_request;
 use crate::env::host_time;
+use crate::exit::CliError;
 use crate::node::doctor::Metrics;
 use crate::node::doctor::facts::{
     ClockOffset, ClusterFacts, GroupFacts, MemberFacts, MemberReport, SAMPLE_INTERVAL, Settings, Status,
 };
+use crate::session::Session;
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
 

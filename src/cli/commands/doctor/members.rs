@@ -1,27 +1,27 @@
 //! Finds an endpoint for each member, for commands that query all of them: the endpoint that the user named, or else
 //! the member's advertised client URL.
 
-use crate::cli::exit::CliError;
-use crate::cli::session::Session;
 use crate::client::{Answer, Endpoint, Error, Kind, Method, Request};
+use crate::exit::CliError;
 use crate::net::tls::ClientFiles;
 use crate::node::doctor::facts::{ForeignStore, Known, SilentEndpoint, View};
+use crate::session::Session;
 use futures_util::future::join_all;
 use serde::Deserialize;
 
 /// A member and its endpoint, or the reason why it cannot be queried.
 #[derive(Debug, Clone)]
-pub(in crate::cli::commands) struct MemberEndpoint {
-    pub(in crate::cli::commands) member: Known,
-    pub(in crate::cli::commands) endpoint: Result<Endpoint, String>,
+pub(in crate::commands) struct MemberEndpoint {
+    pub(in crate::commands) member: Known,
+    pub(in crate::commands) endpoint: Result<Endpoint, String>,
 }
 
 /// All members of the cluster, and the named endpoints that did not respond or belong to another cluster.
 #[derive(Debug, Default)]
-pub(in crate::cli::commands) struct DiscoveredCluster {
-    pub(in crate::cli::commands) view: View,
-    pub(in crate::cli::commands) member_endpoints: Vec<MemberEndpoint>,
-    pub(in crate::cli::commands) silent_endpoints: Vec<SilentEndpoint>,
+pub(in crate::commands) struct DiscoveredCluster {
+    pub(in crate::commands) view: View,
+    pub(in crate::commands) member_endpoints: Vec<MemberEndpoint>,
+    pub(in crate::commands) silent_endpoints: Vec<SilentEndpoint>,
     pub(super) foreign_stores: Vec<ForeignStore>,
 }
 
@@ -48,7 +48,7 @@ impl Who {
 }
 
 /// Adds the hint `needs` if the error is a denial.
-pub(in crate::cli::commands) fn with_hint_if_denied(error: CliError, needs: &str) -> CliError {
+pub(in crate::commands) fn with_hint_if_denied(error: CliError, needs: &str) -> CliError {
     match &error {
         CliError::Client(denied) if denied.kind() == Kind::Denied => error.with_hint(needs.to_owned()),
         _ => error,
@@ -59,7 +59,7 @@ pub(in crate::cli::commands) fn with_hint_if_denied(error: CliError, needs: &str
 ///
 /// # Errors
 /// The user is denied access.
-pub(in crate::cli::commands) async fn discover_members(session: &Session) -> Result<DiscoveredCluster, CliError> {
+pub(in crate::commands) async fn discover_members(session: &Session) -> Result<DiscoveredCluster, CliError> {
     let status = Request::new(Method::Get, "/v1/status");
     let named = session.client.endpoints();
     let answers = join_all(named.iter().map(|endpoint| session.client.send_to(endpoint, &status))).await;
@@ -126,7 +126,7 @@ async fn choose_largest_cluster(session: &Session, answers: &[Responder<'_>]) ->
 }
 
 /// Returns the cluster view of the first endpoint that responds.
-pub(in crate::cli::commands) async fn fetch_cluster_view(
+pub(in crate::commands) async fn fetch_cluster_view(
     session: &Session,
     endpoints: impl Iterator<Item = &Endpoint>,
 ) -> Result<Option<View>, CliError> {
@@ -144,7 +144,7 @@ pub(in crate::cli::commands) async fn fetch_cluster_view(
 ///
 /// # Errors
 /// The request was denied. A user denied by one member is denied by all.
-pub(in crate::cli::commands) fn describe_unless_denied(error: Error) -> Result<String, CliError> {
+pub(in crate::commands) fn describe_unless_denied(error: Error) -> Result<String, CliError> {
     match (&error, error.kind()) {
         (_, Kind::Denied) => Err(error.into()),
         (Error::Unreachable { message, .. } | Error::Insecure { message, .. } | Error::NoAnswer { message, .. }, _) => {

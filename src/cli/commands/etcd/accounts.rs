@@ -6,13 +6,13 @@
 //! there in the meantime is revoked in the target too.
 
 use super::clusters::Clusters;
-use crate::cli::exit::CliError;
-use crate::cli::output::Printer;
-use crate::cli::session::print_note;
 use crate::client::etcd::pb::authpb::Permission;
 use crate::client::etcd::{Etcd, EtcdError, Login};
 use crate::env::Entropy as _;
 use crate::env::SystemEntropy;
+use crate::exit::CliError;
+use crate::output::Printer;
+use crate::session::print_note;
 use bytes::Bytes;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,9 +1,9 @@
 //! The two clusters of an import, and how calls to them are retried. It must not know what is copied.
 
-use crate::cli::exit::{self, CliError};
 use crate::client::Endpoint;
 use crate::client::etcd::{Etcd, EtcdError, Login, ServerInfo};
 use crate::env::{Clock as _, SystemClock};
+use crate::exit::{self, CliError};
 use std::time::Duration;
 
 /// How long a call to a cluster that does not answer is retried.

@@ -4,12 +4,12 @@
 use super::accounts::AccountCopier;
 use super::clusters::{Clusters, PassError};
 use super::leases::LeaseMirror;
-use crate::cli::exit::CliError;
-use crate::cli::progress::Progress;
-use crate::cli::session::print_note;
 use crate::client::etcd::{Etcd, EtcdError, Write};
+use crate::exit::CliError;
 use crate::model::key::REVISION_KEY;
 use crate::node::restore::REVISION_BUMP;
+use crate::progress::Progress;
+use crate::session::print_note;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,12 +2,12 @@
 
 use super::clusters::PassError;
 use super::copy::{EtcdImport, TXN_BYTES_MAX, TXN_WRITES_MAX};
-use crate::cli::session::print_note;
-use crate::cli::signals::Signals;
 use crate::client::etcd::pb::mvccpb::Event;
 use crate::client::etcd::pb::mvccpb::event::EventType;
 use crate::client::etcd::{Change, Changes, Etcd, EtcdError, Write};
 use crate::env::Clock;
+use crate::session::print_note;
+use crate::signals::Signals;
 use std::time::Duration;
 
 /// Interval for checking the source's progress and the leases.

@@ -12,13 +12,13 @@ mod follow;
 mod leases;
 mod source;
 
-use crate::cli::args::Import;
-use crate::cli::exit::{self, CliError};
-use crate::cli::output::Mode;
-use crate::cli::session::{Session, print_note};
-use crate::cli::signals::{Signals, signal_exit_code};
+use crate::args::Import;
 use crate::client::etcd::Login;
 use crate::env::SystemClock;
+use crate::exit::{self, CliError};
+use crate::output::Mode;
+use crate::session::{Session, print_note};
+use crate::signals::{Signals, signal_exit_code};
 use accounts::AccountCopier;
 use clusters::{Cluster, Clusters, PassError};
 use copy::EtcdImport;
@@ -31,7 +31,7 @@ const TARGET_HINT: &str = "set --endpoints to the cluster to import into, or sta
 /// Maximum number of passes. An import that is interrupted this often would not finish on its own.
 const PASSES_MAX: u32 = 20;
 
-pub(in crate::cli) async fn import(session: &mut Session, urls: &[String], args: &Import) -> Result<(), CliError> {
+pub(crate) async fn import(session: &mut Session, urls: &[String], args: &Import) -> Result<(), CliError> {
     session.reject_curl("import --from-etcd")?;
     let mode = session.mode.require_one_of(Mode::BASIC)?;
     let (endpoints, login) = source::resolve_endpoints_and_login(urls, args)?;

@@ -1,10 +1,10 @@
 //! Determines the source's endpoints and login from flags, environment variables and URLs.
 
-use crate::cli::args::Import;
-use crate::cli::credentials;
-use crate::cli::exit::CliError;
+use crate::args::Import;
 use crate::client::Endpoint;
 use crate::client::etcd::Login;
+use crate::credentials;
+use crate::exit::CliError;
 use crate::net::tls::ClientFiles;
 use percent_encoding::percent_decode_str;
 

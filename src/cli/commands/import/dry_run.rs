@@ -2,11 +2,11 @@
 //!
 //! The member has already checked the same lines in a dry run of its own, which reports only counts.
 
-use crate::cli::args::{Import, OnConflict};
-use crate::cli::exit::{CONDITION_FAILED, CliError, DENIED};
-use crate::cli::output::{Mode, escape_bytes};
-use crate::cli::session::Session;
+use crate::args::{Import, OnConflict};
 use crate::client::{Entry, Method, Request, bytes_to_json_field};
+use crate::exit::{CONDITION_FAILED, CliError, DENIED};
+use crate::output::{Mode, escape_bytes};
+use crate::session::Session;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use serde::{Deserialize, Deserializer};

@@ -1,12 +1,12 @@
 //! `lease hold … -- COMMAND`: keeps a lease and its keys alive while a command runs.
 
 use super::lease_path;
-use crate::cli::args::{KeyValueArg, LeaseHold};
-use crate::cli::exit::CliError;
-use crate::cli::guard::{GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
-use crate::cli::session::{Session, print_note};
-use crate::cli::signals::Signals;
+use crate::args::{KeyValueArg, LeaseHold};
 use crate::client::{Client, Error, Method, Request, bytes_to_json_field};
+use crate::exit::CliError;
+use crate::guard::{GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
+use crate::session::{Session, print_note};
+use crate::signals::Signals;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tenure_client::internal::lease::{HoldEnd, HoldPlan, Lease, grant_request, hold_until_lost, revoke_best_effort};

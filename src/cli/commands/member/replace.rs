@@ -4,14 +4,14 @@
 //! replacement. It keeps no state: running the command again continues where it was interrupted.
 
 use super::MEMBER_CHANGE_TIMEOUT;
-use crate::cli::args::MemberReplace;
-use crate::cli::commands::accounts::fetch_or_null;
-use crate::cli::commands::listing::{array_items, format_cell};
-use crate::cli::exit::{CliError, OUTCOME_UNKNOWN};
-use crate::cli::output::Mode;
-use crate::cli::session::{Session, print_note};
+use crate::args::MemberReplace;
 use crate::client::{Answer, Error, Kind, Method, Request, format_api_duration};
+use crate::commands::accounts::fetch_or_null;
+use crate::commands::listing::{array_items, format_cell};
 use crate::env::host_time;
+use crate::exit::{CliError, OUTCOME_UNKNOWN};
+use crate::output::Mode;
+use crate::session::{Session, print_note};
 use serde_json::Value;
 use std::time::Duration;
 

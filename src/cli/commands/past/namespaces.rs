@@ -3,13 +3,13 @@
 //! Each namespace is read at one revision. The two listings are merged in key order, so only one page of each is held.
 //! This module must not know the history of a namespace.
 
-use crate::cli::args::{Below, Diff};
-use crate::cli::commands::history::print_diff;
-use crate::cli::commands::pages::Pager;
-use crate::cli::exit::{CliError, DENIED};
-use crate::cli::output::{Mode, escape_bytes};
-use crate::cli::session::{Session, print_note};
+use crate::args::{Below, Diff};
 use crate::client::{Entry, Method, Request};
+use crate::commands::history::print_diff;
+use crate::commands::pages::Pager;
+use crate::exit::{CliError, DENIED};
+use crate::output::{Mode, escape_bytes};
+use crate::session::{Session, print_note};
 use owo_colors::Style;
 use serde_json::{Value, json};
 use std::cmp::Ordering;

@@ -2,9 +2,9 @@
 //!
 //! Invariant: each check has its own connection and a timeout.
 
-use crate::cli::args::Register;
-use crate::cli::exit::CliError;
+use crate::args::Register;
 use crate::client::{Client, Credentials, Endpoint, Method, Options, Request};
+use crate::exit::CliError;
 use crate::net::tls::ClientFiles;
 use std::time::Duration;
 use tenure_client::internal::instance::Address;

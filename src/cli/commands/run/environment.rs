@@ -3,10 +3,10 @@
 //! A key that an environment cannot hold is an error, and is never skipped or altered to fit. This module must not know
 //! about members or processes.
 
-use crate::cli::exit::CliError;
-use crate::cli::output::escape_bytes;
-use crate::cli::render::env_name;
 use crate::client::Entry;
+use crate::exit::CliError;
+use crate::output::escape_bytes;
+use crate::render::env_name;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Linux refuses to start a process with a variable of 128 KiB, and usually with 2 MiB of them. These limits stay below

@@ -1,9 +1,9 @@
 //! Prints a `top` report for people: one list below the other, with the widest column last.
 
 use super::sum::{Count, Report, Size, Thing, Watch};
-use crate::cli::commands::groups::format_move;
-use crate::cli::exit::CliError;
-use crate::cli::output::{Printer, escape_bytes};
+use crate::commands::groups::format_move;
+use crate::exit::CliError;
+use crate::output::{Printer, escape_bytes};
 use indicatif::{HumanBytes, HumanCount};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -3,8 +3,8 @@
 //! Invariant: the file never holds a revision whose changes have not been handled. After a crash it may hold an earlier
 //! one, so some changes are seen again.
 
-use crate::cli::exit::CliError;
 use crate::env::{Clock as _, SystemClock};
+use crate::exit::CliError;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! The command that a watch runs. It has its own process group and is given one event.
 
-use crate::cli::args::Watch;
-use crate::cli::exit::CliError;
-use crate::cli::guard::{CommandEnd, GuardedCommand};
+use crate::args::Watch;
 use crate::client::WatchEvent;
+use crate::exit::CliError;
+use crate::guard::{CommandEnd, GuardedCommand};
 use rustix::process::Signal;
 use std::ffi::{OsStr, OsString};
 use std::future::Future;

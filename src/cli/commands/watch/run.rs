@@ -6,11 +6,11 @@
 use super::checkpoint::Checkpoint;
 use super::child::Running;
 use super::show::next_change;
-use crate::cli::args::{RunMode, Watch};
-use crate::cli::exit::{CliError, status_to_exit_code};
-use crate::cli::session::print_note;
-use crate::cli::signals::{Signals, signal_exit_code};
+use crate::args::{RunMode, Watch};
 use crate::client::{ReconnectingWatch, WatchEvent, WatchUpdate};
+use crate::exit::{CliError, status_to_exit_code};
+use crate::session::print_note;
+use crate::signals::{Signals, signal_exit_code};
 use rustix::process::Signal;
 use std::pin::Pin;
 use std::process::ExitStatus;

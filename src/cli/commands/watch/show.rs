@@ -1,11 +1,11 @@
 //! Prints each change as a line on standard output as soon as it arrives.
 
 use super::checkpoint::Checkpoint;
-use crate::cli::exit::CliError;
-use crate::cli::output::{Mode, Printer, escape_bytes};
-use crate::cli::session::print_note;
-use crate::cli::signals::{Signals, signal_exit_code};
 use crate::client::{ReconnectingWatch, WatchEvent, WatchUpdate};
+use crate::exit::CliError;
+use crate::output::{Mode, Printer, escape_bytes};
+use crate::session::print_note;
+use crate::signals::{Signals, signal_exit_code};
 use owo_colors::Style;
 
 pub(super) async fn print_events(
@@ -64,7 +64,7 @@ fn print_event(out: &mut Printer, mode: Mode, event: &WatchEvent) -> Result<(), 
 }
 
 /// Formats a change for people: revision, type, key, and the value or the reason for the deletion.
-pub(in crate::cli::commands) fn format_event(out: &Printer, event: &WatchEvent) -> String {
+pub(in crate::commands) fn format_event(out: &Printer, event: &WatchEvent) -> String {
     let key = escape_bytes(&event.key);
     if event.is_put {
         let kind = out.colourize("put   ", Style::new().green());

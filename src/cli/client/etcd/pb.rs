@@ -1,0 +1,11 @@
+//! etcd's messages and service clients, which `tests/tidy/generated.rs` generates from the same definitions as the
+//! server side. Nothing here is handwritten.
+#![allow(
+    unreachable_pub,
+    missing_debug_implementations,
+    clippy::all,
+    clippy::allow_attributes_without_reason,
+    reason = "generated code keeps its own style"
+)]
+
+include!("../../../support/generated/client/etcd.rs");

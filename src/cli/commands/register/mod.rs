@@ -1,0 +1,123 @@
+//! `register`: keeps a service instance in the store while it runs and is healthy.
+//!
+//! Invariants: the command waits only briefly for the members, and never stops because of them. Health checks and
+//! renewals do not block each other.
+
+mod check;
+
+use crate::args::Register;
+use crate::exit::{CliError, HELD};
+use crate::guard::{CommandEnd, GuardedCommand, NO_DEADLINE, map_to_wrapper_failure};
+use crate::model::quote;
+use crate::session::{Session, print_note};
+use crate::signals::{Signals, is_from_terminal, signal_exit_code};
+use check::HealthCheck;
+use rustix::process::Signal;
+use std::pin::pin;
+use std::time::Duration;
+use tenure_client::internal::register::{Event, Health, RegisterError, RegisterPlan, RegisteredKey, Registrar};
+use tokio::sync::watch;
+
+pub(crate) async fn register(session: &mut Session, args: &Register) -> Result<(), CliError> {
+    session.reject_curl("registering an instance")?;
+    let check = args.check.as_ref().map(|at| HealthCheck::from_args(args, at)).transpose()?;
+    let plan = RegisterPlan {
+        name: args.name.clone(),
+        address: args.address.clone(),
+        meta: args.meta.clone(),
+        ttl: args.ttl,
+        fence: args.fence.header_value().map(str::to_owned),
+        wait: args.wait.or(args.only_try.then_some(Duration::ZERO)),
+    };
+    let name = args.name.clone();
+    let mut registrar = Registrar::new(session.client.clone(), plan, move |event| {
+        if let Event::Status(text) = event {
+            print_note(&format!("register: {name} {text}"));
+        }
+    });
+    let outcome = run_while_registered(&mut registrar, args, check.as_ref()).await;
+    registrar.deregister().await;
+    if args.command.is_empty() { outcome } else { map_to_wrapper_failure(outcome) }
+}
+
+/// Registers the instance, or with `only_look` only checks that the name is free and returns `None`. Also returns `None`
+/// if no member is available.
+async fn register_initially(registrar: &mut Registrar, only_look: bool) -> Result<Option<RegisteredKey>, CliError> {
+    let refused = |message, hint| Err(CliError::Failed { message, hint: Some(hint), code: HELD });
+    match registrar.register(only_look).await {
+        Ok(here) => Ok(here),
+        Err(RegisterError::Failed(error)) if error.is_transient() => Ok(None),
+        Err(RegisterError::Failed(error)) => Err(error.into()),
+        Err(RegisterError::NameTaken { message, .. }) => refused(
+            message,
+            "use a different name for each instance, or add --wait to wait until this name is free".to_owned(),
+        ),
+        Err(RegisterError::KeyWithoutLease { message, key }) => {
+            refused(message, format!("`tenure del {}` removes it", quote(key.as_bytes())))
+        }
+    }
+}
+
+async fn run_while_registered(
+    registrar: &mut Registrar,
+    args: &Register,
+    check: Option<&HealthCheck>,
+) -> Result<(), CliError> {
+    let mut signals = Signals::listen()?;
+    let here = tokio::select! {
+        here = register_initially(registrar, check.is_some()) => here?,
+        signal = signals.next() => return Err(CliError::SilentExit(signal_exit_code(signal))),
+    };
+    let (health, watched) = watch::channel(if check.is_some() { Health::Starting } else { Health::Passing });
+    let mut command = None;
+    if !args.command.is_empty() {
+        let started = GuardedCommand::start(&args.command, &[], args.grace, NO_DEADLINE);
+        command = Some(started.map_err(|error| CliError::io("start the command", &error))?);
+    }
+    let mut kept = pin!(registrar.keep_registered(here, watched));
+    let mut checked = pin!(async {
+        match check {
+            Some(check) => check.run_forever(&health).await,
+            None => std::future::pending().await,
+        }
+    });
+    // A signal to forward to the command later.
+    let mut held_back: Option<(Signal, tokio::time::Instant)> = None;
+    loop {
+        let due = async {
+            match held_back {
+                Some((_, at)) => tokio::time::sleep_until(at).await,
+                None => std::future::pending().await,
+            }
+        };
+        let signal = tokio::select! {
+            end = wait_for_optional_command(command.as_mut()) => return end.and_then(CommandEnd::into_result),
+            never = &mut kept => match never {},
+            never = &mut checked => match never {},
+            () = due => held_back.take().map(|(signal, _)| signal),
+            signal = signals.next() => {
+                let Some(_) = &command else { return Err(CliError::SilentExit(signal_exit_code(signal))) };
+                let ends = [Signal::TERM, Signal::INT, Signal::QUIT].contains(&signal);
+                if ends {
+                    health.send_replace(Health::Leaving);
+                }
+                if ends && !is_from_terminal(signal) && !args.drain.is_zero() && held_back.is_none() {
+                    held_back = Some((signal, tokio::time::sleep(args.drain).deadline()));
+                    None
+                } else {
+                    Some(signal).filter(|signal| !is_from_terminal(*signal))
+                }
+            }
+        };
+        if let (Some(command), Some(signal)) = (&command, signal) {
+            command.forward_signal(signal);
+        }
+    }
+}
+
+async fn wait_for_optional_command(command: Option<&mut GuardedCommand>) -> Result<CommandEnd, CliError> {
+    match command {
+        Some(command) => command.wait_for_exit().await,
+        None => std::future::pending().await,
+    }
+}

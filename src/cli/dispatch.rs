@@ -1,0 +1,174 @@
+//! Parses the arguments, and calls the function of the chosen command. It must not know how a command works.
+
+use crate::args::{
+    AuthCommand, BackupCommand, Cli, Command, ConfigCommand, Global, RestoreTarget, SnapshotCommand, SnapshotRestore,
+};
+use crate::commands::copy::Action;
+use crate::exit::CliError;
+use crate::model::namespace::DEFAULT_NAME;
+use crate::output::Printer;
+use crate::runtime::block_on;
+use crate::session::{Session, print_note};
+use crate::{args, bench, commands, completion, context, exit, guard, reporter, server_flags};
+use clap::FromArgMatches as _;
+use std::process::ExitCode;
+
+/// Parses the process's arguments, runs the command and returns its exit code.
+#[must_use]
+pub fn run() -> ExitCode {
+    if let Some(arguments) = guard::arguments_if_guard() {
+        return guard::run(&arguments);
+    }
+    completion::complete_if_requested(Cli::build_command);
+    let arguments = server_flags::normalize_single_dash_flags(std::env::args_os());
+    let mut definition = Cli::build_command();
+    let parsed = definition.try_get_matches_from_mut(&arguments).and_then(|matches| {
+        let mut cli = Cli::from_arg_matches(&matches)?;
+        for warning in args::describe_ineffective_options(&definition, &matches) {
+            print_note(&format!("warning: {warning}"));
+        }
+        cli.apply_precedence_rules(&matches);
+        if cli.command.uses_context() {
+            context::override_environment(&mut cli.global, &matches);
+        }
+        Ok(cli)
+    });
+    let cli = match parsed {
+        Ok(cli) => cli,
+        Err(error) => return ExitCode::from(args::print_parse_error(error, &arguments)),
+    };
+    let reporter = reporter::Reporter::new(cli.global.output, cli.global.color);
+    match dispatch(cli) {
+        Ok(()) => ExitCode::from(exit::DONE),
+        Err(error) => reporter.print_error(&error),
+    }
+}
+
+fn dispatch(cli: Cli) -> Result<(), CliError> {
+    let Cli { global, command } = cli;
+    let mode = global.output.unwrap_or_default();
+    let out = || Printer::new(global.color);
+    match command {
+        Command::Serve(flags) => commands::serve::run(flags),
+        Command::Dev(dev) => commands::dev::run(&dev, &mut out()),
+        Command::Config(ConfigCommand::Check(check)) => commands::config::check_file(&check, &mut out()),
+        Command::Config(ConfigCommand::Show(show)) if !show.running => {
+            commands::config::show_local(show.flags, mode, &mut out())
+        }
+        Command::Completion(completion) => commands::about::print_completion_script(&completion, &mut out()),
+        Command::Man(man) => commands::about::write_man_pages(&man),
+        Command::Auth(AuthCommand::ResetRoot(reset)) => commands::auth::reset_root_password(&reset, &global),
+        Command::Auth(AuthCommand::Enable) => commands::auth::enable(&global),
+        Command::Login(login) => commands::auth::run_login(&login, &global),
+        Command::Cert(cert) => commands::cert::run(&cert, mode, &mut out()),
+        Command::Version => commands::about::print_version(mode, &mut out()),
+        Command::Openapi => commands::about::print_openapi(&mut out()),
+        Command::Snapshot(SnapshotCommand::Inspect(inspect)) => {
+            commands::backup::inspect_snapshot(&inspect, mode, &mut out())
+        }
+        Command::Snapshot(SnapshotCommand::Restore(SnapshotRestore {
+            file,
+            target: ref target @ RestoreTarget { data_dir: Some(ref data_dir), .. },
+        })) => commands::backup::restore_to_data_dir(&file, data_dir, target, mode, &mut out()),
+        Command::Backup(BackupCommand::Status(backups)) => {
+            block_on(commands::restore::show_backup_status(&backups, mode, &mut out()))
+        }
+        Command::Restore(restore) if restore.target.data_dir.is_some() => {
+            block_on(commands::restore::restore_to_data_dir(&restore, &global, &mut out()))
+        }
+        Command::Recover(recover) => commands::recover::recover(&recover, mode, &mut out()),
+        Command::Bench(bench) => bench::run(&bench, Session::open(&global)?),
+        online => {
+            let session = Session::open(&global)?;
+            block_on(run_client_command(online, session, &global))
+        }
+    }
+}
+
+/// Runs a command that talks to a member.
+async fn run_client_command(command: Command, mut session: Session, global: &Global) -> Result<(), CliError> {
+    let outcome = match command {
+        Command::Get(get) => commands::read::get(&mut session, &get).await,
+        Command::Ls(ls) => commands::read::ls(&mut session, &ls).await,
+        Command::Put(put) => commands::write::put(&mut session, &put).await,
+        Command::Del(del) => commands::write::del(&mut session, &del).await,
+        Command::Cp(cp) => Box::pin(commands::copy::copy_or_move(&mut session, &cp, Action::Copy)).await,
+        Command::Mv(mv) => Box::pin(commands::copy::copy_or_move(&mut session, &mv, Action::Move)).await,
+        Command::Run(run) => Box::pin(commands::run::run(&mut session, &run)).await,
+        Command::Incr(incr) => commands::write::incr(&mut session, &incr).await,
+        Command::Watch(watch) => Box::pin(commands::watch::watch(&mut session, &watch)).await,
+        Command::Ttl(ttl) => commands::lease::run_ttl_command(&mut session, &ttl).await,
+        Command::Lease(lease) => commands::lease::run_lease_command(&mut session, &lease).await,
+        Command::Lock(lock) => Box::pin(commands::claims::run_lock(&mut session, lock)).await,
+        Command::Sem(sem) => Box::pin(commands::claims::run_semaphore(&mut session, sem)).await,
+        Command::Elect(elect) => Box::pin(commands::claims::run_election(&mut session, *elect)).await,
+        Command::Guard(guard) => Box::pin(commands::guards::run_guard_command(&mut session, &guard)).await,
+        Command::Ratelimit(limit) => commands::ratelimit::ratelimit(&mut session, &limit).await,
+        Command::History(history) => commands::history::show_history(&mut session, &history).await,
+        Command::Log(log) => commands::past::show_change_log(&mut session, &log).await,
+        Command::Diff(diff) => commands::past::show_diff(&mut session, &diff).await,
+        Command::Revert(revert) => commands::past::revert(&mut session, &revert).await,
+        Command::Undelete(undelete) => commands::past::undelete(&mut session, &undelete).await,
+        Command::Edit(edit) => Box::pin(commands::edit::edit(&mut session, &edit)).await,
+        Command::Txn(txn) => commands::txn::txn(&mut session, &txn).await,
+        Command::Status(status) => commands::status::show_status(&mut session, &status).await,
+        Command::Doctor(doctor) => commands::doctor::doctor(&mut session, &doctor).await,
+        Command::Top(top) => commands::top::top(&mut session, &top).await,
+        Command::Register(register) => Box::pin(commands::register::register(&mut session, &register)).await,
+        Command::Discover(discover) => Box::pin(commands::discover::discover(&mut session, &discover)).await,
+        Command::Health => commands::status::check_health(&mut session).await,
+        Command::Member(command) => commands::member::run_member_command(&mut session, &command).await,
+        Command::Leader(leader) => commands::member::show_or_move_leader(&mut session, leader.command.as_ref()).await,
+        Command::Group(command) => commands::groups::run_group_command(&mut session, &command).await,
+        Command::Auth(AuthCommand::Status) => commands::auth::show_status(&mut session).await,
+        Command::Auth(AuthCommand::Disable) => commands::auth::disable(&mut session).await,
+        Command::Auth(AuthCommand::CanI(can)) | Command::Can(can) => {
+            commands::rights::check_permission(&mut session, &can).await
+        }
+        Command::Namespace(command) => commands::namespaces::run_namespace_command(&mut session, &command).await,
+        Command::User(command) => commands::users::run_user_command(&mut session, &command).await,
+        Command::Role(command) => commands::roles::run_role_command(&mut session, &command).await,
+        Command::Token(command) => commands::accounts::run_token_command(&mut session, &command).await,
+        Command::Passwd(passwd) => commands::users::change_own_password(&mut session, &passwd).await,
+        Command::Logout => commands::auth::logout(&mut session).await,
+        Command::Whoami => commands::rights::whoami(&mut session).await,
+        Command::Compact(compact) => commands::status::compact_history(&mut session, &compact).await,
+        Command::Hash(hash) => commands::status::show_hashes(&mut session, &hash).await,
+        Command::Export(export) => commands::transfer::export(&mut session, &export).await,
+        Command::Import(import) => commands::import::import(&mut session, &import).await,
+        Command::Snapshot(SnapshotCommand::Save(save)) => commands::backup::save_snapshot(&mut session, &save).await,
+        Command::Snapshot(SnapshotCommand::Restore(restore)) => {
+            commands::backup::restore_running_cluster(
+                &mut session,
+                &restore.file,
+                &restore.file.to_string_lossy(),
+                &restore.target,
+            )
+            .await
+        }
+        Command::Restore(restore) => {
+            // The backup must be read from the namespace that it is written to, which a context may have selected.
+            let selected = session.client.namespace().filter(|name| {
+                global.namespace.is_some() || (*name != DEFAULT_NAME && restore.target.lost_group.is_none())
+            });
+            let global = Global { namespace: selected.map(str::to_owned), ..global.clone() };
+            Box::pin(commands::restore::restore_to_cluster(&mut session, &restore, &global)).await
+        }
+        Command::Config(ConfigCommand::Show(_)) => commands::config::show_running(&mut session).await,
+        Command::Serve(_)
+        | Command::Dev(_)
+        | Command::Config(ConfigCommand::Check(_))
+        | Command::Completion(_)
+        | Command::Man(_)
+        | Command::Auth(AuthCommand::Enable | AuthCommand::ResetRoot(_))
+        | Command::Login(_)
+        | Command::Cert(_)
+        | Command::Version
+        | Command::Openapi
+        | Command::Recover(_)
+        | Command::Backup(_)
+        | Command::Snapshot(SnapshotCommand::Inspect(_))
+        | Command::Bench(_) => Ok(()),
+    };
+    session.close(outcome)
+}

@@ -1,0 +1,38 @@
+//! The `tenure` program (rank 7): `tenure serve` and the client commands. `dispatch` is where a run starts.
+//!
+//! Invariants: data goes to stdout, everything else to stderr. Every outcome has the exit code that `exit` lists. Keys
+//! in arguments are taken byte for byte. A client command is a `client::Request` that is either sent or printed as a
+//! `curl` line. This crate must not know the state machine, storage or Raft. It uses only the server modules that are
+//! imported here, and `client` must not know the rest of the crate.
+
+mod advice;
+mod args;
+mod bench;
+pub mod client;
+mod commands;
+mod completion;
+mod context;
+mod credentials;
+mod destination;
+mod dispatch;
+mod exit;
+mod fence;
+mod forms;
+mod guard;
+mod logins;
+mod output;
+mod progress;
+mod render;
+mod reporter;
+mod runtime;
+mod server_flags;
+mod session;
+mod signals;
+mod when;
+
+/// The command line.
+pub mod cli {
+    pub use crate::dispatch::run;
+}
+
+use tenure::{env, internal, model, net, node};

@@ -1,0 +1,14 @@
+//! The messages and services that `tests/tidy/generated.rs` generates from `proto/`. Nothing here is handwritten, and
+//! the generated code does not depend on ours.
+#![allow(
+    unreachable_pub,
+    missing_debug_implementations,
+    clippy::all,
+    clippy::allow_attributes_without_reason,
+    reason = "generated code keeps its own style"
+)]
+
+include!("../../../support/generated/server/etcd.rs");
+
+/// The encoded `FileDescriptorSet`, for reflection and the JSON gateway.
+pub(crate) const DESCRIPTORS: &[u8] = include_bytes!("../../../support/generated/server/etcd.bin");

@@ -1,0 +1,102 @@
+//! Replays random commands that 0.3.0 applied at feature level 4, in two groups. The log's bytes, the outcomes, the state
+//! hashes and the snapshots must be what they were there. `tests/released/README.md` describes the recording.
+
+use super::generate::TestRng;
+use super::namespaces::image_blocks;
+use super::support::new_block_store;
+use crate::machine::{Machines, Options};
+use crate::model::log::{AuthCommand, Batch, Command, LeasePolicy, Outcome, RestoreKind};
+use crate::model::namespace::DEFAULT_ID;
+use crate::model::{LogPosition, codec};
+use bytes::Bytes;
+use sha2::{Digest, Sha256};
+use std::collections::HashSet;
+use std::mem::discriminant;
+
+const COMMANDS: &[u8] = include_bytes!("../../../../tests/released/0.3.0/commands.bin");
+const DIGESTS: &str = include_str!("../../../../tests/released/0.3.0/commands.digests");
+const ENTRIES_PER_DIGEST: u64 = 100;
+
+/// Returns each entry's group and bytes.
+fn read_entries() -> Vec<(usize, Bytes)> {
+    codec::decode("the recorded commands", COMMANDS).unwrap()
+}
+
+/// A restore takes the current state as its backup: all of it, or `default` for a single namespace.
+fn apply_entry(machines: &mut Machines, at: LogPosition, batch: &Batch) -> Vec<Outcome> {
+    let Some((namespace, _)) = batch.find_restore() else { return machines.apply_batch(at, batch).unwrap().outcomes };
+    let only = (namespace != DEFAULT_ID).then_some(namespace);
+    let mut blocks = if only.is_none() { image_blocks(machines) } else { Vec::new() };
+    if only.is_some() {
+        let mut keep = |block: &[u8]| {
+            blocks.push(Bytes::copy_from_slice(block));
+            Ok(())
+        };
+        machines.export_namespace(DEFAULT_ID).unwrap().write_to(&|| Ok(()), &mut keep).unwrap();
+    }
+    let blocks = blocks.into_iter().map(Ok);
+    let backup = Machines::restore_with_shared_storage(&machines.reader(), &Options::default(), blocks).unwrap();
+    machines.restore_backup(only, backup, at, batch).unwrap().outcomes
+}
+
+#[test]
+fn outcomes_hashes_and_snapshots_are_those_of_the_release() {
+    let mut groups = [0, 1].map(|_| Machines::new(new_block_store(), &Options::default()));
+    let (mut results, mut lines) = (Sha256::new(), Vec::new());
+    for (index, (group, bytes)) in (1..).zip(read_entries()) {
+        let (at, batch) = (LogPosition { term: 1, node: 1, index }, Batch::decode(&bytes).unwrap());
+        results.update(codec::encode(&apply_entry(&mut groups[group], at, &batch)).unwrap());
+        results.update(groups[group].state_hash().to_le_bytes());
+        if index.is_multiple_of(ENTRIES_PER_DIGEST) {
+            let images = Sha256::digest(groups.iter().flat_map(image_blocks).collect::<Vec<_>>().concat());
+            lines.push(format!("{index} {:x} {images:x}", results.finalize_reset()));
+        }
+    }
+    assert_eq!(lines, DIGESTS.lines().collect::<Vec<_>>());
+}
+
+#[test]
+fn entries_keep_their_bytes_at_level_4_and_their_meaning_at_level_5() {
+    for (_, bytes) in read_entries() {
+        let batch = Batch::decode(&bytes).unwrap();
+        assert_eq!(batch.encode(4).unwrap(), bytes, "{batch:?}");
+        assert_eq!(Batch::decode(&batch.encode(5).unwrap()).unwrap(), batch);
+    }
+}
+
+#[test]
+fn recording_has_every_command_that_had_no_tag_or_field() {
+    let batches: Vec<_> = read_entries().iter().map(|(_, bytes)| Batch::decode(bytes).unwrap()).collect();
+    let (mut group_commands, mut has_login, mut has_revision) = (HashSet::new(), false, false);
+    for proposal in batches.iter().flat_map(|batch| &batch.proposals) {
+        match proposal.command.without_namespace() {
+            Command::Group(command) => drop(group_commands.insert(discriminant(command))),
+            Command::Auth(command) => {
+                has_login |= matches!(command, AuthCommand::RecordLogin { .. });
+                has_revision |= matches!(command.list_changes(), [AuthCommand::RequireRevision { .. }, ..]);
+            }
+            _ => {}
+        }
+    }
+    assert!(group_commands.len() == 12 && has_login && has_revision);
+    assert!(batches.iter().any(|batch| matches!(batch.restore_kind(), RestoreKind::Adoption(_))));
+    assert!(
+        batches
+            .iter()
+            .any(|batch| batch.restore_kind() == RestoreKind::Takeover(1) && batch.lease_policy() == LeasePolicy::Keep)
+    );
+}
+
+#[test]
+fn damaged_entries_never_make_the_decoder_panic() {
+    let mut rng = TestRng(1);
+    for (_, bytes) in read_entries() {
+        for intact in [bytes.to_vec(), Batch::decode(&bytes).unwrap().encode(5).unwrap()] {
+            for _ in 0..8 {
+                let mut damaged = intact.clone();
+                damaged[rng.below(intact.len() as u64) as usize] = rng.next() as u8;
+                drop(Batch::decode(&damaged));
+            }
+        }
+    }
+}
