@@ -144,7 +144,7 @@ describe("three members", () => {
     await page.setViewportSize(PHONE);
     await eventually(async () => (await canvas.boundingBox()).width < 300);
 
-    await page.getByRole("radio", { name: "15 min", checked: true }).press("ArrowRight");
+    for (const name of ["5 min", "15 min"]) await page.getByRole("radio", { name, exact: true, checked: true }).press("ArrowRight");
     await chartOf(page, "Keys").locator('[aria-valuemax="720"]').waitFor();
     await page.getByLabel("Show as tables").check();
     await page.getByRole("table", { name: "Keys" }).getByRole("row", { name: /^n3 1 / }).waitFor();
