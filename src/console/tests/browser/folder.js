@@ -157,7 +157,7 @@ test("a restore says when it is too large, and when the history does not go back
   await dialog.waitFor({ state: "detached" });
   await press(panel, "Restore");
   await dialog.getByLabel("Restore to").selectOption("time");
-  await dialog.getByLabel("Your local time").fill("2001-02-03T04:05:06");
+  await dialog.getByLabel("Date and time").fill("2001-02-03T04:05:06");
   await see(dialog, "the oldest state that the history has");
   await see(dialog, "1 to delete");
 });

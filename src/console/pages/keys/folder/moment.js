@@ -36,7 +36,7 @@ export function MomentFields({ label, value, onChange, hasNow }) {
   const hint = toPoint(value) === undefined && "Enter a whole number from 1 on.";
   return html`
     <${Field} label=${label} options=${options} value=${kind} onChange=${(/** @type {string} */ kind) => onChange({ kind, text: "" })} />
-    ${kind === "time" && html`<${TimeField} label="Your local time" ...${typed} />`}
+    ${kind === "time" && html`<${TimeField} label="Date and time" ...${typed} />`}
     ${kind === "revision" && html`<${Field} label="Revision" inputmode="numeric" hint=${hint} ...${typed} />`}
   `;
 }
